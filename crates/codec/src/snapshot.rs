@@ -13,16 +13,17 @@ use prost::Message;
 use thiserror::Error;
 
 use crate::convert::{FromProto, ToProto, required};
-use crate::entry::decode_whole;
 use crate::error::DecodeError;
 use crate::feature_level;
+
+mod read;
 
 /// Version of the form below: which messages come in which order. Fields and kinds of records need no new one.
 const FORMAT: u32 = 1;
 
-/// Longest record. The largest real ones (a service with its events, a request of thousands of tasks) stay far below;
+/// Longest message. The largest real ones (a service with its events, a request of thousands of tasks) stay far below;
 /// the bound keeps a damaged length from being believed.
-const RECORD_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// A snapshot that cannot be written or read. Whoever reads one halts: there is no state to go on with.
 #[derive(Debug, Error)]
@@ -91,9 +92,7 @@ pub fn encode_snapshot(parts: &StateParts, writer: &mut dyn Write) -> Result<(),
 /// [`SnapshotError`] for anything that is not wholly understood.
 pub fn decode_snapshot(reader: &mut dyn Read) -> Result<StateParts, SnapshotError> {
     let mut reader = BufReader::with_capacity(64 * 1024, reader);
-    let mut buffer = Vec::new();
-    let at = |number| move |source| SnapshotError::Message { number, source };
-    let header: wire::Header = read_message(&mut reader, &mut buffer, "header").map_err(|e| e.at(0))?;
+    let header = read::header(&mut reader)?;
     if header.format != FORMAT {
         return Err(SnapshotError::UnknownFormat(header.format));
     }
@@ -107,12 +106,7 @@ pub fn decode_snapshot(reader: &mut dyn Read) -> Result<StateParts, SnapshotErro
         digest: header.digest,
         ..StateParts::default()
     };
-    for number in 1..=header.record_count {
-        let record: wire::Record =
-            read_message(&mut reader, &mut buffer, "record").map_err(|e| e.at(number))?;
-        let value = record.value.ok_or_else(|| at(number)(DecodeError::UnknownChoice { field: "value" }))?;
-        add(&mut parts, value).map_err(at(number))?;
-    }
+    read::records(&mut reader, header.record_count, &mut parts)?;
     match reader.read(&mut [0])? {
         0 => Ok(parts),
         _ => Err(SnapshotError::Damaged("it goes on after its last record")),
@@ -153,33 +147,45 @@ fn unless<T>(mutant: Mutant, values: &[T]) -> &[T] {
     if is_on(mutant) { &[] } else { values }
 }
 
-/// The reverse of [`records`] for one value.
-fn add(parts: &mut StateParts, value: Value) -> Result<(), DecodeError> {
-    match value {
-        Value::Cluster(proto) => parts.clusters.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::CapacityProvider(proto) => {
-            parts.capacity_providers.push(Arc::new(FromProto::from_proto(proto)?));
-        }
-        Value::TaskDefinition(proto) => {
-            parts.task_definitions.push(Arc::new(FromProto::from_proto(proto)?));
-        }
-        Value::LastRevision(proto) => parts.last_revisions.push(FromProto::from_proto(proto)?),
-        Value::Instance(proto) => parts.instances.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::Task(proto) => parts.tasks.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::Service(proto) => parts.services.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::ClosedService(proto) => parts.closed_services.push(FromProto::from_proto(proto)?),
-        Value::Token(proto) => parts.tokens.push(FromProto::from_proto(proto)?),
-        Value::Request(proto) => parts.requests.push(FromProto::from_proto(proto)?),
-        Value::Alarm(proto) => parts.alarms.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::User(proto) => parts.users.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::Policy(proto) => parts.policies.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::Revocation(proto) => parts.revocations.push(FromProto::from_proto(proto)?),
-        Value::AuditHead(proto) => parts.audit = FromProto::from_proto(proto)?,
-        Value::AccountSetting(proto) => parts.account_settings.push(FromProto::from_proto(proto)?),
-        Value::SecurityGroup(proto) => parts.security_groups.push(Arc::new(FromProto::from_proto(proto)?)),
-        Value::Network(proto) => parts.network = FromProto::from_proto(proto)?,
+/// Puts one value where it belongs.
+type Addition = Box<dyn FnOnce(&mut StateParts) + Send>;
+
+/// The reverse of [`records`] for one value: all that takes time happens here, and not when it is added.
+fn addition(value: Value) -> Result<Addition, DecodeError> {
+    fn one<T: FromProto + Send + 'static>(
+        proto: T::Proto,
+        add: fn(&mut StateParts, T),
+    ) -> Result<Addition, DecodeError> {
+        let value = T::from_proto(proto)?;
+        Ok(Box::new(move |parts| add(parts, value)))
     }
-    Ok(())
+    fn shared<T: FromProto + Send + Sync + 'static>(
+        proto: T::Proto,
+        all: fn(&mut StateParts) -> &mut Vec<Arc<T>>,
+    ) -> Result<Addition, DecodeError> {
+        let value = Arc::new(T::from_proto(proto)?);
+        Ok(Box::new(move |parts| all(parts).push(value)))
+    }
+    match value {
+        Value::Cluster(proto) => shared(proto, |parts| &mut parts.clusters),
+        Value::CapacityProvider(proto) => shared(proto, |parts| &mut parts.capacity_providers),
+        Value::TaskDefinition(proto) => shared(proto, |parts| &mut parts.task_definitions),
+        Value::LastRevision(proto) => one(proto, |parts, value| parts.last_revisions.push(value)),
+        Value::Instance(proto) => shared(proto, |parts| &mut parts.instances),
+        Value::Task(proto) => shared(proto, |parts| &mut parts.tasks),
+        Value::Service(proto) => shared(proto, |parts| &mut parts.services),
+        Value::ClosedService(proto) => one(proto, |parts, value| parts.closed_services.push(value)),
+        Value::Token(proto) => one(proto, |parts, value| parts.tokens.push(value)),
+        Value::Request(proto) => one(proto, |parts, value| parts.requests.push(value)),
+        Value::Alarm(proto) => shared(proto, |parts| &mut parts.alarms),
+        Value::User(proto) => shared(proto, |parts| &mut parts.users),
+        Value::Policy(proto) => shared(proto, |parts| &mut parts.policies),
+        Value::Revocation(proto) => one(proto, |parts, value| parts.revocations.push(value)),
+        Value::AuditHead(proto) => one(proto, |parts, value| parts.audit = value),
+        Value::AccountSetting(proto) => one(proto, |parts, value| parts.account_settings.push(value)),
+        Value::SecurityGroup(proto) => shared(proto, |parts| &mut parts.security_groups),
+        Value::Network(proto) => one(proto, |parts, value| parts.network = value),
+    }
 }
 
 impl ToProto for (Timestamp, ServiceKey) {
@@ -205,66 +211,10 @@ fn write_message(
 ) -> Result<(), SnapshotError> {
     buffer.clear();
     let length = message.encoded_len() as u64;
-    if length > RECORD_BYTES_MAX {
+    if length > MESSAGE_BYTES_MAX {
         return Err(SnapshotError::Damaged("a value is larger than a record may be"));
     }
     prost::encoding::encode_varint(length, buffer);
     message.encode_raw(buffer);
     Ok(writer.write_all(buffer)?)
-}
-
-/// What can be wrong with one message, before its number is known.
-enum MessageError {
-    Decode(DecodeError),
-    Other(SnapshotError),
-}
-
-impl MessageError {
-    fn at(self, number: u64) -> SnapshotError {
-        match self {
-            Self::Decode(source) => SnapshotError::Message { number, source },
-            Self::Other(error) => error,
-        }
-    }
-}
-
-impl From<io::Error> for MessageError {
-    fn from(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::UnexpectedEof {
-            return Self::Other(SnapshotError::Damaged("it ends too early"));
-        }
-        Self::Other(SnapshotError::Io(error))
-    }
-}
-
-fn read_message<M: Message + Default>(
-    reader: &mut impl Read,
-    buffer: &mut Vec<u8>,
-    what: &'static str,
-) -> Result<M, MessageError> {
-    let length = read_length(reader)?;
-    if length > RECORD_BYTES_MAX {
-        return Err(MessageError::Other(SnapshotError::Damaged("a length in it is out of bounds")));
-    }
-    buffer.clear();
-    // Grows with what is really there, so that a false length costs nothing.
-    let read = reader.take(length).read_to_end(buffer)?;
-    if read as u64 != length {
-        return Err(MessageError::Other(SnapshotError::Damaged("it ends too early")));
-    }
-    decode_whole(buffer, what).map_err(MessageError::Decode)
-}
-
-/// A length as a varint, read byte by byte out of the buffer.
-fn read_length(reader: &mut impl Read) -> Result<u64, MessageError> {
-    let mut length = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let mut byte = [0];
-        reader.read_exact(&mut byte)?;
-        length |= u64::from(byte[0] & 0x7f) << shift;
-        if byte[0] & 0x80 == 0 {
-            return Ok(length);
-        }
-    }
-    Err(MessageError::Other(SnapshotError::Damaged("a length in it has no end")))
 }

@@ -9,6 +9,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::oneshot;
 
+/// The `nice` value of work that nobody waits for: a tenth of what a busy thread beside it gets.
+const BEHIND: i32 = 10;
+
 /// Runs what would hold up others: on [`Threads`], as a rule. A simulation has one order of events, and brings its own.
 pub trait Workers: Debug + Send + Sync {
     /// Runs `work` beside everything else. Answers with its thread, if that can be waited for.
@@ -19,6 +22,11 @@ pub trait Workers: Debug + Send + Sync {
 
     /// Runs work that blocks, once.
     fn block(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+
+    /// The same for long work that nobody waits for: whatever else there is to do goes before it.
+    fn block_behind(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        self.block(work)
+    }
 
     /// What runs timers and connections that must wait for nothing else, and with it what ends it, if it is to be ended.
     ///
@@ -36,11 +44,36 @@ impl dyn Workers {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        let (done, outcome) = oneshot::channel();
-        // Who asked may have gone away.
-        self.block(Box::new(move || drop(done.send(work())))).await;
-        outcome.await.map_err(|_| io::Error::other("work on another thread came to no end"))
+        let (work, outcome) = answering(work);
+        self.block(work).await;
+        outcome.await.map_err(|_| no_end())
     }
+
+    /// The same for long work that nobody waits for.
+    ///
+    /// # Errors
+    /// If the work panicked, or there is no thread to be had.
+    pub async fn blocking_behind<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let (work, outcome) = answering(work);
+        self.block_behind(work).await;
+        outcome.await.map_err(|_| no_end())
+    }
+}
+
+/// Work that says what came of it.
+fn answering<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> (Box<dyn FnOnce() + Send>, oneshot::Receiver<T>) {
+    let (done, outcome) = oneshot::channel();
+    // Who asked may have gone away.
+    (Box::new(move || drop(done.send(work()))), outcome)
+}
+
+fn no_end() -> io::Error {
+    io::Error::other("work on another thread came to no end")
 }
 
 /// Threads of the operating system.
@@ -56,6 +89,22 @@ impl Workers for Threads {
     fn block(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         // What became of the work, it tells by itself.
         Box::pin(async { drop(tokio::task::spawn_blocking(work).await) })
+    }
+
+    fn block_behind(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        let (done, ended) = oneshot::channel::<()>();
+        // A thread of its own: without privileges none gets its old priority back.
+        let started = std::thread::Builder::new().name("behind".to_owned()).spawn(move || {
+            // Where it may not be lowered, it works as others do. Linux keeps a priority for each thread.
+            let _ = rustix::process::setpriority_process(None, BEHIND);
+            work();
+            drop(done);
+        });
+        Box::pin(async move {
+            if started.is_ok() {
+                let _ = ended.await;
+            }
+        })
     }
 
     fn runtime(&self, name: &str, threads: usize) -> io::Result<(Handle, Option<Runtime>)> {

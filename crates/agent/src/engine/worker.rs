@@ -195,10 +195,13 @@ impl Worker {
                     self.run.observe(Fact::StopWanted, now);
                 }
                 self.is_let_go = false;
-                let memory = Arc::make_mut(&mut self.memory);
-                memory.generation = assigned.generation;
-                memory.task.desired_status = memory.task.desired_status.max(assigned.task.desired_status);
-                self.assigned = memory.encode_assigned();
+                // A master that is new to the agent names all of its tasks, and most are as they were.
+                if assigned.generation != self.memory.generation {
+                    let memory = Arc::make_mut(&mut self.memory);
+                    memory.generation = assigned.generation;
+                    memory.task.desired_status = memory.task.desired_status.max(assigned.task.desired_status);
+                    self.assigned = memory.encode_assigned();
+                }
                 if assigned.is_of_before {
                     self.tell_again(&assigned.task);
                 }

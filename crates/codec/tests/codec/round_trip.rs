@@ -1,9 +1,10 @@
 //! Values survive, damage is noticed, nothing panics.
 
 use barque_codec::{
-    FromProto, ProposedEntry, ToProto, decode_entry, decode_snapshot, encode_entry, encode_snapshot,
+    FEATURE_LEVEL, FromProto, ProposedEntry, SnapshotError, ToProto, decode_entry, decode_snapshot,
+    encode_entry, encode_snapshot,
 };
-use barque_model::{PastEvent, Task, Timestamp};
+use barque_model::{Family, PastEvent, Task, TaskDefinitionId, Timestamp};
 use barque_state::{Entry, Rejection, RequestId, StateParts};
 use proptest::prelude::*;
 
@@ -108,4 +109,26 @@ proptest! {
         bytes.push(more);
         prop_assert!(decode_snapshot(&mut bytes.as_slice()).is_err());
     }
+}
+
+/// So large that several threads decode it.
+#[test]
+fn a_large_snapshot_keeps_its_order_and_says_where_it_is_damaged() {
+    const COUNT: u32 = 20_000;
+    let family = Family::new(&"f".repeat(200)).unwrap();
+    let last_revisions =
+        (1..=COUNT).map(|revision| TaskDefinitionId { family: family.clone(), revision }).collect();
+    let parts = StateParts { feature_level: *FEATURE_LEVEL.end(), last_revisions, ..StateParts::default() };
+    let mut bytes = snapshot_bytes(&parts);
+    assert_eq!(decode_snapshot(&mut bytes.as_slice()).unwrap(), parts);
+
+    let middle = bytes.len() / 2;
+    let name = middle + bytes[middle..].windows(2).position(|pair| pair == b"ff").unwrap();
+    bytes[name] = 0xff;
+    let error = decode_snapshot(&mut bytes.as_slice()).unwrap_err();
+    let near_the_middle = u64::from(COUNT / 2 - 100)..u64::from(COUNT / 2 + 100);
+    assert!(
+        matches!(error, SnapshotError::Message { number, .. } if near_the_middle.contains(&number)),
+        "{error}"
+    );
 }

@@ -70,8 +70,8 @@ fn files(dir: &Path, suffix: &str) -> Result<Vec<(u64, PathBuf)>, OpenError> {
 }
 
 fn read<F: FileSystem>(file_system: &F, path: &Path) -> Result<Vec<u8>, OpenError> {
-    let mut bytes = Vec::new();
     let handle = file_system.open(path, Permission::ReadOnly).map_err(OpenError::io(path))?;
+    let mut bytes = Vec::with_capacity(handle.file_size().map_err(OpenError::io(path))?);
     let mut reader = file_system.new_reader(Arc::new(handle)).map_err(OpenError::io(path))?;
     reader.read_to_end(&mut bytes).map_err(OpenError::io(path))?;
     Ok(bytes)

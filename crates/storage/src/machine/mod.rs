@@ -130,7 +130,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let (meta, mut encode) = captured?;
         loop {
             let (snapshots, about) = (Arc::clone(&self.snapshots), meta.clone());
-            let written = self.workers.blocking(move || (snapshots.write(&about, &encode), encode));
+            let written = self.workers.blocking_behind(move || (snapshots.write(&about, &encode), encode));
             let (written, again) = written.await?;
             match written {
                 Err(error) if is_full(&error) => {
