@@ -33,6 +33,10 @@ use authority::Authority;
 use clap::Parser;
 use options::{Command, Options};
 use std::process::ExitCode;
+use tikv_jemallocator::Jemalloc;
+
+#[global_allocator]
+static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
     // Before anything else: the shim may not share its process with a thread.

@@ -77,10 +77,15 @@ async fn work(client: &impl Caller, hours: Hours, first: Instant) -> Result<Vec<
     for number in 0.. {
         let begun = match hours.interval {
             Some(interval) => {
-                sleep_until(due).await;
                 let planned = due;
                 due += interval;
-                planned
+                if planned <= Instant::now() {
+                    planned
+                } else {
+                    // A timer is up to two milliseconds late, and that is not the time of a call.
+                    sleep_until(planned).await;
+                    Instant::now()
+                }
             }
             None => Instant::now(),
         };
@@ -101,4 +106,8 @@ async fn work(client: &impl Caller, hours: Hours, first: Instant) -> Result<Vec<
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+}
+
+pub(crate) fn largest(values: Vec<f64>) -> f64 {
+    values.into_iter().fold(0.0, f64::max)
 }

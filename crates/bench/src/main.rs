@@ -8,6 +8,7 @@ mod api;
 mod control;
 mod decisions;
 mod encryption;
+mod engine;
 mod entries;
 mod fleet;
 mod footprint;
@@ -20,12 +21,15 @@ mod plot;
 mod population;
 mod processes;
 mod restart;
+mod sitting;
 mod start;
+mod swarm;
 mod tasks;
 mod trace;
 
-use clap::{Parser, ValueEnum};
+use clap::{Args, Parser, ValueEnum};
 use measure::Measure;
+use sitting::Sitting;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -34,31 +38,12 @@ use std::process::ExitCode;
 struct Arguments {
     /// What to measure; everything if nothing is named.
     suites: Vec<Suite>,
-    /// Less of it: for a first look.
-    #[arg(long)]
-    quick: bool,
-    /// Other sizes than usual, where a suite has some: instances of `fleet`, tasks of `api` and `footprint`, clients of `writes`.
-    #[arg(long, value_name = "COUNT,..", value_delimiter = ',')]
-    sizes: Vec<u32>,
-    /// Tasks for each instance of `fleet`.
-    #[arg(long, value_name = "COUNT", default_value_t = 2)]
-    tasks_each: u32,
-    /// Silence after which an instance of `fleet` is lost; it sends eight heartbeats in so long.
-    #[arg(long, value_name = "MILLISECONDS", default_value_t = 8000)]
-    lost_after_ms: u64,
-    /// Calls that `api` makes; all if none is named.
-    #[arg(long, value_name = "CALL,..", value_delimiter = ',')]
-    calls: Vec<api::Operation>,
-    /// Folder of the openb trace (Weng et al., 2023): node list, pod list and published results.
-    #[arg(long, value_name = "FOLDER")]
-    trace: Option<PathBuf>,
-    /// The `barque` that is measured; else the one beside this program.
-    #[arg(long, value_name = "PROGRAM")]
-    barque: Option<PathBuf>,
+    #[command(flatten)]
+    wanted: Wanted,
     /// Also write the figures as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Also draw what was measured for several sizes, as SVG.
+    /// Where the figures are drawn, as SVG [default: bench.svg beside this program]
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
 }
@@ -75,7 +60,7 @@ enum Suite {
     Gpu,
     /// Replicated writes and linearizable reads, beside etcd.
     Writes,
-    /// The time without writes after the leader was killed, beside etcd.
+    /// The time without writes after the leader was killed or told to stop, beside etcd and Swarm.
     Failover,
     /// Writes to a master's log, encrypted and not.
     Encryption,
@@ -92,14 +77,26 @@ enum Suite {
 }
 
 /// What is to be measured, and how much of it.
+#[derive(Args)]
 struct Wanted {
-    /// The `barque` that is measured; else the one beside this program.
-    program: Option<PathBuf>,
+    /// Less of it: for a first look.
+    #[arg(long)]
     quick: bool,
+    /// Other sizes than usual: of what grows in `fleet`, tasks of `tasks`, `api` and `footprint`, clients of `writes`.
+    #[arg(long, value_name = "COUNT,..", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
     sizes: Vec<u32>,
-    tasks_each: u32,
-    lost_after_ms: u64,
+    /// What grows in `fleet`.
+    #[arg(long, value_name = "WHAT,..", value_delimiter = ',', default_value = "instances")]
+    growing: Vec<instances::Growing>,
+    /// Calls that `api` makes; all if none is named.
+    #[arg(long, value_name = "CALL,..", value_delimiter = ',')]
     calls: Vec<api::Operation>,
+    /// Folder of the openb trace (Weng et al., 2023): node list, pod list and published results.
+    #[arg(long, value_name = "FOLDER")]
+    trace: Option<PathBuf>,
+    /// The `barque` that is measured; else the one beside this program.
+    #[arg(long = "barque", value_name = "PROGRAM")]
+    program: Option<PathBuf>,
 }
 
 impl Wanted {
@@ -107,67 +104,56 @@ impl Wanted {
     fn sizes(&self, usual: &[u32]) -> Vec<u32> {
         if self.sizes.is_empty() { usual.to_vec() } else { self.sizes.clone() }
     }
+
+    /// Of so many the median counts.
+    const fn rounds(&self) -> usize {
+        if self.quick { 1 } else { 3 }
+    }
 }
 
-type Processes = fn(&Wanted) -> Result<Vec<Measure>, peers::Missing>;
+impl Suite {
+    fn measure(self, wanted: &Wanted) -> Result<Vec<Measure>, peers::Missing> {
+        match self {
+            Self::Placement => Ok(decisions::measure(wanted.quick)),
+            Self::State => Ok(entries::measure(wanted.quick)),
+            Self::Reconcile => Ok(plans::measure(wanted.quick)),
+            Self::Gpu => {
+                let folder = wanted.trace.as_deref().ok_or("no folder is given with --trace")?;
+                trace::measure(folder, wanted.quick).map_err(|error| error.to_string())
+            }
+            Self::Writes => peers::writes(wanted),
+            Self::Failover => peers::failover(wanted),
+            Self::Encryption => encryption::measure(wanted),
+            Self::Start => start::measure(wanted),
+            Self::Footprint => footprint::measure(wanted),
+            Self::Fleet => instances::measure(wanted),
+            Self::Tasks => tasks::measure(wanted),
+            Self::Api => api::measure(wanted),
+        }
+    }
+}
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let is_wanted = |suite| arguments.suites.is_empty() || arguments.suites.contains(&suite);
-    let mut measures: Vec<Measure> = Vec::new();
-    if is_wanted(Suite::Placement) {
-        measures.extend(decisions::measure(arguments.quick));
-    }
-    if is_wanted(Suite::State) {
-        measures.extend(entries::measure(arguments.quick));
-    }
-    if is_wanted(Suite::Reconcile) {
-        measures.extend(plans::measure(arguments.quick));
-    }
-    if is_wanted(Suite::Gpu) {
-        match arguments.trace.as_deref().map(|folder| trace::measure(folder, arguments.quick)) {
-            None => eprintln!("gpu: left out, as no folder is given with --trace"),
-            Some(Ok(replayed)) => measures.extend(replayed),
-            Some(Err(error)) => eprintln!("gpu: left out: {error}"),
-        }
-    }
-    let run = [
-        (Suite::Writes, peers::writes as Processes),
-        (Suite::Failover, peers::failover),
-        (Suite::Encryption, encryption::measure),
-        (Suite::Start, start::measure),
-        (Suite::Footprint, footprint::measure),
-        (Suite::Fleet, instances::measure),
-        (Suite::Tasks, tasks::measure),
-        (Suite::Api, api::measure),
-    ];
-    let Arguments { barque: program, quick, sizes, tasks_each, lost_after_ms, calls, .. } = &arguments;
-    let wanted = Wanted {
-        program: program.clone(),
-        quick: *quick,
-        sizes: sizes.clone(),
-        tasks_each: *tasks_each,
-        lost_after_ms: *lost_after_ms,
-        calls: calls.clone(),
+    let Arguments { suites, wanted, json, plot } = Arguments::parse();
+    let suites = if suites.is_empty() { Suite::value_variants() } else { &suites };
+    let measure = |suite: &Suite| {
+        suite
+            .measure(&wanted)
+            .inspect_err(|missing| eprintln!("{suite:?}: left out: {missing}"))
+            .unwrap_or_default()
     };
-    for (suite, measure) in run.into_iter().filter(|(suite, _)| is_wanted(*suite)) {
-        match measure(&wanted) {
-            Ok(measured) => measures.extend(measured),
-            Err(missing) => eprintln!("{suite:?}: left out: {missing}"),
-        }
-    }
-    print!("{}", measure::table(&measures));
-    let curves = measure::curves(&measures);
-    let files = [
-        (&arguments.json, measure::json(&measures)),
-        (&arguments.plot, if curves.is_empty() { String::new() } else { plot::svg(&curves) }),
-    ];
+    let (sitting, measures) = Sitting::of(|| suites.iter().flat_map(measure).collect::<Vec<_>>());
+    print!("{sitting}\n\n{}", measure::table(&measures));
+    let plot = plot.or_else(|| Some(std::env::current_exe().ok()?.with_file_name("bench.svg")));
     let mut exit = ExitCode::SUCCESS;
-    for (path, text) in files {
-        let Some(path) = path.as_ref().filter(|_| !text.is_empty()) else { continue };
-        if let Err(error) = std::fs::write(path, text) {
-            eprintln!("{}: {error}", path.display());
-            exit = ExitCode::FAILURE;
+    for (path, text) in [(json, measure::json(&sitting, &measures)), (plot, plot::svg(&measures))] {
+        let Some(path) = path else { continue };
+        match std::fs::write(&path, text) {
+            Ok(()) => eprintln!("written: {}", path.display()),
+            Err(error) => {
+                eprintln!("{}: {error}", path.display());
+                exit = ExitCode::FAILURE;
+            }
         }
     }
     exit

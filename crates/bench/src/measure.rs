@@ -1,5 +1,6 @@
 //! A figure, and how figures are shown.
 
+use crate::sitting::Sitting;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -39,6 +40,12 @@ impl Measure {
         Self { size: Some(Size { count: count.into(), of }), ..self }
     }
 
+    /// The value with as many digits as mean something.
+    pub(crate) fn rounded(&self) -> String {
+        let digits = usize::from(self.value < 10.0) + usize::from(self.value < 100.0);
+        format!("{:.digits$}", self.value)
+    }
+
     fn label(&self) -> String {
         match self.size {
             Some(Size { count, of }) => format!("{}, {count} {of}", self.name),
@@ -75,10 +82,10 @@ impl Curve {
 /// What was measured for more than one size, in the order in which it was measured first.
 pub(crate) fn curves(measures: &[Measure]) -> Vec<Curve> {
     let mut curves: Vec<Curve> = Vec::new();
-    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut places: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for measure in measures {
         let Some(Size { count, of }) = measure.size else { continue };
-        let place = *places.entry(&measure.name).or_insert_with(|| {
+        let place = *places.entry((&measure.name, of)).or_insert_with(|| {
             let (name, unit) = (measure.name.clone(), measure.unit);
             curves.push(Curve { name, unit, of, points: Vec::new() });
             curves.len() - 1
@@ -97,11 +104,10 @@ pub(crate) fn table(measures: &[Measure]) -> String {
     let width = measures.iter().map(|measure| measure.label().len()).max().unwrap_or_default();
     let mut text = String::new();
     for measure in measures {
-        let aim = measure.aim.map(|aim| format!("   aim {aim:.0}")).unwrap_or_default();
-        let (label, value, unit) = (measure.label(), measure.value, measure.unit);
-        let digits = if value < 1.0 { 2 } else { usize::from(value < 100.0) };
+        let aim = measure.aim.map(|aim| format!("   aim {aim}")).unwrap_or_default();
+        let (label, value, unit) = (measure.label(), measure.rounded(), measure.unit);
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "{label:width$}  {value:>10.digits$} {unit}{aim}");
+        let _ = writeln!(text, "{label:width$}  {value:>10} {unit}{aim}");
     }
     // More clients are more load, not a larger installation.
     for curve in curves(measures).iter().filter(|curve| curve.of != CLIENTS) {
@@ -112,7 +118,7 @@ pub(crate) fn table(measures: &[Measure]) -> String {
 }
 
 /// For machines.
-pub(crate) fn json(measures: &[Measure]) -> String {
+pub(crate) fn json(sitting: &Sitting, measures: &[Measure]) -> String {
     let each = |measure: &Measure| {
         let mut value =
             json!({ "name": measure.name, "value": measure.value, "unit": measure.unit, "aim": measure.aim });
@@ -122,7 +128,7 @@ pub(crate) fn json(measures: &[Measure]) -> String {
         value
     };
     let measures: Vec<_> = measures.iter().map(each).collect();
-    format!("{:#}\n", json!({ "measures": measures }))
+    format!("{:#}\n", json!({ "sitting": sitting, "measures": measures }))
 }
 
 #[cfg(test)]

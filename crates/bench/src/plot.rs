@@ -1,8 +1,11 @@
-//! Curves as an SVG: one panel for each thing that was measured, both axes logarithmic, so that the slope is the power it grows with.
+//! Figures as an SVG: one panel for each thing that was measured. With several sizes it has curves, both axes logarithmic, so that the
+//! slope is the power they grow with; else bars.
 //!
 //! `what: Barque` and `what: etcd` share a panel. It can be read on light and on dark pages.
 
-use crate::measure::Curve;
+mod bars;
+
+use crate::measure::{CLIENTS, Curve, Measure, curves};
 use std::fmt::Write as _;
 
 const PANELS_OF_ROW: usize = 2;
@@ -66,21 +69,17 @@ impl Axis {
     }
 }
 
-/// All curves, each beside those that it belongs with.
-pub(crate) fn svg(curves: &[Curve]) -> String {
-    let mut panels: Vec<(&str, Vec<(&str, &Curve)>)> = Vec::new();
-    for curve in curves {
-        let (title, name) = curve.name.rsplit_once(": ").unwrap_or((&curve.name, ""));
-        let fits = |(other, lines): &&mut (&str, Vec<(&str, &Curve)>)| {
-            *other == title
-                && lines.len() < LINES_MAX
-                && lines.iter().all(|(_, line)| line.unit == curve.unit)
-        };
-        match panels.iter_mut().find(fits) {
-            Some((_, lines)) => lines.push((name, curve)),
-            None => panels.push((title, vec![(name, curve)])),
-        }
-    }
+/// All figures, each beside those that it belongs with.
+pub(crate) fn svg(measures: &[Measure]) -> String {
+    let curves = curves(measures);
+    // A logarithmic axis has no place for what is always nought.
+    let lines = curves.iter().filter(|curve| curve.slope().is_some());
+    let lines = grouped(lines.map(|curve| (curve.name.as_str(), (curve.unit, curve.of), curve)), LINES_MAX);
+    let single = measures.iter().filter(|measure| curves.iter().all(|curve| curve.name != measure.name));
+    let single =
+        grouped(single.map(|measure| (measure.name.as_str(), measure.unit, measure)), bars::BARS_MAX);
+    let mut panels: Vec<String> = lines.iter().map(|(title, _, lines)| panel(title, lines)).collect();
+    panels.extend(single.iter().map(|(title, unit, bars)| bars::panel(title, unit, bars)));
     #[expect(clippy::cast_precision_loss, reason = "there are some panels")]
     let place = |number: usize| {
         ((number % PANELS_OF_ROW) as f64 * PANEL.0, (number / PANELS_OF_ROW) as f64 * PANEL.1)
@@ -91,12 +90,31 @@ pub(crate) fn svg(curves: &[Curve]) -> String {
          <style>{}</style>\n<rect class=\"page\" width=\"100%\" height=\"100%\"/>\n",
         style()
     );
-    for (number, (title, lines)) in panels.iter().enumerate() {
+    for (number, panel) in panels.iter().enumerate() {
         let (x, y) = place(number);
-        let _ = writeln!(svg, "<g transform=\"translate({x} {y})\">{}</g>", panel(title, lines));
+        let _ = writeln!(svg, "<g transform=\"translate({x} {y})\">{panel}</g>");
     }
     svg.push_str("</svg>\n");
     svg
+}
+
+/// What shares a panel: its title, what all in it have alike, and each with its name.
+type Group<'a, K, T> = (&'a str, K, Vec<(&'a str, T)>);
+
+fn grouped<'a, K: PartialEq, T>(
+    all: impl Iterator<Item = (&'a str, K, T)>,
+    count_max: usize,
+) -> Vec<Group<'a, K, T>> {
+    let mut groups: Vec<Group<'a, K, T>> = Vec::new();
+    for (name, kind, one) in all {
+        let (title, name) = name.rsplit_once(": ").unwrap_or((name, ""));
+        match groups.iter_mut().find(|group| group.0 == title && group.1 == kind && group.2.len() < count_max)
+        {
+            Some((_, _, others)) => others.push((name, one)),
+            None => groups.push((title, kind, vec![(name, one)])),
+        }
+    }
+    groups
 }
 
 fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
@@ -131,6 +149,14 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
         for point in &curve.points {
             let _ = write!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\"/>", x(point.0), y(point.1));
         }
+        if let Some((slope, last)) = curve.slope().zip(curve.points.last()).filter(|_| of != CLIENTS) {
+            let _ = write!(
+                svg,
+                "<text x=\"{}\" y=\"{:.1}\">slope {slope:.2}</text>",
+                right + 4.0,
+                y(last.1) + 4.0
+            );
+        }
         if !name.is_empty() {
             let _ = write!(svg, "<rect x=\"{key}\" y=\"25\" width=\"9\" height=\"9\"/>");
             let _ = write!(svg, "<text x=\"{}\" y=\"34\">{}</text>", key + 13.0, escaped(name));
@@ -162,15 +188,22 @@ mod tests {
 
     #[test]
     fn lines_of_one_kind_share_a_panel() {
-        let curve = |name: &str, unit| Curve {
-            name: name.to_owned(),
-            unit,
-            of: "clients",
-            points: vec![(1.0, 500.0), (256.0, 5_000.0)],
-        };
-        let svg = svg(&[curve("writes: Barque", "/s"), curve("writes: etcd", "/s"), curve("p99", "ms")]);
+        let curve =
+            |name: &str, unit| [1, 256].map(|clients| Measure::new(name, 500.0, unit).with(clients, CLIENTS));
+        let svg =
+            svg(&[curve("writes: Barque", "/s"), curve("writes: etcd", "/s"), curve("p99", "ms")].concat());
         assert_eq!(svg.matches("class=\"title\"").count(), 2, "{svg}");
         assert_eq!(svg.matches("<polyline").count(), 3, "{svg}");
         assert!(svg.contains(">etcd</text>") && svg.contains(">clients</text>"), "{svg}");
+    }
+
+    #[test]
+    fn single_figures_are_bars_as_long_as_they_are_large() {
+        let svg = svg(&[
+            Measure::new("failover: Barque", 500.0, "ms"),
+            Measure::new("failover: etcd", 1000.0, "ms"),
+        ]);
+        assert_eq!(svg.matches("class=\"title\"").count(), 1, "{svg}");
+        assert!(svg.contains("width=\"151.0\"") && svg.contains("width=\"302.0\""), "{svg}");
     }
 }

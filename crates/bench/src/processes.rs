@@ -1,6 +1,9 @@
 //! What processes take, as the kernel counts it.
 
 use crate::peers::Missing;
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::fs;
 use std::path::Path;
 use std::str::FromStr;
@@ -18,6 +21,26 @@ pub(crate) async fn shares(pids: &[u32], lasts: Duration) -> Result<Vec<f64>, Mi
     let took_s = begun.elapsed().as_secs_f64();
     let used = used()?.into_iter().zip(before).map(|(now, before)| now - before);
     Ok(used.map(|used_s| used_s / took_s * 100.0).collect())
+}
+
+/// Sends a signal to a process, unless it has ended.
+pub(crate) fn signal(pid: u32, signal: Signal) -> Result<(), Missing> {
+    // To the kernel 0 means all of our own group.
+    let pid = i32::try_from(pid).ok().filter(|pid| *pid > 0).ok_or("there is no such process")?;
+    match kill(Pid::from_raw(pid), signal) {
+        Ok(()) | Err(Errno::ESRCH) => Ok(()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// One that has ended holds no memory, even if its parent has not asked for it yet.
+pub(crate) fn is_running(pid: u32) -> bool {
+    resident(pid).is_ok()
+}
+
+/// Memory that the largest of these processes holds, in MiB.
+pub(crate) fn resident_max(pids: &[u32]) -> Result<f64, Missing> {
+    pids.iter().try_fold(0.0, |most: f64, pid| Ok(most.max(resident(*pid)?)))
 }
 
 /// Memory that a process holds, in MiB.

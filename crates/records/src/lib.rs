@@ -1,6 +1,6 @@
 //! Keyed records on a disk, beside the log: an ordered map of bytes in sled.
 //!
-//! An agent remembers its tasks in them, a master keeps the tasks that have left the state.
+//! An agent remembers its tasks in them, a master keeps the tasks that have left the state, and what has happened as a [`Series`].
 //!
 //! **Invariants**
 //! - What was written before [`Records::sync`] returned survives a power cut. sled's own flush does not give that: it hands
@@ -12,6 +12,10 @@
 //!
 //! **Not here**: what the records mean, and when they are made durable (`barque-agent`'s checkpoint, `barque-replica`'s
 //! archive); Raft's log, vote and snapshots (`barque-storage`).
+
+mod series;
+
+pub use series::Series;
 
 use barque_seal::{OVERHEAD_BYTES, Sealer};
 use std::fs::File;
@@ -126,7 +130,7 @@ impl Records {
     /// # Errors
     /// If the file is damaged or cannot be read.
     pub fn count<K: AsRef<[u8]>>(&self, range: impl RangeBounds<K>) -> io::Result<usize> {
-        guarded(|| self.db.range(range).keys().try_fold(0, |count, key| key.map(|_| count + 1)))
+        self.sum(range, |_| 1)
     }
 
     /// Makes all that was written durable. Blocks on the disk. A failure is not to be tried again: what the kernel dropped
@@ -137,6 +141,14 @@ impl Records {
     pub fn sync(&self) -> io::Result<()> {
         guarded(|| self.db.flush())?;
         File::open(&self.data)?.sync_data()
+    }
+
+    fn sum<K: AsRef<[u8]>>(
+        &self,
+        range: impl RangeBounds<K>,
+        of: impl Fn(&[u8]) -> usize,
+    ) -> io::Result<usize> {
+        guarded(|| self.db.range(range).keys().try_fold(0, |sum, key| key.map(|key| sum + of(&key))))
     }
 
     fn seal(&self, key: &[u8], value: Vec<u8>) -> Vec<u8> {

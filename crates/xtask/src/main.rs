@@ -140,15 +140,22 @@ fn shapes() -> Step {
 
 /// Its output is the answer, so it goes straight to the terminal.
 fn bench(arguments: &[String]) -> bool {
-    let mut cargo = std::process::Command::new("cargo");
-    cargo.args(["run", "--quiet", "--release", "--package", "barque-bench", "--"]).args(arguments);
-    match cargo.status() {
-        Ok(status) => status.success(),
-        Err(error) => {
-            println!("bench: {error}");
-            false
+    let run = || -> Result<bool, Box<dyn std::error::Error>> {
+        // Both at once: what is measured is never older than the sources, and what they share is built once.
+        let build = ["build", "--release", "--package", "barque", "--package", "barque-bench"];
+        if !std::process::Command::new("cargo").args(build).status()?.success() {
+            return Ok(false);
         }
-    }
+        let target = cargo_metadata::MetadataCommand::new().no_deps().exec()?.target_directory;
+        Ok(std::process::Command::new(target.join("release/barque-bench"))
+            .args(arguments)
+            .status()?
+            .success())
+    };
+    run().unwrap_or_else(|error| {
+        println!("bench: {error}");
+        false
+    })
 }
 
 fn count(record: bool) -> bool {

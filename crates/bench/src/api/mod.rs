@@ -52,7 +52,7 @@ fn said_by_operation(status: Status) -> Missing {
 
 pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
     let (tasks, lasts) =
-        if wanted.quick { (10_000, Duration::from_secs(2)) } else { (100_000, Duration::from_secs(5)) };
+        if wanted.quick { (10_000, Duration::from_secs(1)) } else { (100_000, Duration::from_secs(3)) };
     run(async {
         let tasks = wanted.sizes(&[tasks]).into_iter().max().unwrap_or(tasks);
         let population = Population::start(wanted, tasks).await?;

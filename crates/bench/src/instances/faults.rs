@@ -1,6 +1,6 @@
 //! What becomes of a fleet when something dies.
 
-use super::{Fleet, PATIENCE, PROCESSES};
+use super::{Fleet, LOST_AFTER, PATIENCE, PROCESSES};
 use crate::control::{Control, until};
 use crate::measure::Measure;
 use crate::peers::Missing;
@@ -15,13 +15,13 @@ impl Fleet {
     /// Kills the leader in the middle of a rolling update.
     pub(super) async fn kill_leader(&mut self) -> Result<Vec<Measure>, Missing> {
         let begun = Instant::now();
-        self.redeploy().await?;
         let (control, total) = (&self.control, self.total());
-        until("the update is under way", PATIENCE, async || {
+        // Of many services the first ones may be done before the last one begins.
+        let under_way = until("the update is under way", PATIENCE, async || {
             let status = control.status().await?;
-            Ok(status.running_task_count > total + total / 4 || status.pending_task_count > total / 4)
-        })
-        .await?;
+            Ok(status.running_task_count + status.pending_task_count > total + total / 10)
+        });
+        tokio::try_join!(self.redeploy(), under_way)?;
         let leader = self.masters.leader().await.ok_or("there is no leader")?;
         let mut others = self.masters.addresses();
         others.remove(leader);
@@ -32,7 +32,7 @@ impl Fleet {
         self.until_steady().await?;
         let took_s = begun.elapsed().as_secs_f64();
         // A new leader listens for the whole silence before it calls anybody lost.
-        sleep((self.lost_after * 3 / 2).saturating_sub(killed.elapsed())).await;
+        sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
 
         let said = |status: tonic::Status| status.message().to_owned();
         let lost =

@@ -1,22 +1,29 @@
 //! Thousands of simulated instances on three masters: how fast they join, what they cost while nothing happens, how fast their tasks
 //! start and are replaced, and what becomes of them when the leader dies and when a third of them does.
 //!
-//! Each size has masters and instances of its own, and by default two tasks for each instance.
+//! Each size has masters and instances of its own.
 
 mod faults;
+mod shape;
+
+pub(crate) use shape::Growing;
 
 use crate::Wanted;
 use crate::control::{Control, small, until};
+use crate::load::largest;
 use crate::measure::Measure;
 use crate::peers::{Masters, Missing, run};
-use crate::processes::{resident, shares, used_s};
+use crate::processes::{resident_max, shares, used_s};
 use barque_proto::control::v1::CreateServiceRequest;
+use futures::future::try_join_all;
+use shape::Shape;
 use std::time::Duration;
 use tokio::process::Child;
 use tokio::time::Instant;
 
-/// What ECS lets one service have.
-const TASKS_OF_SERVICE_MAX: u32 = 5_000;
+/// The silence after which an instance is lost. It sends eight heartbeats in so long: one a second, as usual, or one in ten.
+const LOST_AFTER: Duration = Duration::from_secs(8);
+const LOST_AFTER_LONG: Duration = Duration::from_secs(80);
 /// The instances live in so many processes, of which one can be killed.
 const PROCESSES: u32 = 3;
 const FAMILY: &str = "load";
@@ -29,7 +36,6 @@ struct Fleet {
     control: Control,
     instances: Vec<Child>,
     count: u32,
-    lost_after: Duration,
     services: Vec<Service>,
 }
 
@@ -39,53 +45,74 @@ struct Service {
 }
 
 pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
-    let usual: &[u32] = if wanted.quick { &[300] } else { &[1_000, 2_000, 5_000] };
     run(async {
         let mut measures = Vec::new();
-        for count in wanted.sizes(usual) {
-            eprintln!("fleet: {count} instances");
-            let mut fleet = Fleet::start(wanted, count).await?;
-            let mut of_fleet = Vec::new();
-            // What was measured before something went wrong still counts.
-            if let Err(why) = fleet.live(wanted.quick, &mut of_fleet).await {
-                eprintln!("fleet: {count} instances: {why}");
+        for &growing in &wanted.growing {
+            for size in growing.sizes(wanted) {
+                eprintln!("fleet: {size} {}", growing.name());
+                let mut of_fleet = Vec::new();
+                // What was measured before something went wrong still counts.
+                if let Err(why) = live(wanted, growing, size, &mut of_fleet).await {
+                    eprintln!("fleet: {size} {}: {why}", growing.name());
+                }
+                measures.extend(of_fleet.into_iter().map(|measure| measure.with(size, growing.name())));
             }
-            measures.extend(of_fleet.into_iter().map(|measure| measure.with(count, "instances")));
-            drop(fleet.instances);
-            fleet.masters.stop().await?;
         }
         Ok(measures)
     })
 }
 
+async fn live(
+    wanted: &Wanted,
+    growing: Growing,
+    size: u32,
+    measures: &mut Vec<Measure>,
+) -> Result<(), Missing> {
+    let rest = Duration::from_secs(if wanted.quick { 3 } else { 10 });
+    let mut fleet = Fleet::start(wanted, growing.shape(size), LOST_AFTER).await?;
+    let joined = fleet.join().await?;
+    if growing == Growing::Instances {
+        measures.extend(joined);
+        measures.extend(fleet.rest("a heartbeat a second", rest).await?);
+    }
+    fleet.control.register(FAMILY, "", small("any")).await?;
+    measures.extend(fleet.create().await?);
+    if growing == Growing::Tasks {
+        measures.extend(fleet.rest("all tasks running", rest).await?);
+    }
+    measures.extend(fleet.update().await?);
+    measures.push(Measure::new(
+        "memory of the largest master after that",
+        resident_max(&fleet.masters.processes())?,
+        "MiB",
+    ));
+    measures.extend(fleet.kill_leader().await?);
+    measures.push(fleet.lose_a_third().await?);
+    fleet.stop().await?;
+    if growing == Growing::Instances && !wanted.quick {
+        let mut fleet = Fleet::start(wanted, growing.shape(size), LOST_AFTER_LONG).await?;
+        fleet.join().await?;
+        measures.extend(fleet.rest("one in ten seconds", rest).await?);
+        fleet.stop().await?;
+    }
+    Ok(())
+}
+
 impl Fleet {
-    async fn start(wanted: &Wanted, count: u32) -> Result<Self, Missing> {
-        let lost_after_ms = wanted.lost_after_ms.to_string();
+    async fn start(wanted: &Wanted, shape: Shape, lost_after: Duration) -> Result<Self, Missing> {
+        let lost_after_ms = lost_after.as_millis().to_string();
         let options = ["--agents", "0", "--runtime", "sim", "--lost-after-ms", &lost_after_ms];
         let masters = Masters::start_with(wanted.program.clone(), &options).await?;
         let control = Control::connect(&masters.addresses()).await?;
-        let total = count * wanted.tasks_each;
-        let services = (0..total.div_ceil(TASKS_OF_SERVICE_MAX)).map(|number| Service {
-            name: format!("load-{number}"),
-            tasks: (total - number * TASKS_OF_SERVICE_MAX).min(TASKS_OF_SERVICE_MAX),
-        });
-        let services = services.collect();
-        let lost_after = Duration::from_millis(wanted.lost_after_ms);
-        Ok(Self { masters, control, instances: Vec::new(), count, lost_after, services })
+        let services = shape.services().enumerate();
+        let services =
+            services.map(|(number, tasks)| Service { name: format!("load-{number}"), tasks }).collect();
+        Ok(Self { masters, control, instances: Vec::new(), count: shape.instances, services })
     }
 
-    async fn live(&mut self, quick: bool, measures: &mut Vec<Measure>) -> Result<(), Missing> {
-        measures.extend(self.join().await?);
-        measures.extend(self.rest(Duration::from_secs(if quick { 5 } else { 20 })).await?);
-        self.control.register(FAMILY, "", small("any")).await?;
-        measures.extend(self.create().await?);
-        measures.extend(self.update().await?);
-        let masters = self.masters.processes();
-        let memory = masters.iter().map(|pid| resident(*pid)).collect::<Result<Vec<_>, _>>()?;
-        measures.push(Measure::new("largest master: memory", largest(memory), "MiB"));
-        measures.extend(self.kill_leader().await?);
-        measures.push(self.lose_a_third().await?);
-        Ok(())
+    async fn stop(self) -> Result<(), Missing> {
+        drop((self.instances, self.control));
+        self.masters.stop().await
     }
 
     fn total(&self) -> u32 {
@@ -99,9 +126,7 @@ impl Fleet {
 
     async fn join(&mut self) -> Result<Vec<Measure>, Missing> {
         let (begun, used) = (Instant::now(), self.masters_used_s()?);
-        for number in 0..PROCESSES {
-            // Of what cannot be divided, the first ones have one more: the last is the one that will be lost.
-            let count = (self.count + PROCESSES - 1 - number) / PROCESSES;
+        for (number, count) in shape::shares(self.count, PROCESSES).enumerate() {
             self.instances.push(self.masters.simulate(&format!("fleet-{number}"), count)?);
         }
         let (control, count) = (&self.control, self.count);
@@ -118,29 +143,24 @@ impl Fleet {
     }
 
     /// Nothing happens but heartbeats.
-    async fn rest(&self, lasts: Duration) -> Result<Vec<Measure>, Missing> {
-        let mut pids = self.masters.processes();
-        let masters = pids.len();
-        pids.extend(self.instances.iter().filter_map(Child::id));
-        let mut shares = shares(&pids, lasts).await?;
-        let of_instances: f64 = shares.split_off(masters).iter().sum();
+    async fn rest(&self, how: &str, lasts: Duration) -> Result<Vec<Measure>, Missing> {
+        let masters = self.masters.processes();
+        let busiest = largest(shares(&masters, lasts).await?);
         Ok(vec![
-            Measure::new("at rest: share of a core, busiest master", largest(shares), "%"),
-            Measure::new("at rest: share of a core, all instances", of_instances, "%"),
+            Measure::new(format!("busiest master at rest, share of a core: {how}"), busiest, "%"),
+            Measure::new(format!("largest master at rest, memory: {how}"), resident_max(&masters)?, "MiB"),
         ])
     }
 
     async fn create(&self) -> Result<Vec<Measure>, Missing> {
         let (begun, used) = (Instant::now(), self.masters_used_s()?);
-        for service in &self.services {
-            let request = CreateServiceRequest {
-                name: service.name.clone(),
-                task_definition: FAMILY.to_owned(),
-                desired_count: service.tasks,
-                ..CreateServiceRequest::default()
-            };
-            self.control.create_service(request).await?;
-        }
+        let requests = self.services.iter().map(|service| CreateServiceRequest {
+            name: service.name.clone(),
+            task_definition: FAMILY.to_owned(),
+            desired_count: service.tasks,
+            ..CreateServiceRequest::default()
+        });
+        try_join_all(requests.map(|request| self.control.create_service(request))).await?;
         let mut committed = None;
         until("all tasks run", PATIENCE, async || {
             let status = self.control.status().await?;
@@ -155,9 +175,9 @@ impl Fleet {
         let committed_s = committed.map_or(took_s, |after| after.as_secs_f64());
         let each = (self.masters_used_s()? - used) * 1e3 / total;
         Ok(vec![
-            Measure::new("tasks of services: placed and committed", total / committed_s, "/s")
-                .aiming_at(3_000.0),
-            Measure::new("tasks of services: until all are RUNNING", took_s, "s").aiming_at(10.0),
+            Measure::new("tasks: placed and committed", total / committed_s, "/s"),
+            Measure::new("tasks: delivered and reported RUNNING", total / took_s, "/s").aiming_at(3_000.0),
+            Measure::new("services created until all tasks are RUNNING", took_s, "s"),
             Measure::new("processor time of all masters for a task that starts", each, "ms"),
         ])
     }
@@ -175,10 +195,7 @@ impl Fleet {
     }
 
     async fn redeploy(&self) -> Result<(), Missing> {
-        for service in &self.services {
-            self.control.redeploy(&service.name).await?;
-        }
-        Ok(())
+        try_join_all(self.services.iter().map(|service| self.control.redeploy(&service.name))).await.map(drop)
     }
 
     /// Waits until each service has all its tasks, of one deployment.
@@ -192,8 +209,4 @@ impl Fleet {
         }
         Ok(())
     }
-}
-
-fn largest(values: Vec<f64>) -> f64 {
-    values.into_iter().fold(0.0, f64::max)
 }

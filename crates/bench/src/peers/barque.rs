@@ -1,11 +1,13 @@
 //! Three masters, as `barque dev` runs them.
 
 use super::{Missing, PATIENCE, call};
+use crate::processes::signal;
 use barque_proto::control::v1::{
     ChangeTagsRequest, ChangeTagsResponse, GetStatusRequest, GetStatusResponse, ListTagsRequest,
     ListTagsResponse,
 };
 use barque_proto::types::v1::Tag;
+use nix::sys::signal::Signal;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -111,9 +113,7 @@ impl Masters {
 
     /// Ends it as Ctrl-C does, with all containers.
     pub(crate) async fn stop(mut self) -> Result<(), Missing> {
-        let pid = self.dev.id().and_then(|pid| i32::try_from(pid).ok()).ok_or("it has ended by itself")?;
-        let pid = nix::unistd::Pid::from_raw(pid);
-        nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).map_err(|error| error.to_string())?;
+        signal(self.dev.id().ok_or("it has ended by itself")?, Signal::SIGINT)?;
         let ended = tokio::time::timeout(PATIENCE, self.dev.wait()).await;
         ended
             .map_err(|_| format!("it has not ended within {PATIENCE:?}"))?
@@ -184,10 +184,7 @@ impl Masters {
 
     /// `barque dev` starts it again.
     pub(crate) fn kill(&self, member: usize) -> Result<(), Missing> {
-        let masters = self.file().map(|file| file.masters).unwrap_or_default();
-        let pid = masters.get(member).map(|master| master.pid).ok_or("there is no such master")?;
-        let pid = nix::unistd::Pid::from_raw(pid);
-        nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL).map_err(|error| error.to_string())
+        signal(*self.processes().get(member).ok_or("there is no such master")?, Signal::SIGKILL)
     }
 }
 
@@ -205,6 +202,11 @@ pub(super) async fn write(channel: &Channel, value: String) -> Result<(), Status
     let set = vec![Tag { key: "value".into(), value }];
     let request = ChangeTagsRequest { arn: CLUSTER.into(), set, removed: Vec::new() };
     call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.Tags/ChangeTags", request).await.map(drop)
+}
+
+/// The least call there is: gRPC's own question whether a server is well.
+pub(super) async fn ping(channel: &Channel) -> Result<(), Status> {
+    call(channel, "/grpc.health.v1.Health/Check", ()).await
 }
 
 pub(super) async fn read(channel: &Channel) -> Result<(), Status> {

@@ -4,7 +4,7 @@ use super::{CLIENTS, Client, Members, Missing, Peer};
 use crate::Wanted;
 use crate::load::{Caller, Sample, median, saturate};
 use crate::measure::Measure;
-use crate::processes::{used_s, written_kib};
+use crate::processes::{resident_max, used_s, written_kib};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -14,6 +14,8 @@ use std::time::Duration;
 enum Call {
     Write,
     Read,
+    /// Asks for nothing: no call can be faster, with this machine and these clients.
+    Ping,
 }
 
 struct Calling {
@@ -31,6 +33,8 @@ struct Cost {
     processor_us: f64,
     /// What all members wrote to their disks for one call.
     written_kib: f64,
+    /// What the largest member holds afterwards.
+    resident_mib: f64,
 }
 
 impl Caller for Calling {
@@ -38,6 +42,7 @@ impl Caller for Calling {
         let done = match self.call {
             Call::Write => self.client.write(number).await,
             Call::Read => self.client.read().await,
+            Call::Ping => super::barque::ping(&self.client.channel).await,
         };
         self.made.fetch_add(1, Ordering::Relaxed);
         done.map_err(|status| format!("{:?} refused a call: {status}", self.client.peer))
@@ -48,7 +53,7 @@ pub(super) async fn measure(all: &[(Peer, Members); 2], wanted: &Wanted) -> Resu
     let (rounds, lasts) =
         if wanted.quick { (1, Duration::from_secs(2)) } else { (3, Duration::from_secs(4)) };
     let mut measures = Vec::new();
-    for call in [Call::Write, Call::Read] {
+    for (call, goal) in [(Call::Write, ("writes", 2.0)), (Call::Read, ("linearizable reads", 3.0))] {
         for clients in wanted.sizes(&CLIENTS) {
             let mut samples: [Vec<Cost>; 2] = Default::default();
             for round in 0..rounds {
@@ -59,17 +64,26 @@ pub(super) async fn measure(all: &[(Peer, Members); 2], wanted: &Wanted) -> Resu
                     samples[at].push(load(*peer, members, call, clients, lasts).await?);
                 }
             }
-            measures.extend(compared(call, clients, &samples));
+            measures.extend(compared(call, goal, clients, &samples));
+            if matches!(call, Call::Read) {
+                let (peer, members) = &all[0];
+                let rate = load(*peer, members, Call::Ping, clients, lasts).await?.calls.per_second;
+                measures.push(
+                    Measure::new("health checks, which ask no other master", rate, "/s")
+                        .with(clients, "clients"),
+                );
+            }
         }
     }
     Ok(measures)
 }
 
-fn compared(call: Call, clients: u32, [ours, theirs]: &[Vec<Cost>; 2]) -> Vec<Measure> {
-    let (what, aim) = match call {
-        Call::Write => ("writes", 2.0),
-        Call::Read => ("linearizable reads", 3.0),
-    };
+fn compared(
+    call: Call,
+    (what, aim): (&str, f64),
+    clients: u32,
+    [ours, theirs]: &[Vec<Cost>; 2],
+) -> Vec<Measure> {
     let of = |samples: &[Cost], part: fn(&Cost) -> f64| median(samples.iter().map(part).collect());
     let (rate, p50) = (|it: &Cost| it.calls.per_second, |it: &Cost| it.calls.p50_ms);
     let (p99, processor) = (|it: &Cost| it.calls.p99_ms, |it: &Cost| it.processor_us);
@@ -78,17 +92,20 @@ fn compared(call: Call, clients: u32, [ours, theirs]: &[Vec<Cost>; 2]) -> Vec<Me
         Measure::new(format!("{what}: Barque"), of(ours, rate), "/s"),
         Measure::new(format!("{what}: etcd"), of(theirs, rate), "/s"),
         Measure::new(format!("{what}, times etcd"), ratio, "x").aiming_at(aim),
-        Measure::new(format!("{what}: Barque, p50"), of(ours, p50), "ms"),
-        Measure::new(format!("{what}: etcd, p50"), of(theirs, p50), "ms"),
-        Measure::new(format!("{what}: Barque, p99"), of(ours, p99), "ms"),
-        Measure::new(format!("{what}: etcd, p99"), of(theirs, p99), "ms"),
-        Measure::new(format!("{what}: Barque, processor time for one"), of(ours, processor), "us"),
-        Measure::new(format!("{what}: etcd, processor time for one"), of(theirs, processor), "us"),
+        Measure::new(format!("{what}, p50: Barque"), of(ours, p50), "ms"),
+        Measure::new(format!("{what}, p50: etcd"), of(theirs, p50), "ms"),
+        Measure::new(format!("{what}, p99: Barque"), of(ours, p99), "ms"),
+        Measure::new(format!("{what}, p99: etcd"), of(theirs, p99), "ms"),
+        Measure::new(format!("{what}, processor time for one: Barque"), of(ours, processor), "us"),
+        Measure::new(format!("{what}, processor time for one: etcd"), of(theirs, processor), "us"),
     ];
     if matches!(call, Call::Write) {
         let written = |it: &Cost| it.written_kib;
         measures.push(Measure::new("written to disks for one write: Barque", of(ours, written), "KiB"));
         measures.push(Measure::new("written to disks for one write: etcd", of(theirs, written), "KiB"));
+        let resident = |it: &Cost| it.resident_mib;
+        measures.push(Measure::new("memory of the largest member: Barque", of(ours, resident), "MiB"));
+        measures.push(Measure::new("memory of the largest member: etcd", of(theirs, resident), "MiB"));
     }
     measures.into_iter().map(|measure| measure.with(clients, "clients")).collect()
 }
@@ -121,5 +138,6 @@ async fn load(
         calls,
         processor_us: (used_now_s - used_before_s) * 1e6 / made,
         written_kib: (written_now_kib - written_before_kib) / made,
+        resident_mib: resident_max(&pids)?,
     })
 }

@@ -66,19 +66,11 @@ impl Members {
         }
     }
 
-    /// Kills a member on the spot.
-    fn kill(&mut self, member: usize) -> Result<(), Missing> {
-        match self {
-            Self::Barque(masters) => masters.kill(member),
-            Self::Etcd(members) => members.kill(member),
-        }
-    }
-
     /// Starts a killed member again, if nobody else does.
     fn revive(&mut self, member: usize) -> Result<(), Missing> {
         match self {
             Self::Barque(_) => Ok(()),
-            Self::Etcd(members) => members.start(member),
+            Self::Etcd(members) => members.kill(member).and_then(|()| members.start(member)),
         }
     }
 }
@@ -150,9 +142,10 @@ pub(crate) fn failover(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
     })
 }
 
-/// Runs `work` to its end.
+/// Runs `work` to its end, on half of the cores: the others are for whoever is measured.
 pub(crate) fn run<T>(work: impl Future<Output = Result<T, Missing>>) -> Result<T, Missing> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
     runtime.map_err(|error| error.to_string())?.block_on(work)
 }
 

@@ -1,14 +1,14 @@
-//! `barque dev` with one agent, as it begins by itself, with one of the two runtimes.
+//! `barque dev` as it begins by itself, with one of the two runtimes.
 
-use super::engine::{first_process, labelled};
 use crate::Wanted;
 use crate::control::{Control, small};
+use crate::engine::{first_process, labelled};
 use crate::peers::{Masters, Missing};
-use crate::processes::{children, shims};
+use crate::processes::{children, shims, signal};
 use crate::start::{IMAGE, prepare, said};
 use barque_proto::control::v1::CreateServiceRequest;
 use barque_proto::types::v1::{ContainerDefinition, DeploymentConfiguration, LinuxParameters};
-use nix::errno::Errno;
+use nix::sys::signal::Signal;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 use tonic::Status;
@@ -16,14 +16,15 @@ use tonic::Status;
 const FAMILY: &str = "bench";
 
 pub(super) struct Installation {
-    masters: Masters,
+    pub(super) masters: Masters,
+    agents: u32,
     pub(super) control: Control,
     runtime: &'static str,
 }
 
 impl Installation {
-    pub(super) async fn start(wanted: &Wanted, runtime: &'static str) -> Result<Self, Missing> {
-        let arguments = ["--agents", "1", "--runtime", runtime];
+    pub(super) async fn start(wanted: &Wanted, runtime: &'static str, agents: u32) -> Result<Self, Missing> {
+        let arguments = ["--agents", &agents.to_string(), "--runtime", runtime];
         let masters = Masters::start_with(wanted.program.clone(), &arguments).await?;
         if runtime == "oci" {
             prepare(masters.directory())?;
@@ -33,7 +34,7 @@ impl Installation {
         let linux = LinuxParameters { init_process_enabled: Some(true), ..LinuxParameters::default() };
         let container = ContainerDefinition { linux_parameters: Some(linux), ..small(IMAGE) };
         control.register(FAMILY, "host", container).await?;
-        Ok(Self { masters, control, runtime })
+        Ok(Self { masters, agents, control, runtime })
     }
 
     pub(super) async fn create(&self, name: &str, count: u32) -> Result<(), Missing> {
@@ -54,7 +55,8 @@ impl Installation {
     }
 
     pub(super) async fn running(&self, name: &str) -> Result<BTreeSet<String>, Status> {
-        let tasks = self.control.tasks(name, "RUNNING").await?.into_iter().filter_map(|view| view.task);
+        let tasks = self.control.tasks(name, "RUNNING").await?.into_iter();
+        let tasks = tasks.filter(|view| view.connected).filter_map(|view| view.task);
         Ok(tasks.filter(|task| task.last_status == "RUNNING").map(|task| task.id).collect())
     }
 
@@ -69,25 +71,21 @@ impl Installation {
             first_process(task).await?
         };
         let begun = Instant::now();
-        for pid in pids {
-            let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).map_err(|error| error.to_string())?);
-            match nix::sys::signal::kill(pid, nix::sys::signal::SIGKILL) {
-                // Another one took it along.
-                Ok(()) | Err(Errno::ESRCH) => {}
-                Err(error) => return Err(error.to_string()),
-            }
-        }
+        pids.into_iter().try_for_each(|pid| signal(pid, Signal::SIGKILL))?;
         Ok(begun)
     }
 
     /// Ends it with its containers. Those of an Engine stay, for who wants to know why they ended: nobody does here.
     pub(super) async fn stop(self) -> Result<(), Missing> {
-        let owner = self.masters.directory().join("agents/agent-1").display().to_string();
+        let owners = self.masters.directory().join("agents");
         self.masters.stop().await?;
         if self.runtime != "docker" {
             return Ok(());
         }
-        let ended = labelled("dev.barque.owner", &owner).await?;
+        let mut ended = Vec::new();
+        for agent in 1..=self.agents {
+            ended.extend(labelled("dev.barque.owner", &format!("{}/agent-{agent}", owners.display())).await?);
+        }
         let mut arguments = vec!["rm", "--force"];
         arguments.extend(ended.iter().map(String::as_str));
         if ended.is_empty() { Ok(()) } else { said("docker", &arguments).await }

@@ -1,10 +1,11 @@
 //! Services beside Docker Swarm's, on the same Engine and with the same image: how long until all tasks run, how long to replace them one
-//! after the other, and how long a killed container is missed.
+//! after the other, and how long a killed container is missed, and the tasks of a lost machine.
 //!
 //! The containers use the host's network, which costs nobody anything. What runs is read from whoever started it, in the same intervals.
 
 mod barque;
-mod engine;
+mod lost;
+mod plain;
 mod swarm;
 
 use crate::Wanted;
@@ -14,7 +15,7 @@ use crate::measure::Measure;
 use crate::peers::{Missing, run};
 use crate::start::{forget_image, import};
 use barque::Installation;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm::Swarm;
 use tokio::time::Instant;
@@ -24,6 +25,8 @@ const UPDATED: u32 = 10;
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(300), Duration::from_millis(20));
 /// What we want of `oci`: so many times as fast as Swarm.
 const TIMES_SWARM: f64 = 5.0;
+/// What we want of `docker`: so much of what the Engine can do.
+const TIMES_ENGINE: f64 = 0.9;
 
 /// Who runs services. Only one at a time is there.
 enum Orchestrator {
@@ -31,76 +34,120 @@ enum Orchestrator {
     Barque(Box<Installation>),
 }
 
-const ALL: [&str; 3] = ["Swarm", "Barque with docker", "Barque with oci"];
+/// Who starts containers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Starter {
+    Swarm,
+    DockerRun,
+    /// With this runtime.
+    Barque(&'static str),
+}
 
-/// Each figure of each orchestrator, for the rounds.
-type Took = [Vec<(String, Vec<f64>)>; ALL.len()];
+const ALL: [Starter; 4] =
+    [Starter::Swarm, Starter::DockerRun, Starter::Barque("docker"), Starter::Barque("oci")];
+
+/// What is timed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Create(u32),
+    Update,
+    Kill,
+    Lose,
+}
 
 pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
-    let rounds = if wanted.quick { 1 } else { 3 };
-    let counts = wanted.sizes(if wanted.quick { &[10] } else { &[10, 50] });
+    let counts = wanted.sizes(if wanted.quick { &[10] } else { &[10, 50, 100] });
     run(async {
         import().await?;
-        let mut took = Took::default();
-        for round in 0..rounds {
-            for turn in 0..ALL.len() {
-                let at = (turn + round) % ALL.len();
-                let orchestrator = Orchestrator::start(at, wanted).await?;
-                let lived = orchestrator.live(&counts).await;
-                // However it went: the Engine is to be as it was.
-                orchestrator.stop().await?;
-                let lived = lived.unwrap_or_else(|why| {
+        let mut took: BTreeMap<(Step, Starter), Vec<f64>> = BTreeMap::new();
+        for round in 0..wanted.rounds() {
+            for starter in ALL.into_iter().cycle().skip(round).take(ALL.len()) {
+                let note = |(step, took_s)| took.entry((step, starter)).or_default().push(took_s);
+                if let Err(why) = starter.take_turn(wanted, &counts, note).await {
                     // The other rounds still count.
-                    eprintln!("tasks: {}, round {round}: {why}", ALL[at]);
-                    Vec::new()
-                });
-                for (place, (what, took_s)) in lived.into_iter().enumerate() {
-                    match took[at].get_mut(place) {
-                        Some((_, values)) => values.push(took_s),
-                        None => took[at].push((what, vec![took_s])),
-                    }
+                    eprintln!("tasks: {}, round {round}: {why}", starter.name());
                 }
             }
         }
         forget_image().await;
-        Ok(compared(&took))
+        Ok(compared(&took.into_iter().map(|(what, took_s)| (what, median(took_s))).collect()))
     })
 }
 
-fn compared(took: &Took) -> Vec<Measure> {
+fn compared(took: &BTreeMap<(Step, Starter), f64>) -> Vec<Measure> {
     let mut measures = Vec::new();
-    let [swarm, ours @ ..] = took;
-    for (place, (what, theirs)) in swarm.iter().enumerate() {
-        let theirs = median(theirs.clone());
-        measures.push(Measure::new(format!("{what}: {}", ALL[0]), theirs, "s"));
-        for (name, ours) in ALL.iter().skip(1).zip(ours) {
-            let Some((_, values)) = ours.get(place) else { continue };
-            let value = median(values.clone());
-            measures.push(Measure::new(format!("{what}: {name}"), value, "s"));
-            let times = Measure::new(format!("{what}: {name}, times Swarm"), theirs / value, "x");
-            measures.push(if name.ends_with("oci") { times.aiming_at(TIMES_SWARM) } else { times });
-        }
+    for (&(step, starter), &took_s) in took {
+        let what = match step {
+            Step::Create(count) => format!("{count} tasks created until all run"),
+            Step::Update => format!("{UPDATED} tasks replaced one by one"),
+            Step::Kill => "container killed until another one runs".to_owned(),
+            Step::Lose => "machine lost until its tasks run elsewhere".to_owned(),
+        };
+        let name = starter.name();
+        measures.push(Measure::new(format!("{what}: {name}"), took_s, "s"));
+        let (other, aim) = match starter {
+            Starter::Barque("oci") => (Starter::Swarm, TIMES_SWARM),
+            Starter::Barque(_) => (Starter::DockerRun, TIMES_ENGINE),
+            Starter::Swarm | Starter::DockerRun => continue,
+        };
+        measures.extend(took.get(&(step, other)).map(|theirs| {
+            Measure::new(format!("{name}, times {}: {what}", other.name()), theirs / took_s, "x")
+                .aiming_at(aim)
+        }));
     }
     measures
 }
 
-impl Orchestrator {
-    async fn start(at: usize, wanted: &Wanted) -> Result<Self, Missing> {
-        Ok(match at {
-            0 => Self::Swarm(Swarm::start().await?),
-            1 => Self::Barque(Box::new(Installation::start(wanted, "docker").await?)),
-            _ => Self::Barque(Box::new(Installation::start(wanted, "oci").await?)),
-        })
+impl Starter {
+    fn name(self) -> String {
+        match self {
+            Self::Swarm => "Swarm".to_owned(),
+            Self::DockerRun => "docker run".to_owned(),
+            Self::Barque(runtime) => format!("Barque with {runtime}"),
+        }
     }
 
-    async fn live(&self, counts: &[u32]) -> Result<Vec<(String, f64)>, Missing> {
+    async fn take_turn(
+        self,
+        wanted: &Wanted,
+        counts: &[u32],
+        mut note: impl FnMut((Step, f64)),
+    ) -> Result<(), Missing> {
+        let orchestrator = match self {
+            Self::Swarm => Orchestrator::Swarm(Swarm::start().await?),
+            Self::Barque(runtime) => {
+                Orchestrator::Barque(Box::new(Installation::start(wanted, runtime, 1).await?))
+            }
+            Self::DockerRun => {
+                counts.iter().copied().map(Step::Create).zip(plain::start(counts).await?).for_each(note);
+                return Ok(());
+            }
+        };
+        let lived = orchestrator.live(counts).await;
+        // However it went: the Engine is to be as it was.
+        orchestrator.stop().await?;
+        lived?.into_iter().for_each(&mut note);
+        if !wanted.quick {
+            let took_s = if let Self::Barque(runtime) = self {
+                lost::of_barque(wanted, runtime).await
+            } else {
+                lost::of_swarm().await
+            };
+            note((Step::Lose, took_s?));
+        }
+        Ok(())
+    }
+}
+
+impl Orchestrator {
+    async fn live(&self, counts: &[u32]) -> Result<Vec<(Step, f64)>, Missing> {
         let mut took = Vec::new();
         for count in counts {
             let name = format!("bench-{count}");
             let begun = Instant::now();
             self.create(&name, *count).await?;
             self.until(&name, *count, |_| true).await?;
-            took.push((format!("{count} tasks created until all run"), begun.elapsed().as_secs_f64()));
+            took.push((Step::Create(*count), begun.elapsed().as_secs_f64()));
         }
         let name = format!("bench-{UPDATED}");
         if !counts.contains(&UPDATED) {
@@ -111,12 +158,12 @@ impl Orchestrator {
         let begun = Instant::now();
         self.redeploy(&name).await?;
         self.until(&name, UPDATED, |now| now.is_disjoint(&before)).await?;
-        took.push((format!("{UPDATED} tasks replaced one by one"), begun.elapsed().as_secs_f64()));
+        took.push((Step::Update, begun.elapsed().as_secs_f64()));
 
         let before = self.running(&name).await.map_err(crate::control::said)?;
         let begun = self.kill_one(&name).await?;
         self.until(&name, UPDATED, |now| *now != before).await?;
-        took.push(("container killed until another one runs".to_owned(), begun.elapsed().as_secs_f64()));
+        took.push((Step::Kill, begun.elapsed().as_secs_f64()));
         Ok(took)
     }
 

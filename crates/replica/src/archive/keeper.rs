@@ -10,12 +10,12 @@ use super::{ArchiveLimits, ArchivePage, ArchiveSearch, JOBS_MAX, PastEventPage, 
 use crate::clock::Ageing;
 use barque_codec::{FromProto, ToProto};
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, ClusterName, PastEvent, Task, Timestamp};
-use barque_records::Records;
+use barque_records::{Record, Records, Series};
 use barque_seal::Sealer;
 use prost::Message;
 use std::io;
 use std::mem;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -101,17 +101,15 @@ pub(super) struct Keeper {
     ageing: Ageing,
 }
 
-#[derive(Clone)]
 struct Open {
     records: Records,
     /// Tasks in it.
     count: usize,
-    /// Events in it.
-    event_count: usize,
+    events: Series,
     /// Index of the newest entry that was told of: the log is applied again after a restart.
     told_index: u64,
-    /// Calls of the audit trail in it.
-    call_count: usize,
+    /// The audit trail.
+    calls: Series,
     /// Number of the newest.
     last_call: u64,
 }
@@ -291,9 +289,9 @@ fn open_patiently(dir: &Path) -> io::Result<Records> {
 impl Open {
     fn new(records: Records) -> io::Result<Self> {
         let count = records.count(key::of_id(0)..=key::of_id(u128::MAX))?;
-        let (event_count, told_index) = events::known(&records)?;
-        let (call_count, last_call) = calls::known(&records)?;
-        Ok(Self { records, count, event_count, told_index, call_count, last_call })
+        let (events, told_index) = events::open(&records)?;
+        let (calls, last_call) = calls::open(&records)?;
+        Ok(Self { records, count, events, told_index, calls, last_call })
     }
 
     fn keep(&mut self, tasks: &[Arc<Task>]) -> io::Result<()> {
@@ -351,32 +349,9 @@ impl Open {
         let wanted = |value: &[u8]| {
             read(value).filter(|task| task.cluster == search.cluster && (search.wanted)(task)).map(Arc::new)
         };
-        let (tasks, next) = self.descend(&from, end, search.count_max, wanted)?;
+        let (tasks, next) =
+            descend(|keys| self.records.last(keys, CHUNK), &from, end, search.count_max, wanted)?;
         Ok(ArchivePage { tasks, next: next.as_deref().and_then(key::read_place) })
-    }
-
-    /// Goes from the end of a range to its beginning, until enough was found or looked at. Says where to go on.
-    fn descend<T>(
-        &self,
-        from: &[u8],
-        mut end: Vec<u8>,
-        count_max: usize,
-        wanted: impl Fn(&[u8]) -> Option<T>,
-    ) -> io::Result<(Vec<T>, Option<Vec<u8>>)> {
-        let (mut found, mut searched) = (Vec::new(), 0);
-        while from < end.as_slice() {
-            let chunk = self.records.last(from..end.as_slice(), CHUNK)?;
-            for (key, value) in &chunk {
-                searched += 1;
-                found.extend(wanted(value));
-                if found.len() >= count_max || searched >= SEARCHED_MAX {
-                    return Ok((found, Some(key.clone())));
-                }
-            }
-            let Some((last, _)) = chunk.last() else { break };
-            end.clone_from(last);
-        }
-        Ok((found, None))
     }
 
     fn find(&self, cluster: &ClusterName, ids: &RangeInclusive<u128>) -> io::Result<Vec<Arc<Task>>> {
@@ -388,6 +363,31 @@ impl Open {
         }
         Ok(tasks)
     }
+}
+
+/// Goes from the end of a range to its beginning, until enough was found or looked at. Says where to go on. `last` gives
+/// the last records of a range.
+fn descend<T>(
+    last: impl Fn(Range<&[u8]>) -> io::Result<Vec<Record>>,
+    from: &[u8],
+    mut end: Vec<u8>,
+    count_max: usize,
+    wanted: impl Fn(&[u8]) -> Option<T>,
+) -> io::Result<(Vec<T>, Option<Vec<u8>>)> {
+    let (mut found, mut searched) = (Vec::new(), 0);
+    while from < end.as_slice() {
+        let chunk = last(from..end.as_slice())?;
+        for (key, value) in &chunk {
+            searched += 1;
+            found.extend(wanted(value));
+            if found.len() >= count_max || searched >= SEARCHED_MAX {
+                return Ok((found, Some(key.clone())));
+            }
+        }
+        let Some((last, _)) = chunk.last() else { break };
+        end.clone_from(last);
+    }
+    Ok((found, None))
 }
 
 /// A record of a later release may not be readable any more; the others are.

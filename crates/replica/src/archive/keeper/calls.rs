@@ -4,19 +4,18 @@ use super::Open;
 use crate::archive::key::{self, CallPlace};
 use barque_codec::{FromProto, ToProto};
 use barque_model::{ChainedRecord, Timestamp};
-use barque_records::Records;
+use barque_records::{Records, Series};
 use prost::Message;
 use std::io;
 
 const FIRST: CallPlace = (0, Timestamp(0));
 const LAST: CallPlace = (u64::MAX, Timestamp(u64::MAX));
 
-/// How many calls there are, and the number of the newest.
-pub(super) fn known(records: &Records) -> io::Result<(usize, u64)> {
-    let (first, last) = (key::of_call(FIRST), key::of_call(LAST));
-    let newest = records.last(first.as_slice()..=last.as_slice(), 1)?;
-    let place = newest.first().and_then(|(key, _)| key::read_call(key));
-    Ok((records.count(first..=last)?, place.map_or(0, |(number, _)| number)))
+/// The calls, and the number of the newest.
+pub(super) fn open(records: &Records) -> io::Result<(Series, u64)> {
+    let calls = Series::open(records.clone(), key::of_call(FIRST)..=key::of_call(LAST))?;
+    let place = calls.last_key()?.as_deref().and_then(key::read_call);
+    Ok((calls, place.map_or(0, |(number, _)| number)))
 }
 
 impl Open {
@@ -24,12 +23,9 @@ impl Open {
     pub(super) fn keep_calls(&mut self, calls: &[ChainedRecord]) -> io::Result<()> {
         let new = calls.iter().filter(|call| call.number > self.last_call);
         let record = |call: &ChainedRecord| {
-            (key::of_call((call.number, call.record.at)), Some(call.to_proto().encode_to_vec()))
+            (key::of_call((call.number, call.record.at)), call.to_proto().encode_to_vec())
         };
-        let changes: Vec<_> = new.map(record).collect();
-        let added = changes.len();
-        self.records.write(changes)?;
-        self.call_count += added;
+        self.calls.append(&new.map(record).collect::<Vec<_>>())?;
         self.last_call = calls.last().map_or(0, |call| call.number).max(self.last_call);
         Ok(())
     }
@@ -37,20 +33,11 @@ impl Open {
     /// Takes away the oldest, where there are too many or they are too old.
     pub(super) fn trim_calls(&mut self, calls_max: usize, oldest: Timestamp) -> io::Result<()> {
         let is_old = |key: &[u8]| key::read_call(key).is_some_and(|(_, at)| at < oldest);
-        loop {
-            let excess = self.call_count.saturating_sub(calls_max);
-            let over = self.over(key::of_call(FIRST)..=key::of_call(LAST), excess, is_old)?;
-            if over.is_empty() {
-                return Ok(());
-            }
-            self.call_count = self.call_count.saturating_sub(over.len());
-            self.records.write(over.into_iter().map(|key| (key, None)))?;
-        }
+        self.calls.trim(calls_max, is_old)
     }
 
     pub(super) fn calls_after(&self, number: u64, count_max: usize) -> io::Result<Vec<ChainedRecord>> {
-        let (from, last) = (key::of_call((number.saturating_add(1), Timestamp(0))), key::of_call(LAST));
-        let found = self.records.first(from..=last, count_max)?;
+        let found = self.calls.first(&key::of_call((number.saturating_add(1), Timestamp(0))), count_max)?;
         found.iter().map(|(_, value)| read(value)).collect()
     }
 }

@@ -129,7 +129,7 @@ fn an_event_that_is_told_again_after_a_restart_is_one() {
     drop(first);
     let mut second = keeper(&dir, LIMITS);
     second.attempt(|open| open.keep_events(&events(41..=60))).expect("they are kept");
-    assert_eq!(second.opened().expect("it is open").event_count, 60);
+    assert_eq!(second.opened().expect("it is open").events.count(), 60);
     assert_eq!(indexes(&mut second, 58, None, 9), [60, 59, 58]);
     assert_eq!(indexes(&mut second, 0, Some((Timestamp(10), 10, 0)), 2), [9, 8]);
 }
@@ -143,7 +143,7 @@ fn the_oldest_events_go_when_there_are_too_many_or_they_are_too_old() {
     assert_eq!(indexes(&mut keeper, 0, None, 9999), (1401..=1500).rev().collect::<Vec<_>>());
     keeper.limits.kept = Duration::from_secs(60);
     keeper.trim();
-    assert_eq!(keeper.opened().expect("it is open").event_count, 0);
+    assert_eq!(keeper.opened().expect("it is open").events.count(), 0);
     assert!(indexes(&mut keeper, 0, None, 9999).is_empty());
 }
 

@@ -1,0 +1,145 @@
+//! A Docker Swarm of three managers with their usual settings, each on a machine of its own: an Engine that has its own network, mounts
+//! and processes. Whatever they make there goes with them, and the Engine of this machine has no part in it.
+
+use crate::control::until;
+use crate::engine::{docker, get, post};
+use crate::peers::{Missing, PATIENCE};
+use crate::start::said;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+const MEMBERS: usize = 3;
+const LOOK: (Duration, Duration) = (PATIENCE, Duration::from_millis(100));
+
+pub(crate) struct Members {
+    engines: Vec<Child>,
+    /// They outlive an Engine that is killed. The last one is the switch between the others.
+    networks: Vec<Network>,
+    data: TempDir,
+}
+
+impl Members {
+    pub(crate) async fn start_all() -> Result<Self, Missing> {
+        let needs = |why| format!("{why} (it needs root, and on Debian: apt-get install docker.io iproute2)");
+        said("unshare", &["--net", "dockerd", "--version"]).await.map_err(needs)?;
+        let data = tempfile::tempdir().map_err(|error| error.to_string())?;
+        let mut members = Self { engines: Vec::new(), networks: networks().await.map_err(needs)?, data };
+        for member in 0..MEMBERS {
+            let engine = members.engine(member).await?;
+            members.engines.push(engine);
+        }
+        let (sockets, first) = (members.sockets(), address(0));
+        docker(&sockets[0], &["swarm", "init", "--advertise-addr", &first]).await?;
+        let swarm: Value = get(&sockets[0], "/v1.41/swarm").await?;
+        let token = swarm["JoinTokens"]["Manager"].as_str().ok_or("the Swarm has no token")?;
+        for socket in &sockets[1..] {
+            docker(socket, &["swarm", "join", "--token", token, &first]).await?;
+        }
+        Ok(members)
+    }
+
+    /// Where each Engine listens.
+    pub(crate) fn sockets(&self) -> Vec<PathBuf> {
+        (0..MEMBERS).map(|member| self.data.path().join(format!("{member}.sock"))).collect()
+    }
+
+    /// Waits until every member takes writes, and says which one leads.
+    pub(crate) async fn leader(&self) -> Result<usize, Missing> {
+        for socket in self.sockets() {
+            until("a manager of the Swarm takes writes", LOOK, async || Ok(write(&socket).await.is_ok()))
+                .await?;
+        }
+        let nodes: Vec<Value> = get(&self.sockets()[0], "/v1.41/nodes").await?;
+        let leader = nodes.iter().map(|node| &node["ManagerStatus"]).find(|status| status["Leader"] == true);
+        let at = leader.and_then(|status| status["Addr"].as_str()?.split(':').next());
+        (0..MEMBERS)
+            .find(|member| Some(address(*member).as_str()) == at)
+            .ok_or_else(|| "the Swarm has no leader".to_owned())
+    }
+
+    /// Kills an Engine with all that it has started.
+    pub(crate) async fn kill(&mut self, member: usize) -> Result<(), Missing> {
+        self.engines[member].kill().await.map_err(|error| error.to_string())
+    }
+
+    /// Starts a killed one again.
+    pub(crate) async fn revive(&mut self, member: usize) -> Result<(), Missing> {
+        self.engines[member] = self.engine(member).await?;
+        Ok(())
+    }
+
+    async fn engine(&self, member: usize) -> Result<Child, Missing> {
+        let socket = &self.sockets()[member];
+        let mut command = Command::new("nsenter");
+        command.arg(self.networks[member].entry()).args(["unshare", "--pid", "--mount-proc", "--kill-child"]);
+        command.args([
+            "sh",
+            "-c",
+            "mount -t tmpfs run /run && dockerd --data-root \"$0\" --host \"unix://$1\"",
+        ]);
+        command.arg(self.data.path().join(member.to_string())).arg(socket);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+        let engine = command.spawn().map_err(|error| format!("nsenter: {error}"))?;
+        until("an Engine answers", LOOK, async || Ok(get::<Value>(socket, "/version").await.is_ok())).await?;
+        Ok(engine)
+    }
+}
+
+/// The least that a Swarm replicates: a new config.
+pub(crate) async fn write(socket: &Path) -> Result<(), Missing> {
+    let config = json!({ "Name": format!("value-{}", rand::random::<u64>()), "Data": "MA==" });
+    post(socket, "/v1.41/configs/create", &config).await
+}
+
+fn address(member: usize) -> String {
+    format!("192.0.2.{}", member + 1)
+}
+
+async fn networks() -> Result<Vec<Network>, Missing> {
+    let (switch, mut networks) = (Network::new().await?, Vec::new());
+    switch.ip("link add name switch up type bridge").await?;
+    for member in 0..MEMBERS {
+        let network = Network::new().await?;
+        switch.ip(&format!("link add port{member} type veth peer name eth0 netns {}", network.pid)).await?;
+        switch.ip(&format!("link set port{member} master switch up")).await?;
+        network.ip(&format!("address add {}/24 dev eth0", address(member))).await?;
+        network.ip("link set eth0 up").await?;
+        network.ip("link set lo up").await?;
+        networks.push(network);
+    }
+    networks.push(switch);
+    Ok(networks)
+}
+
+/// A network namespace, for as long as a process in it waits for its input to end.
+struct Network {
+    pid: u32,
+    _holder: Child,
+}
+
+impl Network {
+    async fn new() -> Result<Self, Missing> {
+        let holder = Command::new("unshare").args(["--net", "cat"]).stdin(Stdio::piped()).spawn();
+        let holder = holder.map_err(|error| format!("unshare: {error}"))?;
+        let pid = holder.id().ok_or("unshare has ended")?;
+        // Until then it is in the network of this machine, where nothing may be changed.
+        let is_there =
+            async || Ok(std::fs::read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == b"cat\n"));
+        until("a network is made", LOOK, is_there).await?;
+        Ok(Self { pid, _holder: holder })
+    }
+
+    /// The argument that takes `nsenter` there.
+    fn entry(&self) -> String {
+        format!("--net=/proc/{}/ns/net", self.pid)
+    }
+
+    async fn ip(&self, words: &str) -> Result<(), Missing> {
+        let entry = self.entry();
+        said("nsenter", &[entry.as_str(), "ip"].into_iter().chain(words.split(' ')).collect::<Vec<_>>()).await
+    }
+}

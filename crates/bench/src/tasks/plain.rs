@@ -1,0 +1,27 @@
+//! What the Engine can do when nobody stands between: as many `docker run` at once as a service has tasks.
+
+use crate::peers::Missing;
+use crate::start::{IMAGE, said};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// Seconds until each number of containers runs. As those of services, the earlier ones run on meanwhile.
+pub(super) async fn start(counts: &[u32]) -> Result<Vec<f64>, Missing> {
+    let (mut names, mut took_s) = (Vec::new(), Vec::new());
+    for count in counts {
+        let (begun, mut starts) = (Instant::now(), JoinSet::new());
+        for _ in 0..*count {
+            let name = format!("bench-{:x}", rand::random::<u64>());
+            names.push(name.clone());
+            starts.spawn(async move {
+                said("docker", &["run", "--detach", "--init", "--network", "host", "--name", &name, IMAGE])
+                    .await
+            });
+        }
+        let started: Result<(), Missing> = starts.join_all().await.into_iter().collect();
+        took_s.push(started.map(|()| begun.elapsed().as_secs_f64()));
+    }
+    let remove: Vec<&str> = ["rm", "--force"].into_iter().chain(names.iter().map(String::as_str)).collect();
+    said("docker", &remove).await?;
+    took_s.into_iter().collect()
+}
