@@ -5,22 +5,19 @@ use crate::config::Timing;
 use crate::forwarded::Forwarded;
 use crate::hand_over::HandOver;
 use crate::leadership::{LeaderToken, Leadership};
-use crate::state_machine::request_id;
 use crate::transport::Peers;
 use crate::waiting::Progress;
-use barque_buggify::buggify;
 use barque_mutant::{Mutant, is_on};
-use barque_storage::types::{Fate, LeaderId, TypeConfig};
-use barque_storage::{DurableMachine, Halt, LogId, Node, Payload, SnapshotStore, Workers};
+use barque_storage::types::{LeaderId, TypeConfig};
+use barque_storage::{DurableMachine, Halt, LogId, Node, SnapshotStore, Workers};
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::{ClientWriteError, Fatal, LinearizableReadError, RaftError};
+use openraft::errors::{Fatal, LinearizableReadError, RaftError};
 use openraft::{Raft, ReadPolicy};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot::error::TryRecvError;
-use tokio::sync::{Mutex, oneshot, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -41,6 +38,8 @@ pub(crate) struct Core {
     pub(crate) forwarded: parking_lot::Mutex<Forwarded>,
     /// Proposals on their way to another leader: under which leadership, and the command.
     pub(crate) proposals: Batcher<(LeaderId, Bytes), Submission>,
+    /// Proposals on their way into this node's log, its own and forwarded ones.
+    pub(crate) appends: Batcher<(LeaderId, Bytes), Submission>,
     /// Reads that wait to hear how far this node must have applied.
     pub(crate) reads: Batcher<(), u64>,
     /// Calls that outlive whoever made them.
@@ -73,9 +72,6 @@ pub(crate) enum Submission {
     Unknown,
 }
 
-/// What openraft answers about an entry.
-type Written = openraft::raft::ClientWriteResult<TypeConfig>;
-
 /// Why a change of the members was not made.
 pub(crate) enum ChangeFailure {
     /// This node does not lead, or not securely enough yet to change anything: ask again. Who leads, if known.
@@ -85,55 +81,6 @@ pub(crate) enum ChangeFailure {
 }
 
 impl Core {
-    /// Appends a command, if this node leads under exactly this leadership. Answers once it is applied, or will not be.
-    pub(crate) async fn submit(&self, command: Bytes, expected: LeaderId) -> Submission {
-        match self.write(command, expected).await {
-            Some(fate) => fate.await.map_or(Submission::Unknown, |fate| settled(&fate)),
-            None => Submission::Unknown,
-        }
-    }
-
-    /// Appends commands that another node forwarded, but for those that were sent before. Answers once they are in the log.
-    pub(crate) async fn submit_forwarded(&self, commands: Vec<Bytes>, expected: LeaderId) -> Submission {
-        if buggify!(DeniesLeading) {
-            return Submission::Refused(None);
-        }
-        let mut fates = Vec::with_capacity(commands.len());
-        let mut all = None;
-        for command in commands {
-            let request_id = request_id(&command);
-            if self.forwarded.lock().take(expected, request_id, std::time::Instant::now()) {
-                fates.push((request_id, self.write(command, expected).await));
-            } else {
-                all = Some(Submission::Unknown);
-            }
-        }
-        // Raft does one thing after the other: when it has answered this, it has taken or refused what came before.
-        if self.raft.with_raft_state(|_| ()).await.is_err() {
-            return Submission::Unknown;
-        }
-        for (request_id, fate) in fates {
-            let submission = match fate.map(|mut fate| fate.try_recv()) {
-                Some(Ok(fate)) => settled(&fate),
-                Some(Err(TryRecvError::Empty)) => Submission::Taken,
-                Some(Err(TryRecvError::Closed)) | None => Submission::Unknown,
-            };
-            if let Submission::Refused(_) = submission {
-                self.forwarded.lock().give_back(expected, request_id);
-            }
-            let is_like_others = all.is_none_or(|all| all == submission);
-            all = Some(if is_like_others { submission } else { Submission::Unknown });
-        }
-        all.filter(|_| !buggify!(UnsureWhatItTook)).unwrap_or(Submission::Unknown)
-    }
-
-    /// Hands a command to this node's Raft, which answers through the receiver. `None` if it has ended.
-    async fn write(&self, command: Bytes, expected: LeaderId) -> Option<oneshot::Receiver<Written>> {
-        let (responder, fate) = Fate::channel();
-        let request = self.raft.write(Payload(command)).with_leader(expected).responder(responder);
-        request.await.ok().map(|()| fate)
-    }
-
     /// Does something that concerns this leadership, unless it ends meanwhile: who is deposed may never answer.
     pub(crate) async fn under<T>(&self, leader: LeaderId, work: impl Future<Output = T>) -> Option<T> {
         let mut leadership = self.leadership.clone();
@@ -224,18 +171,6 @@ impl Core {
         };
         let valid_until = acknowledged? + self.timing.lease();
         (now < valid_until).then_some(LeaderToken { term: metrics.vote.leader_id.term, valid_until })
-    }
-}
-
-fn settled(fate: &Written) -> Submission {
-    match fate {
-        Ok(_) => Submission::Taken,
-        Err(ClientWriteError::ForwardToLeader(forward)) => Submission::Refused(forward.leader_id),
-        Err(
-            ClientWriteError::LogEntryDiscarded(_)
-            | ClientWriteError::ChangeMembershipError(_)
-            | ClientWriteError::PreconditionFailed(_),
-        ) => Submission::Unknown,
     }
 }
 

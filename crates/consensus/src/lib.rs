@@ -24,6 +24,7 @@
 //! `node` start to end | [`Remains`] what a stopped one has | `operation` propose, read, members, status, word to the leader | [`StateMachine`] | `waiting` for outcomes |
 //! `batch` one call for many | `forwarded` once and not twice | `leadership`, `hand_over` | `slow_disk` hands it over | `transport` gRPC between masters | [`autopilot`] who should vote | `config` | `error`
 
+mod append;
 pub mod autopilot;
 mod batch;
 mod config;

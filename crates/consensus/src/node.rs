@@ -137,6 +137,7 @@ impl<S: StateMachine> Consensus<S> {
             halt,
             forwarded: Mutex::new(Forwarded::new(std::time::Instant::now())),
             proposals: Batcher::default(),
+            appends: Batcher::default(),
             reads: Batcher::default(),
             calls: TaskTracker::new(),
             runtime: handle,

@@ -19,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How often that is said.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
+static ZEROS: [u8; 4096] = [0; 4096];
+
 /// What a file system has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
@@ -164,7 +166,33 @@ impl WriteExt for PatientWriter {
         self.real.truncate(offset)
     }
 
+    /// Fills the room with zeros, too. Where it is only promised, each sync also has to write down that some more of it is used, which
+    /// takes as long again.
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        self.real.allocate(offset, size)
+        self.real.allocate(offset, size)?;
+        let position = self.real.stream_position()?;
+        self.real.seek(SeekFrom::Start(offset as u64))?;
+        // Page by page: what is written at once the kernel keeps as one piece, and goes through all of it at each sync.
+        let filled = (0..size)
+            .step_by(ZEROS.len())
+            .try_for_each(|at| self.real.write_all(&ZEROS[..ZEROS.len().min(size - at)]));
+        self.real.seek(SeekFrom::Start(position))?;
+        filled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn room_that_is_allocated_changes_nothing_of_what_is_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, path) = (ReservedDisk::of(dir.path()), dir.path().join("log"));
+        let mut writer = disk.new_writer(Arc::new(disk.create(&path).unwrap())).unwrap();
+        writer.write_all(b"before").unwrap();
+        writer.allocate(8, 5000).unwrap();
+        writer.write_all(b"after").unwrap();
+        assert_eq!(fs::read(path).unwrap(), [b"beforeafter".as_slice(), &[0; 4997]].concat());
     }
 }
