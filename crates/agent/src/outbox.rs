@@ -51,14 +51,18 @@ struct Batch {
 impl Outbox {
     /// Puts the latest report of a task.
     pub(crate) fn put(&self, task: TaskId, report: TaskReport) {
-        {
-            let mut inner = self.inner.lock();
-            inner.last_version += 1;
-            let version = inner.last_version;
-            inner.reports.insert(task, Entry { report, version });
-            inner.ready.insert(task);
-        }
+        self.put_quietly(task, report);
         self.changed.notify_one();
+    }
+
+    /// The same for one that nobody acts on. It goes with the next other report or heartbeat, and mostly a later one has replaced it by
+    /// then: a task that starts or stops quickly is one entry of the log, not three.
+    pub(crate) fn put_quietly(&self, task: TaskId, report: TaskReport) {
+        let mut inner = self.inner.lock();
+        inner.last_version += 1;
+        let version = inner.last_version;
+        inner.reports.insert(task, Entry { report, version });
+        inner.ready.insert(task);
     }
 
     /// Waits until there may be something to send.
@@ -97,24 +101,24 @@ impl Outbox {
     /// A batch is committed. Answers with the tasks whose end is committed by it.
     pub(crate) fn acknowledged(&self, number: u64) -> Vec<TaskId> {
         let mut ended = Vec::new();
-        {
-            let mut guard = self.inner.lock();
-            let inner = &mut *guard;
-            let Some(batch) = inner.batches.remove(&number) else { return ended };
-            for (task, version) in batch.versions {
-                if inner.reports.get(&task).is_none_or(|entry| entry.version != version) {
-                    continue;
-                }
-                if let Some(entry) = inner.reports.remove(&task)
-                    && entry.report.last_status == TaskStatus::Stopped.as_str()
-                {
-                    ended.push(task);
-                }
-                inner.ready.remove(&task);
-            }
+        let mut guard = self.inner.lock();
+        let inner = &mut *guard;
+        if inner.batches.len() >= BATCHES_MAX {
+            // There will be room for the next batch.
+            self.changed.notify_one();
         }
-        // There may be room for the next batch.
-        self.changed.notify_one();
+        let Some(batch) = inner.batches.remove(&number) else { return ended };
+        for (task, version) in batch.versions {
+            if inner.reports.get(&task).is_none_or(|entry| entry.version != version) {
+                continue;
+            }
+            if let Some(entry) = inner.reports.remove(&task)
+                && entry.report.last_status == TaskStatus::Stopped.as_str()
+            {
+                ended.push(task);
+            }
+            inner.ready.remove(&task);
+        }
         ended
     }
 
@@ -158,6 +162,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
 
     fn report(status: TaskStatus) -> TaskReport {
         TaskReport { last_status: status.as_str().to_owned(), ..TaskReport::default() }
@@ -181,6 +186,16 @@ mod tests {
         outbox.put(TaskId(1), report(TaskStatus::Stopped));
         assert!(outbox.acknowledged(first).is_empty());
         assert_eq!(statuses(outbox.take(Instant::now())), ["STOPPED"]);
+    }
+
+    #[test]
+    fn a_quiet_report_wakes_nobody_and_goes_with_the_next() {
+        let outbox = Outbox::default();
+        outbox.put_quietly(TaskId(1), report(TaskStatus::Pending));
+        assert_eq!(outbox.changed().now_or_never(), None);
+        outbox.put(TaskId(2), report(TaskStatus::Running));
+        assert_eq!(outbox.changed().now_or_never(), Some(()));
+        assert_eq!(statuses(outbox.take(Instant::now())), ["PENDING", "RUNNING"]);
     }
 
     #[test]

@@ -196,7 +196,9 @@ impl Worker {
                 }
                 self.is_let_go = false;
                 // A master that is new to the agent names all of its tasks, and most are as they were.
-                if assigned.generation != self.memory.generation {
+                if assigned.generation != self.memory.generation
+                    || assigned.task.desired_status > self.memory.task.desired_status
+                {
                     let memory = Arc::make_mut(&mut self.memory);
                     memory.generation = assigned.generation;
                     memory.task.desired_status = memory.task.desired_status.max(assigned.task.desired_status);
@@ -292,8 +294,15 @@ impl Worker {
         if self.reported.as_ref() == Some(&report) {
             return;
         }
+        let is_on_its_way = match self.memory.task.desired_status {
+            DesiredStatus::Running => report.last_status < TaskStatus::Running && report.stop_code.is_none(),
+            DesiredStatus::Stopped => report.last_status < TaskStatus::Stopped,
+        };
         // What was committed before a restart need not be told again.
-        if !(report.last_status == TaskStatus::Stopped && self.memory.end_is_committed) {
+        let is_known = report.last_status == TaskStatus::Stopped && self.memory.end_is_committed;
+        if is_on_its_way {
+            self.shared.outbox.put_quietly(self.run.id(), report::to_proto(&report));
+        } else if !is_known {
             self.shared.outbox.put(self.run.id(), report::to_proto(&report));
         }
         self.shared.views.put(TaskView::new(&self.memory, &self.run, report.clone()));

@@ -251,7 +251,7 @@ impl Live<'_> {
                     Ok(None) => Err(lost("the master closed it")),
                     Err(status) => Err(lost(status.message())),
                 },
-                _ = beats.tick() => self.beat(),
+                _ = beats.tick() => self.beat().and_then(|()| self.flush()),
                 Ok(()) = usage.changed() => {
                     let tasks = usage.borrow_and_update().clone();
                     self.say(agent_message::Message::Usage(UsageReport { tasks }))
