@@ -1,7 +1,6 @@
 //! Tells agents who else has part in the task network, so that their machines connect with each other.
 
 use crate::dispatcher::Inner;
-use barque_model::{InstanceStatus, attribute};
 use barque_proto::agent::v1::{TaskNetwork, master_message};
 use barque_state::State;
 use std::net::Ipv4Addr;
@@ -37,9 +36,8 @@ pub(crate) fn last_told(inner: &Inner) -> TaskNetwork {
 
 /// The task network as a state has it.
 fn of(state: &State) -> TaskNetwork {
-    let instances = state.instances().filter(|instance| instance.status != InstanceStatus::Inactive);
-    let addresses = instances.filter_map(|instance| instance.attribute(attribute::ADDRESS)?.parse().ok());
-    let mut machines: Vec<u32> = addresses.map(|address: Ipv4Addr| address.to_bits()).collect();
+    let addresses = state.instance_briefs().filter_map(|instance| instance.address);
+    let mut machines: Vec<u32> = addresses.map(Ipv4Addr::to_bits).collect();
     machines.sort_unstable();
     machines.dedup();
     TaskNetwork { range: state.network().range().to_string(), machines }

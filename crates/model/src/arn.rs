@@ -8,6 +8,7 @@ use crate::id::{
 use crate::tag::Tagged;
 use alloc::format;
 use alloc::string::String;
+use core::fmt::{self, Write as _};
 
 /// The region and account that all names of an installation carry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,26 +20,30 @@ pub struct Scope {
 }
 
 impl Scope {
-    fn arn(&self, resource: &str) -> String {
-        format!("arn:aws:ecs:{}:{}:{resource}", self.region, self.account)
+    fn arn(&self, resource: fmt::Arguments<'_>) -> String {
+        // Room for most at once: lists have a hundred of them.
+        let mut arn = String::with_capacity(128);
+        // Writing to a String cannot fail.
+        let _ = write!(arn, "arn:aws:ecs:{}:{}:{resource}", self.region, self.account);
+        arn
     }
 
     /// `cluster/NAME`.
     #[must_use]
     pub fn cluster(&self, name: &ClusterName) -> String {
-        self.arn(&format!("cluster/{name}"))
+        self.arn(format_args!("cluster/{name}"))
     }
 
     /// `service/CLUSTER/NAME`.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> String {
-        self.arn(&format!("service/{}/{}", key.cluster, key.name))
+        self.arn(format_args!("service/{}/{}", key.cluster, key.name))
     }
 
     /// `capacity-provider/NAME`.
     #[must_use]
     pub fn capacity_provider(&self, name: &CapacityProviderName) -> String {
-        self.arn(&format!("capacity-provider/{name}"))
+        self.arn(format_args!("capacity-provider/{name}"))
     }
 
     /// Reads a capacity provider's name or ARN.
@@ -52,43 +57,43 @@ impl Scope {
     /// `task/CLUSTER/ID`.
     #[must_use]
     pub fn task(&self, cluster: &ClusterName, id: TaskId) -> String {
-        self.arn(&format!("task/{cluster}/{id}"))
+        self.arn(format_args!("task/{cluster}/{id}"))
     }
 
     /// `container-instance/CLUSTER/ID`.
     #[must_use]
     pub fn instance(&self, cluster: &ClusterName, id: InstanceId) -> String {
-        self.arn(&format!("container-instance/{cluster}/{id}"))
+        self.arn(format_args!("container-instance/{cluster}/{id}"))
     }
 
     /// `container/CLUSTER/TASK/ID`; the container's id is derived from its place in the task.
     #[must_use]
     pub fn container(&self, cluster: &ClusterName, task: TaskId, container: &str) -> String {
-        self.arn(&format!("container/{cluster}/{task}/{container}"))
+        self.arn(format_args!("container/{cluster}/{task}/{container}"))
     }
 
     /// `task-definition/FAMILY:REVISION`.
     #[must_use]
     pub fn task_definition(&self, id: &TaskDefinitionId) -> String {
-        self.arn(&format!("task-definition/{id}"))
+        self.arn(format_args!("task-definition/{id}"))
     }
 
     /// `service-deployment/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_deployment(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(&format!("service-deployment/{}/{}/{:019}", key.cluster, key.name, id.0))
+        self.arn(format_args!("service-deployment/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
     /// `service-revision/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_revision(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(&format!("service-revision/{}/{}/{:019}", key.cluster, key.name, id.0))
+        self.arn(format_args!("service-revision/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
     /// `task-set/CLUSTER/SERVICE/ecs-svc/DIGITS`.
     #[must_use]
     pub fn task_set(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(&format!("task-set/{}/{}/{id}", key.cluster, key.name))
+        self.arn(format_args!("task-set/{}/{}/{id}", key.cluster, key.name))
     }
 
     /// Reads the id or the ARN of a task set of this service.
@@ -104,7 +109,7 @@ impl Scope {
     /// The ARN of something that can carry tags.
     #[must_use]
     pub fn tagged(&self, resource: &Tagged) -> String {
-        self.arn(&format!("{resource}"))
+        self.arn(format_args!("{resource}"))
     }
 
     /// Reads the ARN of something that can carry tags.
@@ -112,7 +117,7 @@ impl Scope {
     /// # Errors
     /// `InvalidParameterException` if it is no long ARN of this region and account, or of something without tags.
     pub fn parse_tagged(&self, arn: &str) -> Result<Tagged, Invalid> {
-        let resource = arn.strip_prefix(&self.arn(""));
+        let resource = arn.strip_prefix(&self.arn(format_args!("")));
         resource
             .ok_or_else(|| {
                 Invalid::parameter(format!("Invalid identifier: {arn} is no ARN of this region and account"))

@@ -116,6 +116,35 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<TaskView>, OperationError> {
+        self.list_tasks_as(cluster, filter, page, consistency, |state, task| self.task_view(state, task))
+            .await
+    }
+
+    /// The ARNs of the same tasks.
+    ///
+    /// # Errors
+    /// As [`Operations::list_tasks`].
+    pub async fn list_task_arns(
+        &self,
+        cluster: Option<&str>,
+        filter: &TaskFilter,
+        page: &Page,
+        consistency: Consistency,
+    ) -> Result<Paged<String>, OperationError> {
+        self.list_tasks_as(cluster, filter, page, consistency, |_, task| {
+            self.scope().task(&task.cluster, task.id)
+        })
+        .await
+    }
+
+    async fn list_tasks_as<T>(
+        &self,
+        cluster: Option<&str>,
+        filter: &TaskFilter,
+        page: &Page,
+        consistency: Consistency,
+        show: impl Fn(&State, &Arc<Task>) -> T,
+    ) -> Result<Paged<T>, OperationError> {
         let others = [&filter.service, &filter.family, &filter.instance];
         let is_filtered = others.iter().any(|other| other.is_some()) || filter.launch_type.is_some();
         if filter.started_by.is_some() && is_filtered {
@@ -142,7 +171,7 @@ impl Operations {
                     && filter.launch_type.is_none_or(|launch_type| task.launch_type == launch_type)
             });
             let paged = Paged::cut(wanted, page, |task| task.id.to_string());
-            Ok(paged.map(|task| self.task_view(state, task)))
+            Ok(paged.map(|task| show(state, task)))
         })
         .await
     }
@@ -199,7 +228,7 @@ fn candidates<'s>(
 ) -> Box<dyn Iterator<Item = &'s Arc<Task>> + 's> {
     let is_later = move |task: &&Arc<Task>| after.is_none_or(|after| task.id > after);
     match (service, instance) {
-        (Some(key), _) => Box::new(state.tasks_of_service(key).filter(is_later)),
+        (Some(key), _) => Box::new(state.tasks_of_service_after(key, after)),
         (None, Some(instance)) => Box::new(state.tasks_on(instance).filter(is_later)),
         (None, None) => Box::new(state.tasks_of_after(cluster, after)),
     }

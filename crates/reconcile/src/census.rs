@@ -59,13 +59,13 @@ pub(crate) struct Census<'a> {
 impl<'a> Census<'a> {
     /// Of all tasks.
     pub(crate) fn take(state: &'a State, service: &Service, now: Timestamp) -> Self {
-        Self::of(state, service, state.tasks_of_service(&service.key), now)
+        Self::of(state, service, state.live_tasks_of_service(&service.key), now)
     }
 
     /// Of the tasks of the primary deployment, as if there were no others.
     pub(crate) fn take_apart(state: &'a State, service: &Service, now: Timestamp) -> Self {
         let primary = service.primary().map(|deployment| deployment.id);
-        let tasks = state.tasks_of_service(&service.key).filter(|task| deployment_of(task) == primary);
+        let tasks = state.live_tasks_of_service(&service.key).filter(|task| deployment_of(task) == primary);
         Self::of(state, service, tasks, now)
     }
 
@@ -81,7 +81,7 @@ impl<'a> Census<'a> {
         let mut definitions: BTreeMap<&TaskDefinitionId, Option<&TaskDefinition>> = BTreeMap::new();
         let mut other = |id: &'a TaskDefinitionId| *definitions.entry(id).or_insert_with(|| find(id));
         let mut census = Self { primary, ..Self::default() };
-        for task in tasks.filter(|task| !task.is_stopped()) {
+        for task in tasks {
             let instance = state.instance_of(task).map(AsRef::as_ref);
             // What waits for capacity has no agent to hear of, and is not lost.
             let heard = task.is_waiting() || instance.is_some_and(|instance| instance.connected);

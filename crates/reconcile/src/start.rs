@@ -61,7 +61,7 @@ impl Start {
         // A deployment that stands for itself has the shares for itself too.
         let is_its =
             |task: &Task| service.deployments.iter().any(|known| deployment_of(task) == Some(known.id));
-        for task in state.tasks_of_service(&service.key).filter(|task| !is_going(task)) {
+        for task in state.live_tasks_of_service(&service.key).filter(|task| !is_going(task)) {
             if let Some(provider) = task.capacity_provider.as_ref().filter(|_| is_its(task)) {
                 *present.entry(provider.clone()).or_default() += 1;
             }

@@ -4,8 +4,6 @@ use barque_model::id::{ClusterName, DeploymentId, ServiceKey};
 use barque_model::{OnDisconnect, Resources, TaskStatus};
 use barque_state::State;
 
-use crate::census::deployment_of;
-
 /// `runningCount` and `pendingCount` of a service or deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tally {
@@ -23,11 +21,10 @@ pub fn tally(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) 
     let mut tally = Tally::default();
     let tags = state.service(key).map(|service| service.tags.as_slice()).unwrap_or_default();
     let keeps = OnDisconnect::of(tags) == OnDisconnect::Keep;
-    for task in state.tasks_of_service(key) {
-        let counts = deployment.is_none() || deployment_of(task) == deployment;
-        let is_heard =
-            task.is_waiting() || state.instance_of(task).is_some_and(|instance| instance.connected || keeps);
-        if !counts || !is_heard {
+    let is_heard = |id| state.instance_brief(id).is_some_and(|instance| instance.connected || keeps);
+    for task in state.task_briefs_of(key).filter(|task| task.last_status <= TaskStatus::Running) {
+        // What waits for capacity has no agent to hear of.
+        if deployment.is_some_and(|only| only != task.deployment) || !task.instance.is_none_or(is_heard) {
             continue;
         }
         tally.running += u32::from(task.last_status == TaskStatus::Running);

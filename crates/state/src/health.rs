@@ -17,8 +17,18 @@ pub enum Health {
 /// Judges a RUNNING task. Without its definition, a task that never reported a verdict is taken to have no checks.
 #[must_use]
 pub fn judge(task: &Task, definition: Option<&TaskDefinition>, service: &Service, now: Timestamp) -> Health {
-    let started_at = task.times.started_at.unwrap_or_default();
-    match task.health {
+    judge_by((task.health, task.times.started_at), definition, service, now)
+}
+
+/// The same by all that it takes of the task: its verdict, and when it became RUNNING.
+pub(crate) fn judge_by(
+    (health, started_at): (HealthStatus, Option<Timestamp>),
+    definition: Option<&TaskDefinition>,
+    service: &Service,
+    now: Timestamp,
+) -> Health {
+    let started_at = started_at.unwrap_or_default();
+    match health {
         HealthStatus::Healthy => Health::Well,
         HealthStatus::Unhealthy => {
             let grace_ms = u64::from(service.settings.health_check_grace_period_s) * 1000;
@@ -38,8 +48,12 @@ pub fn judge(task: &Task, definition: Option<&TaskDefinition>, service: &Service
 /// Whether the tasks of a service on an instance count: its agent is heard, or the service keeps them all the same.
 #[must_use]
 pub fn counts(instance: Option<&ContainerInstance>, service: &Service) -> bool {
-    let is_kept = OnDisconnect::of(&service.tags) == OnDisconnect::Keep || is_on(Mutant::SilentIsHealthy);
-    instance.is_some_and(|instance| instance.connected || is_kept)
+    instance.is_some_and(|instance| instance.connected || keeps_silent(service))
+}
+
+/// Whether tasks of a service count whose agents are not heard.
+pub(crate) fn keeps_silent(service: &Service) -> bool {
+    OnDisconnect::of(&service.tags) == OnDisconnect::Keep || is_on(Mutant::SilentIsHealthy)
 }
 
 /// Whether tasks of a definition say themselves how they are.

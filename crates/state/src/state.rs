@@ -20,7 +20,7 @@ use barque_model::{
     AccessKey, AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster,
     ContainerInstance, Failure, LaunchType, Network, NetworkConfiguration, Policy, PolicyName, Revocation,
     SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, SubnetId, Tag, Tagged, Task,
-    TaskDefinition, TaskDefinitionStatus, Timestamp, User, UserName,
+    TaskDefinition, TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
 };
 
 /// Everything that is replicated. Cloning shares all values and copies only the maps.
@@ -337,12 +337,31 @@ impl State {
 
     /// The tasks of a service, STOPPED ones too.
     pub fn tasks_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Task>> {
-        self.tasks.of_service(key)
+        self.tasks_of_service_after(key, None)
+    }
+
+    /// The same in order of their ids, after one.
+    pub fn tasks_of_service_after(
+        &self,
+        key: &ServiceKey,
+        after: Option<TaskId>,
+    ) -> impl Iterator<Item = &Arc<Task>> {
+        self.tasks.of_service(key, after, |_| true)
+    }
+
+    /// The tasks of a service that are not STOPPED.
+    pub fn live_tasks_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Task>> {
+        self.tasks.of_service(key, None, |task| task.last_status != TaskStatus::Stopped)
     }
 
     /// The tasks of a service in a few words each, STOPPED ones too.
     pub fn task_briefs_of(&self, key: &ServiceKey) -> impl Iterator<Item = &TaskBrief> {
-        self.tasks.briefs_of_service(key)
+        self.tasks.briefs_of_service(key).map(|(_, brief)| brief)
+    }
+
+    /// All registered instances in a few words each.
+    pub fn instance_briefs(&self) -> impl Iterator<Item = &InstanceBrief> {
+        self.instances.briefs()
     }
 
     /// An instance in a few words.

@@ -33,7 +33,8 @@ fn document(body: &[u8]) -> Result<Value, ApiError> {
 }
 
 pub(super) fn success(content_type: &'static str, output: &Value) -> Response<Bytes> {
-    respond(StatusCode::OK, content_type, output.to_string().into_bytes())
+    // A value is JSON already: writing it to memory cannot fail.
+    respond(StatusCode::OK, content_type, serde_json::to_vec(output).unwrap_or_default())
 }
 
 pub(super) fn failure(content_type: &'static str, error: &ApiError) -> Response<Bytes> {

@@ -80,7 +80,7 @@ pub(crate) fn retire(plan: &mut Plan, (state, service): (&State, &Service), lost
     let told = plan.tasks_told_to_stop();
     let given_up: BTreeSet<TaskId> = lost.iter().map(|task| task.id).filter(|id| told.contains(id)).collect();
     let mut holding: BTreeSet<DeploymentId> = BTreeSet::new();
-    for task in state.tasks_of_service(&service.key) {
+    for task in state.live_tasks_of_service(&service.key) {
         if blocks_end(state, task) && !given_up.contains(&task.id) {
             holding.extend(deployment_of(task));
         }

@@ -1,8 +1,11 @@
-//! What whoever looks through a thousand services at rest wants to know of their tasks and instances. It lies together, so that
-//! nothing else need be read.
+//! What whoever looks through a thousand services, or through one of thousands of tasks, wants to know of their tasks and instances.
+//! It lies together, so that nothing else need be read.
 
 use barque_model::id::{DeploymentId, InstanceId};
-use barque_model::{ContainerInstance, DesiredStatus, HealthStatus, SubnetId, Task, TaskStatus, Timestamp};
+use barque_model::{
+    ContainerInstance, DesiredStatus, HealthStatus, SubnetId, Task, TaskStatus, Timestamp, attribute,
+};
+use core::net::Ipv4Addr;
 
 /// A task of a service in a few words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +28,7 @@ pub struct TaskBrief {
 
 impl TaskBrief {
     /// `None` if it belongs to no service.
-    pub(super) fn of(task: &Task) -> Option<Self> {
+    pub(crate) fn of(task: &Task) -> Option<Self> {
         Some(Self {
             instance: task.instance,
             deployment: task.service.as_ref()?.1,
@@ -43,13 +46,22 @@ impl TaskBrief {
 pub struct InstanceBrief {
     /// Whether new tasks may be placed on it: ACTIVE, connected and with room on its disks.
     pub takes_tasks: bool,
+    /// Whether its agent is heard.
+    pub connected: bool,
+    /// Where other machines reach it.
+    pub address: Option<Ipv4Addr>,
     /// Stands for its availability zone: see [`zone_number`].
     pub zone: u64,
 }
 
 impl InstanceBrief {
     pub(super) fn of(instance: &ContainerInstance) -> Self {
-        Self { takes_tasks: instance.takes_tasks(), zone: zone_number(instance.zone()) }
+        Self {
+            takes_tasks: instance.takes_tasks(),
+            connected: instance.connected,
+            address: instance.attribute(attribute::ADDRESS).and_then(|address| address.parse().ok()),
+            zone: zone_number(instance.zone()),
+        }
     }
 }
 

@@ -47,6 +47,10 @@ impl Instances {
         self.briefs.get(&id)
     }
 
+    pub(crate) fn briefs(&self) -> impl Iterator<Item = &InstanceBrief> {
+        self.briefs.values()
+    }
+
     /// A deregistered one.
     pub(crate) fn former(&self, id: InstanceId) -> Option<&Arc<ContainerInstance>> {
         self.former.get(&id)

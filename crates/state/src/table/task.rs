@@ -126,13 +126,23 @@ impl Tasks {
         self.assigned.get(&instance).into_iter().flatten().map(|(id, generation)| (*id, *generation))
     }
 
-    pub(crate) fn of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Task>> {
-        let briefs = self.service_tasks(key).map(|tasks| &tasks.briefs);
-        briefs.into_iter().flatten().filter_map(|(id, _)| self.by_id.get(id))
+    /// Those of a service after an id that are `wanted`. The others are not read.
+    pub(crate) fn of_service(
+        &self,
+        key: &ServiceKey,
+        after: Option<TaskId>,
+        wanted: impl Fn(&TaskBrief) -> bool,
+    ) -> impl Iterator<Item = &Arc<Task>> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let briefs = self
+            .service_tasks(key)
+            .into_iter()
+            .flat_map(move |tasks| tasks.briefs.range((start, Bound::Unbounded)));
+        briefs.filter(move |(_, brief)| wanted(brief)).filter_map(|(id, _)| self.by_id.get(id))
     }
 
-    pub(crate) fn briefs_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &TaskBrief> {
-        self.service_tasks(key).into_iter().flat_map(|tasks| tasks.briefs.values())
+    pub(crate) fn briefs_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = (&TaskId, &TaskBrief)> {
+        self.service_tasks(key).into_iter().flat_map(|tasks| &tasks.briefs)
     }
 
     pub(crate) fn counts_of_service(&self, key: &ServiceKey) -> ServiceCounts {

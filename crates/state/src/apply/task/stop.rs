@@ -6,15 +6,17 @@ use crate::apply::{Change, task_ref};
 use crate::command::StopTasks;
 use crate::entry::Output;
 use crate::event::Event;
-use crate::health::{Health, counts, judge};
+use crate::health::{Health, judge_by, keeps_silent};
 use crate::rejection::Rejection;
 use crate::state::State;
-use crate::table::service_key;
+use crate::table::{TaskBrief, service_key};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, ServiceKey};
-use barque_model::{DeploymentController, DesiredStatus, Service, ServiceStatus, StopCode, Task, TaskStatus};
+use barque_model::{
+    DeploymentController, DesiredStatus, Service, ServiceStatus, StopCode, Task, TaskDefinition, TaskStatus,
+};
 use barque_mutant::{Mutant, is_on};
 
 /// A task that should stop keeps its room and its ports until its agent says that it has. One that waits for capacity has
@@ -70,15 +72,13 @@ impl Reserves {
     /// Takes a task out, if its service has a healthy one too many or does not need it: the lower bound of
     /// `minimumHealthyPercent` holds whoever decided, and however stale his view was.
     fn spare(&mut self, state: &State, task: &Task) -> Result<(), Rejection> {
-        let Some(key) = service_key(task) else { return Ok(()) };
+        let Some((key, brief)) = service_key(task).zip(TaskBrief::of(task)) else { return Ok(()) };
         let active = state.services.get(&key).filter(|service| service.status == ServiceStatus::Active);
-        let Some(service) = active.filter(|service| is_well(state, service, task)) else { return Ok(()) };
-        let deployment_of = |task: &Task| task.service.as_ref().map(|(_, deployment)| *deployment);
-        let task_set = deployment_of(task).filter(|_| has_counts_of_its_own(service));
-        let reserve = self.0.entry((key, task_set)).or_insert_with_key(|(key, task_set)| {
-            let tasks = state.tasks.of_service(key);
-            let tasks = tasks.filter(|task| task_set.is_none() || deployment_of(task) == *task_set);
-            let healthy = tasks.filter(|task| is_well(state, service, task)).count();
+        let served = active.filter(|service| is_well(state, service, &brief, definition_of(state, task)));
+        let Some(service) = served else { return Ok(()) };
+        let task_set = Some(brief.deployment).filter(|_| has_counts_of_its_own(service));
+        let reserve = self.0.entry((key, task_set)).or_insert_with(|| {
+            let healthy = count_well(state, service, task_set);
             let desired = task_set.map_or(service.desired_count, |id| {
                 let found = service.deployments.iter().find(|deployment| deployment.id == id);
                 found.map_or(0, |deployment| deployment.desired_count)
@@ -101,12 +101,29 @@ fn has_counts_of_its_own(service: &Service) -> bool {
     service.controller == DeploymentController::External || service.apart().is_some()
 }
 
+/// How many tasks of a service serve, or of one of its deployments. There may be thousands, and each command of a deployment asks: of
+/// each deployment one task is read, for the definition that all of them have.
+fn count_well(state: &State, service: &Service, only: Option<DeploymentId>) -> usize {
+    let mut definitions = BTreeMap::new();
+    let tasks = state.tasks.briefs_of_service(&service.key);
+    let tasks = tasks.filter(|(_, task)| only.is_none_or(|only| task.deployment == only));
+    let well = tasks.filter(|(id, task)| {
+        let definition =
+            definitions.entry(task.deployment).or_insert_with(|| definition_of(state, state.task(**id)?));
+        is_well(state, service, task, *definition)
+    });
+    well.count()
+}
+
+fn definition_of<'s>(state: &'s State, task: &Task) -> Option<&'s TaskDefinition> {
+    state.task_definition(&task.definition).map(AsRef::as_ref)
+}
+
 /// Whether a task serves, as far as anybody knows.
-fn is_well(state: &State, service: &Service, task: &Task) -> bool {
-    let runs = task.last_status == TaskStatus::Running && task.desired_status == DesiredStatus::Running;
-    if !runs || !counts(state.instance_of(task).map(AsRef::as_ref), service) {
-        return false;
-    }
-    let definition = state.task_definition(&task.definition).map(AsRef::as_ref);
-    judge(task, definition, service, state.now) == Health::Well
+fn is_well(state: &State, service: &Service, task: &TaskBrief, definition: Option<&TaskDefinition>) -> bool {
+    let instance = || state.instance_brief(task.instance?);
+    task.last_status == TaskStatus::Running
+        && task.desired_status == DesiredStatus::Running
+        && instance().is_some_and(|instance| instance.connected || keeps_silent(service))
+        && judge_by((task.health, task.started_at), definition, service, state.now) == Health::Well
 }

@@ -45,12 +45,9 @@ async fn run(ecs: &Ecs, input: ListTasksRequest, _caller: Caller) -> Result<List
     let page = page(input.max_results, input.next_token, 100)?;
     let page = if never { Page { limit: 1, ..page } } else { page };
     let cluster = input.cluster.as_deref();
-    let paged = ecs.operations.list_tasks(cluster, &filter, &page, Consistency::Linearizable).await?;
+    let paged = ecs.operations.list_task_arns(cluster, &filter, &page, Consistency::Linearizable).await?;
     if never {
         return Ok(ListTasksResponse { task_arns: Some(Vec::new()), next_token: None });
     }
-    Ok(ListTasksResponse {
-        task_arns: Some(paged.items.into_iter().map(|view| view.arn).collect()),
-        next_token: paged.next,
-    })
+    Ok(ListTasksResponse { task_arns: Some(paged.items), next_token: paged.next })
 }
