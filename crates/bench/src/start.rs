@@ -8,7 +8,7 @@ mod runc;
 use crate::Wanted;
 use crate::load::median;
 use crate::measure::Measure;
-use crate::peers::{Missing, beside_this, run};
+use crate::peers::{Missing, PATIENCE, beside_this, run};
 use barque_runtime::docker::{DockerConfig, DockerRuntime};
 use barque_runtime::image::{ImageFile, ImageRecipe, ImageStore};
 use barque_runtime::oci::{OciConfig, OciRuntime};
@@ -21,12 +21,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// Containers that are being started at once.
 const AT_ONCE: usize = 4;
-/// The image of all containers that are measured.
-pub(crate) const IMAGE: &str = "barque.local/bench:1";
+/// The image of all containers that are measured. Swarm and agents ask its registry before they take what the Engine has: this one
+/// refuses at once, where a name would cost seconds until no name server knows it.
+pub(crate) const IMAGE: &str = "127.0.0.1:1/bench:1";
 /// What we want: so many times the rate of a Docker Engine.
 const TIMES_ENGINE: f64 = 5.0;
 
@@ -220,7 +221,9 @@ impl Starter {
 pub(crate) async fn said(program: &str, arguments: &[&str]) -> Result<(), Missing> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let output = command.output().await.map_err(|error| format!("cannot run {program}: {error}"))?;
+    let output = timeout(PATIENCE, command.kill_on_drop(true).output()).await;
+    let output = output.map_err(|_| format!("{program} has not ended within {PATIENCE:?}"))?;
+    let output = output.map_err(|error| format!("cannot run {program}: {error}"))?;
     if output.status.success() {
         return Ok(());
     }

@@ -22,7 +22,7 @@
 //!
 //! # Map
 //! `node` start to end | [`Remains`] what a stopped one has | `operation` propose, read, members, status, word to the leader | [`StateMachine`] | `waiting` for outcomes |
-//! `batch` one call for many | `forwarded` once and not twice | `leadership`, `hand_over` | `slow_disk` hands it over | `transport` gRPC between masters | [`autopilot`] who should vote | `config` | `error`
+//! `batch` one call for many | `append` in rounds | `forwarded` once and not twice | `leadership`, `hand_over` | `slow_disk` hands it over | `transport` gRPC between masters | [`autopilot`] who should vote | `config` | `error`
 
 mod append;
 pub mod autopilot;

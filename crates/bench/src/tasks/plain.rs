@@ -21,7 +21,9 @@ pub(super) async fn start(counts: &[u32]) -> Result<Vec<f64>, Missing> {
         let started: Result<(), Missing> = starts.join_all().await.into_iter().collect();
         took_s.push(started.map(|()| begun.elapsed().as_secs_f64()));
     }
-    let remove: Vec<&str> = ["rm", "--force"].into_iter().chain(names.iter().map(String::as_str)).collect();
-    said("docker", &remove).await?;
+    // One by one: Engine 20.10 can hang for good when it is to kill fifty at once.
+    for name in &names {
+        said("docker", &["rm", "--force", name]).await?;
+    }
     took_s.into_iter().collect()
 }

@@ -1,5 +1,5 @@
 //! Docker Swarm on one machine, as its documentation begins one, with nothing that would slow it down: no delay before a restart, no
-//! question to a registry.
+//! wait for a registry.
 
 use crate::engine::{self, docker};
 use crate::peers::Missing;
