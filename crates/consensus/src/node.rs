@@ -125,7 +125,7 @@ impl<S: StateMachine> Consensus<S> {
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
         running.spawn(leadership::publish(raft.server_metrics(), leadership_sender));
         running.spawn(watch_for_halt(raft.clone(), log, halt.clone()));
-        let core = Core {
+        let core = Arc::new(Core {
             raft,
             node_id,
             cluster_id: config.cluster_id.parse().map_err(|_| StartError::Config("cluster id".to_owned()))?,
@@ -146,8 +146,7 @@ impl<S: StateMachine> Consensus<S> {
             changing: tokio::sync::Mutex::default(),
             listener: OnceLock::new(),
             listening,
-        };
-        let core = Arc::new(core);
+        });
         running.spawn(slow_disk::watch(Arc::clone(&core)));
         Ok(Self { core, waiting, running })
     }
