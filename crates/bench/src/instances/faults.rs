@@ -1,10 +1,11 @@
 //! What becomes of a fleet when something dies.
 
 use super::{Fleet, LOST_AFTER, PATIENCE, PROCESSES};
-use crate::control::{Control, until};
+use crate::control::{Control, said, until};
 use crate::measure::Measure;
 use crate::peers::Missing;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -29,14 +30,18 @@ impl Fleet {
         self.masters.kill(leader)?;
         let killed = Instant::now();
         self.control = others;
-        self.until_steady().await?;
-        let took_s = begun.elapsed().as_secs_f64();
-        // A new leader listens for the whole silence before it calls anybody lost.
-        sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
-
-        let said = |status: tonic::Status| status.message().to_owned();
-        let lost =
-            self.count.saturating_sub(self.control.status().await.map_err(said)?.connected_instance_count);
+        let updated = async {
+            self.until_steady().await?;
+            let took_s = begun.elapsed().as_secs_f64();
+            // A new leader listens for the whole silence before it calls anybody lost.
+            sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
+            Ok::<_, Missing>(took_s)
+        };
+        let mut lost = 0;
+        let took_s = tokio::select! {
+            took_s = updated => took_s?,
+            never = self.count_lost(&mut lost) => match never {},
+        };
         let mut in_vain: BTreeMap<String, u32> = BTreeMap::new();
         for service in &self.services {
             let view = self.control.service(&service.name).await.map_err(said)?;
@@ -60,6 +65,16 @@ impl Fleet {
             )
             .aiming_at(0.0),
         ])
+    }
+
+    /// Keeps the most instances that are called lost at a time: by the end of an update they are back.
+    async fn count_lost(&self, most: &mut u32) -> Infallible {
+        loop {
+            if let Ok(status) = self.control.status().await {
+                *most = self.count.saturating_sub(status.connected_instance_count).max(*most);
+            }
+            sleep(LOOK).await;
+        }
     }
 
     /// Kills a third of the instances, and waits until all tasks run on the others.
