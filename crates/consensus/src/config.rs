@@ -32,6 +32,11 @@ impl Timing {
         }
     }
 
+    /// No follower stands for election after a shorter silence.
+    pub fn election_timeout_min(self) -> Duration {
+        3 * self.heartbeat()
+    }
+
     /// A follower stands for election after a silence between half of this and this.
     pub fn election_timeout_max(self) -> Duration {
         6 * self.heartbeat()
@@ -112,12 +117,11 @@ impl ConsensusConfig {
         let sooner = self.snapshot_every_entries / 4 * (self.node_id % 256) / 256;
         let snapshot_every =
             (self.snapshot_every_entries - sooner).div_ceil(if buggify!(SnapshotsOften) { 8 } else { 1 });
-        let election_timeout_max = millis(self.timing.election_timeout_max());
         let config = Config {
             cluster_name: self.cluster_id.clone(),
             heartbeat_interval: millis(self.timing.heartbeat()),
-            election_timeout_min: election_timeout_max / 2,
-            election_timeout_max,
+            election_timeout_min: millis(self.timing.election_timeout_min()),
+            election_timeout_max: millis(self.timing.election_timeout_max()),
             max_payload_entries: 1024,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
             max_in_snapshot_log_to_keep: self.log_entries_kept,

@@ -35,11 +35,13 @@ mod hand_over;
 mod leadership;
 mod node;
 mod operation;
+mod pulse;
 mod remains;
 mod slow_disk;
 mod state_machine;
 mod transport;
 mod waiting;
+mod witness;
 
 pub use barque_storage::{Encode, Halt, Node, OpenError};
 pub use config::{ConsensusConfig, PAYLOAD_BYTES_MAX, Timing};

@@ -7,10 +7,10 @@ use crate::error::{MembershipError, StartError};
 use crate::forwarded::Forwarded;
 use crate::hand_over::HandOver;
 use crate::leadership::{self, LeaderToken, Leadership};
-use crate::slow_disk;
 use crate::state_machine::{Applier, StateMachine};
 use crate::transport::{Network, Peers, RaftServer, raft_server};
 use crate::waiting::{Progress, Waiting};
+use crate::{pulse, slow_disk};
 use barque_identity::{Clients, Connection, Role};
 use barque_mutant::{Mutant, is_on};
 use barque_storage::types::TypeConfig;
@@ -147,7 +147,7 @@ impl<S: StateMachine> Consensus<S> {
             listener: OnceLock::new(),
             listening,
         });
-        running.spawn(slow_disk::watch(Arc::clone(&core)));
+        running.keep_time(&core);
         Ok(Self { core, waiting, running })
     }
 
@@ -276,6 +276,12 @@ impl<S: StateMachine> Clone for Consensus<S> {
 }
 
 impl Running {
+    fn keep_time(&self, core: &Arc<Core>) {
+        let slow = Arc::default();
+        self.spawn(slow_disk::hand_over(Arc::clone(core), Arc::clone(&slow)));
+        self.spawn(pulse::keep(Arc::clone(core), slow));
+    }
+
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.lock().spawn_on(task, &self.handle);
     }

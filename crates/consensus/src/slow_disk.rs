@@ -4,11 +4,12 @@
 //! all slow change nothing: nobody would lead better.
 
 use crate::core::Core;
-use crate::operation::status::status;
 use barque_buggify::buggify;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// Behind another disk for so many beats, a disk is late: followers would stand for election after as many without a leader.
 const LATE_AFTER_BEATS: usize = 3;
@@ -17,23 +18,14 @@ const SLOW_AFTER_BEATS: u32 = 20;
 /// After a hand-over it does not hand over again for so long, should the others bring leadership back.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// Looks at each heartbeat, until the node ends.
-pub(crate) async fn watch(core: Arc<Core>) {
-    let mut lag = Lag::default();
+/// Hands over when it is told that the disk is `slow`, until the node ends.
+pub(crate) async fn hand_over(core: Arc<Core>, slow: Arc<Notify>) {
     loop {
-        tokio::time::sleep(core.timing.heartbeat()).await;
-        let Some((own, others)) = on_disk(&core) else {
-            lag = Lag::default();
-            continue;
-        };
-        if !lag.is_slow(own, others) && !buggify!(HandsOver) {
-            continue;
-        }
+        slow.notified().await;
         tracing::warn!("the disk of this leader is slower than another master's, who is asked to lead");
         if core.transfer_leadership(None).await.is_err() {
             tracing::warn!("nobody took over; this master leads on with its slow disk");
         }
-        lag = Lag::default();
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -43,21 +35,33 @@ fn on_disk(core: &Core) -> Option<(u64, u64)> {
     if !core.leadership.borrow().is_local {
         return None;
     }
-    let status = status(core);
-    let has = |id: &u64| status.replicated_index.get(id).copied().flatten().unwrap_or(0);
-    let others = status.voters.iter().filter(|id| **id != core.node_id).map(has).max()?;
-    Some((has(&core.node_id), others))
+    let metrics = core.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let replicated = metrics.replication.as_ref()?;
+    let has = |id: u64| replicated.get(&id).copied().flatten().map_or(0, |last| last.index);
+    let voters = metrics.membership_config.membership().voter_ids();
+    let others = voters.filter(|id| *id != core.node_id).map(has).max()?;
+    Some((has(core.node_id), others))
 }
 
 /// How far a disk is behind others.
 #[derive(Debug, Default)]
-struct Lag {
+pub(crate) struct Lag {
     /// What others had at the last beats, the latest last.
     others: VecDeque<u64>,
     late_beats: u32,
 }
 
 impl Lag {
+    /// At a beat: whether this node leads, and should not for its disk.
+    pub(crate) fn look(&mut self, core: &Core) -> bool {
+        let is_slow = on_disk(core).map(|(own, others)| self.is_slow(own, others) || buggify!(HandsOver));
+        if is_slow != Some(false) {
+            *self = Self::default();
+        }
+        is_slow == Some(true)
+    }
+
     /// At a beat: the last index on this disk and on the best of the others.
     fn is_slow(&mut self, own: u64, others: u64) -> bool {
         self.others.push_back(others);

@@ -2,6 +2,7 @@
 
 use crate::agreement::Agreement;
 use crate::follower::follow;
+use crate::lateness::Lateness;
 use crate::liveness::Liveness;
 use crate::rivals::Rivals;
 use crate::session::{self, DownStream};
@@ -96,6 +97,7 @@ pub(crate) struct Inner {
     pub(crate) replica: Replica,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) liveness: Mutex<Liveness>,
+    pub(crate) lateness: Lateness,
     pub(crate) agreement: Mutex<Agreement>,
     /// When this master last vouched with success: so far the leader knows what was heard here.
     pub(crate) vouched_at: Mutex<Option<Instant>>,
@@ -134,6 +136,7 @@ impl Dispatcher {
     pub fn start(config: DispatcherConfig, replica: Replica) -> Self {
         let peers = vouch::Peers::new(config.security.clone());
         let inner = Arc::new(Inner {
+            lateness: Lateness::new(config.heartbeat_interval),
             config,
             replica,
             sessions: Arc::default(),
@@ -167,6 +170,11 @@ impl Dispatcher {
         let thread = replica.consensus().listening().clone();
         let vouching = async move { replica.supervise("watch over agents", vouching).await };
         inner.tasks.spawn_on(vouching, &thread);
+        let probed = Arc::clone(&inner);
+        inner.tasks.spawn(async move {
+            let probing = probed.replica.supervise("probe among sessions", probed.lateness.probe());
+            probed.stop.run_until_cancelled(probing).await;
+        });
         let (replica, naming) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.names));
         inner.tasks.spawn(async move { replica.supervise("names of services", naming).await });
         let (replica, grouping) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.members));

@@ -24,7 +24,7 @@ pub(crate) fn hear(inner: &Inner, request: Bytes) -> VouchResponse {
     if inner.replica.consensus().leader_token().is_none() {
         return VouchResponse::default();
     }
-    let VouchRequest { node_id, sessions, digest_index, digest, disk_shortage } =
+    let VouchRequest { node_id, sessions, digest_index, digest, disk_shortage, is_late } =
         match VouchRequest::decode(request) {
             Ok(request) => request,
             Err(error) => {
@@ -34,6 +34,9 @@ pub(crate) fn hear(inner: &Inner, request: Bytes) -> VouchResponse {
         };
     let now = Instant::now();
     let mut liveness = inner.liveness.lock();
+    if is_late {
+        liveness.note_late(now);
+    }
     let superseded = sessions
         .into_iter()
         .filter(|vouched| {
@@ -54,6 +57,9 @@ pub(crate) fn hear(inner: &Inner, request: Bytes) -> VouchResponse {
 /// The leader notes its own sessions.
 pub(crate) fn note_own(inner: &Inner) {
     let mut liveness = inner.liveness.lock();
+    if inner.lateness.is_late() {
+        liveness.note_late(Instant::now());
+    }
     for (instance, at, number) in inner.sessions.heard() {
         if !liveness.note(instance, at, number, inner.config.node_id) {
             inner.sessions.end(instance, number);

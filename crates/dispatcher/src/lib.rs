@@ -12,7 +12,8 @@
 //! - A batch of reports is acknowledged only after it is committed. A batch that comes twice is applied once, because
 //!   status only moves up.
 //! - Only the leader, with a quorum behind it, declares an agent lost, and only after it has itself waited for the whole
-//!   silence since it began to lead.
+//!   silence since it began to lead. While a master is late with its sessions, many agents are, or crowds of them look for a master,
+//!   it waits four times as long.
 //! - A heartbeat is acknowledged only by a master that the leader has heard of lately: an agent never stays with one that is
 //!   cut off from the others.
 //! - A master whose state differs from the majority's halts, the leader too.
@@ -23,7 +24,8 @@
 //!
 //! Map: [`Dispatcher`] the handle, `session` one agent's session, `assignment` what it is told, `reports` commits what it says, `router`
 //! wakes the sessions that a change concerns, `vouch` tells the leader who was heard of, `judgement` what he makes of it by the rules of
-//! `liveness` and `agreement` (whose state is the odd one), `rivals` two agents that speak as one instance, `release` which program each
+//! `liveness` and `agreement` (whose state is the odd one), `lateness` whether this master listens in time,
+//! `rivals` two agents that speak as one instance, `release` which program each
 //! master is, `names` where services are, `security_groups` who is in them, `follower` keeps both up to date, `streams` logs, exec and images.
 
 mod agreement;
@@ -31,6 +33,7 @@ mod assignment;
 mod dispatcher;
 mod follower;
 mod judgement;
+mod lateness;
 mod liveness;
 mod names;
 mod peer;

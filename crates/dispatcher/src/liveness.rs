@@ -13,15 +13,26 @@ const TOGETHER_PERCENT: u32 = 75;
 /// By how much a last word may seem later than it was, for masters tell of it over a network.
 const LATE_MAX: Duration = Duration::from_secs(2);
 
+/// So many new sessions within half of `lost_after` are a crowd: a master has gone, and more of its agents may wait at the others' doors.
+const CROWD: usize = 100;
+
+/// So many instances that speak again at once, each after three eighths of `lost_after`, show that messages are held up on their way.
+const STRAGGLERS: usize = 10;
+
+/// Under strain a silence must be so many times as long. It has an end, or masters that are always busy would never miss a machine.
+const STRAINED_TIMES: u32 = 4;
+
 /// When each instance was heard of last, by a master that vouched for it or by this one.
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
     heard: BTreeMap<InstanceId, Heard>,
-    /// Since when this leader has known each instance that the state calls connected. Registering is a word from the agent
-    /// that comes with the log and not with a vouch, and the vouch may come later.
-    connected_since: BTreeMap<InstanceId, Instant>,
+    /// The last word of each instance that the state calls connected; at the earliest, when this leader first knew it so. Registering
+    /// is a word from the agent that comes with the log and not with a vouch, and the vouch may come later.
+    silent_since: BTreeMap<InstanceId, Instant>,
     /// Instances as which two agents speak, at two masters.
     rivals: BTreeSet<InstanceId>,
+    /// When what agents say was last late, at a master or before it.
+    late_at: Option<Instant>,
     leads: bool,
 }
 
@@ -66,6 +77,11 @@ impl Liveness {
         newest
     }
 
+    /// Notes that a master is late with what its agents say.
+    pub(crate) fn note_late(&mut self, now: Instant) {
+        self.late_at = Some(now);
+    }
+
     /// Tells whether this master leads now; answers whether it has just begun to. What was heard before is not held against
     /// anybody: every agent gets the whole silence again.
     pub(crate) fn lead(&mut self, leads: bool) -> bool {
@@ -73,7 +89,7 @@ impl Liveness {
         self.leads = leads;
         if begins && !is_on(Mutant::OldSilenceCounts) {
             self.heard.clear();
-            self.connected_since.clear();
+            self.silent_since.clear();
         }
         begins
     }
@@ -86,7 +102,7 @@ impl Liveness {
     /// Notes that the state has come to call an instance lost. Should it register again before the next judgement, which would
     /// then see no difference, it has the whole silence again.
     pub(crate) fn recorded_lost(&mut self, instance: InstanceId) {
-        self.connected_since.remove(&instance);
+        self.silent_since.remove(&instance);
     }
 
     /// Compares what was heard with what the state says of each instance (`connected`). Once somebody has been silent for
@@ -105,28 +121,40 @@ impl Liveness {
         }
         // Whoever is lost by this has to speak again to be back: his last word is never so fresh.
         let together_after = lost_after * TOGETHER_PERCENT / 100;
-        let mut connected_since = BTreeMap::new();
-        let mut silences = Vec::new();
+        let times = if self.is_strained(now, lost_after / 2) { STRAINED_TIMES } else { 1 };
+        let mut silent_since = BTreeMap::new();
+        let (mut silences, mut stragglers) = (Vec::new(), 0);
         for (instance, connected) in known {
             let heard = self.heard.get(&instance).map(|heard| heard.at);
             if connected {
-                let since = self.connected_since.get(&instance).copied().unwrap_or(now);
-                connected_since.insert(instance, since);
+                let since = self.silent_since.get(&instance).copied().unwrap_or(now);
                 let last_word = heard.map_or(since, |at| at.max(since));
+                silent_since.insert(instance, last_word);
+                stragglers += usize::from(last_word - since >= lost_after * 3 / 8);
                 let silence = now.saturating_duration_since(last_word);
-                if silence >= together_after {
+                if silence >= together_after * times {
                     silences.push((instance, silence));
                 }
             } else if heard.is_some_and(|at| now.saturating_duration_since(at) < together_after) {
                 verdicts.connected.push(instance);
             }
         }
-        if silences.iter().any(|(_, silence)| *silence >= lost_after) {
+        if silences.iter().any(|(_, silence)| *silence >= lost_after * times) {
             verdicts.lost.extend(silences.into_iter().map(|(instance, _)| instance));
         }
-        self.connected_since = connected_since;
+        if stragglers >= STRAGGLERS {
+            self.note_late(now);
+        }
+        self.silent_since = silent_since;
         self.heard.retain(|_, heard| now.saturating_duration_since(heard.at) < lost_after);
         verdicts
+    }
+
+    /// Whether something has happened `lately` after which silence says more about the masters than about a machine.
+    fn is_strained(&self, now: Instant, lately: Duration) -> bool {
+        let is_recent = |at: Instant| now.saturating_duration_since(at) < lately;
+        self.late_at.is_some_and(is_recent)
+            || self.heard.values().filter(|heard| is_recent(heard.since)).count() >= CROWD
     }
 }
 
@@ -182,6 +210,52 @@ mod tests {
         assert_eq!(world.judge(true, 0), "-");
         assert_eq!(world.judge(true, 7), "-");
         assert_eq!(world.judge(true, 8), "lost");
+    }
+
+    /// The second in which A, heard last in second 100, is lost if `each_second` happens from then until second `until`.
+    fn lost_in(until: i64, each_second: fn(&mut World, i64)) -> Option<i64> {
+        let mut world = World::leading();
+        world.judge(true, 0);
+        world.note(100, 1, 1);
+        (100..200).find(|second| {
+            if *second <= until {
+                each_second(&mut world, *second);
+            }
+            world.judge(true, *second) == "lost"
+        })
+    }
+
+    #[test]
+    fn a_master_that_is_late_puts_the_verdict_off_but_not_for_ever() {
+        let late = |world: &mut World, second| world.liveness.note_late(world.at(second));
+        assert_eq!([102, 110, 200].map(|until| lost_in(until, late)), [108, 114, 132].map(Some));
+    }
+
+    #[test]
+    fn so_does_a_crowd_that_arrives_and_not_one_that_is_there() {
+        fn crowd(world: &mut World, second: i64, session_number: u64) {
+            for other in (2..).take(CROWD) {
+                world.liveness.note(InstanceId(other), world.at(second), session_number, 1);
+            }
+        }
+        assert_eq!(lost_in(110, |world, second| crowd(world, second, second.unsigned_abs())), Some(114));
+        assert_eq!(lost_in(200, |world, second| crowd(world, second, 1)), Some(108));
+    }
+
+    #[test]
+    fn so_do_others_whose_silence_comes_to_an_end() {
+        let lost_in = |others_speak_every: i64| {
+            let mut world = World::leading();
+            let all = || (1..).take(STRAGGLERS + 1).map(InstanceId);
+            (0..100).find(|second| {
+                let now = world.at(*second);
+                for other in all().filter(|id| *id != A && second % others_speak_every == 0) {
+                    world.liveness.note(other, now, 1, 1);
+                }
+                world.liveness.judge(all().map(|id| (id, true)), now, LOST_AFTER).lost == [A]
+            })
+        };
+        assert_eq!([1, 2, 3].map(lost_in), [8, 8, 32].map(Some));
     }
 
     #[test]

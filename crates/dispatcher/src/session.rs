@@ -20,12 +20,13 @@ use barque_state::Command;
 use barque_state::command::{ChangeTags, RegisterInstance};
 use parking_lot::Mutex;
 use std::convert::Infallible;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio_stream::wrappers::BroadcastStream;
+use tokio_stream::wrappers::errors::BroadcastStreamRecvError;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Status, Streaming};
 
@@ -207,12 +208,14 @@ impl Session<'_> {
     async fn live(self, mut up: Streaming<AgentMessage>) -> Result<Infallible, Over> {
         let mut told = Told::default();
         let mut groups = security_groups::Told::default();
-        let mut news = self.inner.members.listen();
+        // As a stream it keeps its place among the thousands that wait, instead of taking one with each heartbeat.
+        let mut news = BroadcastStream::new(self.inner.members.listen());
         self.tell(&mut told, &mut groups)?;
         self.say(master_message::Message::TaskNetwork(task_network::last_told(self.inner)))?;
+        let mut ended = pin!(self.handle.end.cancelled());
         loop {
             tokio::select! {
-                () = self.handle.end.cancelled() => {
+                () = &mut ended => {
                     let stopping = self.inner.stop.is_cancelled();
                     let reason = if stopping { "this master stops" } else { "another session took over" };
                     return Err(Over::Goodbye(Goodbye { reason: reason.into(), come_back: stopping }));
@@ -232,18 +235,18 @@ impl Session<'_> {
                     }
                     self.tell(&mut told, &mut groups)?;
                 }
-                heard = news.recv() => match heard {
-                    Ok(heard) => {
+                heard = news.next() => match heard {
+                    Some(Ok(heard)) => {
                         if let Some(news) = groups.news(&heard) {
                             self.say(master_message::Message::SecurityGroups(news))?;
                         }
                     }
-                    Err(RecvError::Lagged(_)) => {
+                    Some(Err(BroadcastStreamRecvError::Lagged(_))) => {
                         groups = security_groups::Told::default();
                         self.tell_groups(&self.news(&told)?, &mut groups)?;
                     }
                     // The dispatcher ends, and says so.
-                    Err(RecvError::Closed) => return Err(Over::Gone),
+                    None => return Err(Over::Gone),
                 },
             }
         }

@@ -113,6 +113,7 @@ async fn vouch(inner: &Inner) -> bool {
         digest_index: checkpoint.map_or(0, |checkpoint| checkpoint.index),
         digest: checkpoint.map_or(0, |checkpoint| checkpoint.digest),
         disk_shortage: inner.replica.disks().own().map(shortage_to_proto),
+        is_late: inner.lateness.is_late(),
     };
     let deadline = inner.config.heartbeat_interval;
     let answer = inner.replica.consensus().tell_leader(request.encode_to_vec().into(), deadline).await;

@@ -67,6 +67,7 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
     let path = program.path().to_owned();
     let to_try = program::to_try();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.global_queue_interval(SHARED_QUEUE_EVERY);
     let runtime = runtime.enable_all().thread_name("master").worker_threads(client_threads()).build()?;
     let end = runtime.block_on(async {
         let stop = shutdown::on_signals()?;
@@ -99,6 +100,10 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
         }
     }
 }
+
+/// What a busy thread of tokio has no room for, and what other threads wake, waits in a shared queue. As a rule one task in dozens is taken
+/// from there, so that among thousands of sessions the unlucky ones wait for seconds. Here every second one is.
+const SHARED_QUEUE_EVERY: u32 = 2;
 
 /// Half of the cores are for clients, the others for consensus, the log, the state and its history.
 fn client_threads() -> usize {

@@ -19,8 +19,8 @@ impl<S: StateMachine> Consensus<S> {
     /// Waits, on any node, until the local state machine has applied everything that was acknowledged anywhere before
     /// the call: what is read from it afterwards is linearizable. Returns the index up to which that is.
     ///
-    /// The leader confirms by a round of heartbeats that it still leads; no clock is trusted. One round that begins after all of
-    /// them have come does for any number of reads.
+    /// A quorum confirms that the leader still leads: this node and the leader where they are one, else a round of heartbeats. No clock
+    /// is trusted. One question that is asked after all of them have come does for any number of reads.
     ///
     /// # Errors
     /// [`ReadError`], at the deadline.
@@ -74,7 +74,8 @@ async fn ask(core: &Core, leader: LeaderId) -> Option<u64> {
     }
     let node = core.member(leader.node_id)?;
     let mut client = core.peers.client(leader.node_id, &node.raft_addr, Lane::Forward).ok()?;
-    let mut request = Request::new(proto::ReadIndexRequest {});
+    let follows = core.follows().await.as_ref().map(wire::leadership);
+    let mut request = Request::new(proto::ReadIndexRequest { node_id: core.node_id, follows });
     request.set_timeout(CALL_TIMEOUT);
     match client.read_index(request).await.ok()?.into_inner().result? {
         proto::read_index_response::Result::ReadLogId(log_id) => Some(wire::read_log_id(log_id).ok()?.index),

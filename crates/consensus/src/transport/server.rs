@@ -4,6 +4,7 @@ use super::{CLUSTER_ID, MESSAGE_BYTES_MAX, TO_NODE, message};
 use crate::config::PAYLOAD_BYTES_MAX;
 use crate::core::{Core, Submission};
 use crate::state_machine::REQUEST_ID_BYTES;
+use crate::witness::Witness;
 use barque_proto::raft::v1 as proto;
 use barque_proto::raft::v1::raft_service_server::{RaftService, RaftServiceServer};
 use barque_storage::wire::{self, Malformed};
@@ -172,9 +173,16 @@ impl RaftService for Service {
 
     async fn read_index(
         &self,
-        _request: Request<proto::ReadIndexRequest>,
+        request: Request<proto::ReadIndexRequest>,
     ) -> Result<Response<proto::ReadIndexResponse>, Status> {
         use proto::read_index_response::Result as Answer;
+        let proto::ReadIndexRequest { node_id, follows } = request.into_inner();
+        if let Ok(follows) = wire::read_leadership(follows)
+            && let Some(log_id) = self.core.read_index_for(Witness { node_id, follows }).await
+        {
+            let result = Some(Answer::ReadLogId(wire::log_id(&log_id)));
+            return Ok(Response::new(proto::ReadIndexResponse { result }));
+        }
         let answer = match self.core.read_index().await.map_err(stopped)? {
             Ok(log_id) => Answer::ReadLogId(wire::log_id(&log_id)),
             Err(leader) => Answer::NotLeader(not_leader(leader)),

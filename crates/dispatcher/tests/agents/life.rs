@@ -45,6 +45,22 @@ async fn a_silent_agent_is_lost_and_one_that_speaks_again_is_back() {
 }
 
 #[tokio::test]
+async fn a_master_that_is_too_busy_to_listen_loses_nobody() {
+    const LOST_AFTER: Duration = Duration::from_secs(2);
+    let world = World::of(3, |config| config.lost_after = LOST_AFTER).await;
+    let _agent = world.agent_at(world.masters.followers().await[0], hello(1)).await;
+    connected(&world, true).await;
+    // This thread serves the sessions and is kept from it; consensus and the judge have their own.
+    let since = std::time::Instant::now();
+    while since.elapsed() < LOST_AFTER * 2 {
+        assert!(world.instance(A).unwrap().connected);
+        std::thread::yield_now();
+    }
+    // Now the silence is the agent's.
+    connected(&world, false).await;
+}
+
+#[tokio::test]
 async fn an_agent_that_speaks_is_not_lost_when_the_leader_changes() {
     let mut world = World::of(3, |config| config.lost_after = PATIENCE).await;
     let leader = world.masters.leader().await;
