@@ -23,9 +23,10 @@ use tokio_util::task::TaskTracker;
 const BATCH: usize = 1024;
 /// Plans under way at once at most: enough to keep the log busy, few enough that their views stay fresh.
 const PLANS_MAX: usize = 32;
-/// Plans made in a row at most: then changes, leadership and stopping are looked at again. A new leader of thousands of
-/// services would otherwise be deaf for seconds.
+/// Plans made in a row at most, and for how long: then sessions and calls have their turn, and changes, leadership and stopping are
+/// looked at again. A new leader of thousands of services, or of twenty large ones, would otherwise be deaf for seconds.
 const ROUND_MAX: usize = 64;
+const ROUND_TIME_MAX: Duration = Duration::from_millis(5);
 /// A plan is not made again before it has rested for so many times as long as it took, and with others that rest so many times for
 /// each of them: a DAEMON service looks at its whole fleet for each instance that joins, and a service of thousands of tasks at all of
 /// them for each that comes to run. However many such services there are, together they take a quarter of a core, and short plans
@@ -33,8 +34,10 @@ const ROUND_MAX: usize = 64;
 const REST: u32 = 4;
 /// The longest rest, for a machine that stood still while it planned.
 const REST_MAX: Duration = Duration::from_millis(500);
-/// How often to look whether this master leads, when nothing else happens.
-const LOOK: Duration = Duration::from_millis(100);
+/// How often to look whether this master still leads, and what its clock says, when nothing else happens.
+const LOOK: Duration = Duration::from_secs(1);
+/// How often a master that was elected looks whether a quorum has answered it.
+const ELECTED_LOOK: Duration = Duration::from_millis(50);
 /// First pause before a plan that was refused or could not be proposed is made again; it doubles each time.
 const RETRY_MS: u64 = 200;
 /// Longest such pause.
@@ -121,30 +124,34 @@ struct Done {
 
 impl Driver {
     async fn run(mut self, stop: CancellationToken) {
+        let mut leadership = self.replica.consensus().watch_leader();
         while !stop.is_cancelled() {
-            if self.leads() {
+            if let Some(term) = self.leads_in() {
                 tracing::info!("this master drives the services");
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    () = self.lead() => {}
+                    () = self.lead(term) => {}
                 }
                 // What was proposed may still be applied. Whoever leads next sees it in the state before he plans.
                 self.plans.shutdown().await;
                 tracing::info!("this master does not drive the services any more");
             }
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(LOOK) => {}
-            }
+            let elected = async {
+                // An error means that this master ends.
+                let _ = leadership.wait_for(|leadership| leadership.is_local).await;
+                tokio::time::sleep(ELECTED_LOOK).await;
+            };
+            stop.run_until_cancelled(elected).await;
         }
     }
 
-    fn leads(&self) -> bool {
-        self.replica.consensus().leader_token().is_some()
+    /// The term in which this master leads, if it does.
+    fn leads_in(&self) -> Option<u64> {
+        self.replica.consensus().leader_token().map(|token| token.term)
     }
 
     /// Plans everything once, then what changes concern, until the lead is lost.
-    async fn lead(&mut self) {
+    async fn lead(&mut self, term: u64) {
         // The state here may lack what earlier leaders had committed.
         if let Err(error) = self.replica.ready(Consistency::Linearizable).await {
             tracing::debug!(%error, "cannot drive the services yet");
@@ -156,11 +163,19 @@ impl Driver {
         let mut applied = self.replica.applied();
         let mut after = *applied.borrow_and_update();
         self.wake_all();
-        while self.leads() {
+        while self.leads_in() == Some(term) {
             after = self.read_changes(after);
-            let wait = if self.start_plans() { Duration::ZERO } else { self.pause() };
+            let began = Instant::now();
+            if self.start_plans(began) {
+                // Sessions share this thread, and nothing is applied while a plan is made: they get as long as it had.
+                tokio::time::sleep(began.elapsed().min(REST_MAX)).await;
+                while let Some(done) = self.plans.try_join_next() {
+                    self.finish(done);
+                }
+                continue;
+            }
             tokio::select! {
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep(self.pause()) => {}
                 changed = applied.changed() => if changed.is_err() { return },
                 Some(done) = self.plans.join_next() => self.finish(done),
             }
@@ -202,9 +217,9 @@ impl Driver {
     }
 
     /// Makes plans for what is due, and begins to carry them out. Says whether something that could go on is left.
-    fn start_plans(&mut self) -> bool {
+    fn start_plans(&mut self, round_began: Instant) -> bool {
         let now = self.replica.now();
-        for _ in 0..ROUND_MAX {
+        for _ in (0..ROUND_MAX).take_while(|_| round_began.elapsed() < ROUND_TIME_MAX) {
             if self.plans.len() >= PLANS_MAX {
                 return false;
             }

@@ -107,19 +107,14 @@ impl KeptViews {
         request: &Request,
         (now, seed): (Timestamp, u64),
     ) -> Placement {
-        while self.promised.front().is_some_and(|(at, _)| now.since_ms(*at) > PROMISE_MS) {
-            if let Some((_, id)) = self.promised.pop_front() {
-                self.refresh(state, id);
-            }
-        }
+        let old = self.promised.iter().take_while(|(at, _)| now.since_ms(*at) > PROMISE_MS).count();
+        self.forget_promises(state, old);
         let had_promises = !self.promised.is_empty();
         let placement = self.decide(state, cluster, request, (now, seed));
         if placement.refused.is_none() || !had_promises {
             return placement;
         }
-        while let Some((_, id)) = self.promised.pop_front() {
-            self.refresh(state, id);
-        }
+        self.forget_promises(state, self.promised.len());
         self.decide(state, cluster, request, (now, seed))
     }
 
@@ -147,6 +142,14 @@ impl KeptViews {
         let placement = place(packing.as_ref().unwrap_or(request), view, seed);
         self.promised.extend(placement.placed.iter().map(|placed| (now, placed.instance)));
         placement
+    }
+
+    /// Takes back so many of the oldest promises. An instance is looked at once, however many it had.
+    fn forget_promises(&mut self, state: &State, count: usize) {
+        let charged: BTreeSet<InstanceId> = self.promised.drain(..count).map(|(_, id)| id).collect();
+        for id in charged {
+            self.refresh(state, id);
+        }
     }
 
     /// Looks at an instance again.
