@@ -21,6 +21,7 @@ use barque_codec::ToProto;
 use barque_model::ClusterName;
 use barque_proto::agent::v1::{DoorRecord, Hello};
 use barque_runtime::{Door, MachineDoor, Runtime};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::sync::Arc;
@@ -163,7 +164,8 @@ impl Parts {
         name: &'static str,
         part: impl Future<Output = Result<(), AgentError>> + Send + 'static,
     ) {
-        self.running.spawn(async move { (name, part.await) });
+        // An `async` block would hold the part twice.
+        self.running.spawn(part.map(move |ended| (name, ended)));
     }
 
     /// What containers are told at their doors.

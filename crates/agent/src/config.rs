@@ -119,7 +119,7 @@ pub struct Timing {
     pub welcome_timeout: Duration,
     /// Heartbeats in a row without acknowledgement before another master is tried.
     pub missed_acks_max: u32,
-    /// How long reports are gathered before they are sent.
+    /// How long reports are gathered after others were sent. The first ones after a quiet time do not wait for that.
     pub flush_delay: Duration,
     /// Reports that are not acknowledged within this are sent again. A master gives none up as long as the session lasts, so
     /// this is for one that does not do as it should.

@@ -31,11 +31,11 @@ pub(crate) struct Identity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TaskMemory {
     pub(crate) generation: u64,
-    pub(crate) task: Task,
-    /// Shared: it is by far the greatest part, and never changes.
+    /// Shared, as the next two: all else is copied with each step of the task.
+    pub(crate) task: Arc<Task>,
     pub(crate) definition: Arc<TaskDefinition>,
     /// What the images of its containers stand for, by the container's name: that of all tasks of a service's revision.
-    pub(crate) image_digests: BTreeMap<String, String>,
+    pub(crate) image_digests: Arc<BTreeMap<String, String>>,
     pub(crate) progress: Progress,
     pub(crate) end_is_committed: bool,
 }
@@ -80,11 +80,11 @@ impl TaskMemory {
         let record = wire::TaskRecord::decode(bytes).map_err(|error| error.to_string())?;
         let assignment = record.assignment.ok_or("it has no assignment")?;
         let (task, definition) = assigned(&assignment).map_err(|error| error.to_string())?;
-        let image_digests = assignment.image_digests;
+        let image_digests = Arc::new(assignment.image_digests);
         let progress =
             progress_from(record.progress.unwrap_or_default()).map_err(|error| error.to_string())?;
         let (generation, end_is_committed) = (assignment.generation, record.end_is_committed);
-        let definition = Arc::new(definition);
+        let (task, definition) = (Arc::new(task), Arc::new(definition));
         Ok(Self { generation, task, definition, image_digests, progress, end_is_committed })
     }
 
@@ -117,7 +117,7 @@ impl TaskMemory {
             generation: self.generation,
             task: Some(self.task.to_proto()),
             definition: Some(self.definition.to_proto()),
-            image_digests: self.image_digests.clone(),
+            image_digests: BTreeMap::clone(&self.image_digests),
         };
         wire::TaskRecord { assignment: Some(assignment), ..wire::TaskRecord::default() }.encode_to_vec()
     }

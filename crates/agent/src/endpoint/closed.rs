@@ -101,9 +101,9 @@ fn running(task: Task, definition: TaskDefinition) -> TaskView {
     let run = TaskRun::resume(task.id, definitions, Settings::default(), progress.clone());
     let memory = TaskMemory {
         generation: task.generation,
-        task,
+        task: task.into(),
         definition: definition.into(),
-        image_digests: BTreeMap::new(),
+        image_digests: Arc::default(),
         progress,
         end_is_committed: false,
     };

@@ -64,7 +64,8 @@ async fn act(shared: &Shared, memory: &Arc<TaskMemory>, action: &Action) -> Resu
             let image_digest = if is_from_registry { pulled.digest } else { pulled.image_id };
             Ok(Fact::Pulled { image: image.clone(), image_digest, is_from_registry })
         }
-        Action::Create { container } => create(shared, memory, container).await,
+        // Boxed, or each action would take the room of this one.
+        Action::Create { container } => Box::pin(create(shared, memory, container)).await,
         Action::Start { container } => start(shared, memory, container, false).await,
         Action::Restart { container } => start(shared, memory, container, true).await,
         Action::Signal { container, signal } => {

@@ -146,7 +146,7 @@ impl Supervisor {
     fn begin(&mut self, memory: TaskMemory, containers: &[ObservedContainer]) {
         let id = memory.task.id;
         let (inbox, rx) = mpsc::channel(INBOX_MAX);
-        let worker = Worker::new(Arc::clone(&self.shared), memory, &observed(containers, id), rx);
+        let mut worker = Worker::new(Arc::clone(&self.shared), memory, &observed(containers, id), rx);
         self.workers.insert(id, inbox);
         self.joins.spawn(async move { (id, worker.run().await) });
     }
@@ -174,8 +174,8 @@ impl Supervisor {
 
     async fn exited(&self, id: ContainerId, exit_code: i32, oom_killed: bool, at: Timestamp) {
         if let Ok(task) = id.task.0.parse() {
-            self.tell(task, Message::Fact(Fact::Exited { container: id.name, exit_code, oom_killed, at }))
-                .await;
+            let exited = Fact::Exited { container: id.name, exit_code, oom_killed, at };
+            self.tell(task, Message::Fact(Box::new(exited))).await;
         }
     }
 
@@ -210,9 +210,9 @@ impl Supervisor {
             if assigned.is_of_before && !runs { over(&assigned.task) } else { Progress::default() };
         let memory = TaskMemory {
             generation: assigned.generation,
-            task: assigned.task,
+            task: Arc::new(assigned.task),
             definition: Arc::new(assigned.definition),
-            image_digests: assigned.image_digests,
+            image_digests: Arc::new(assigned.image_digests),
             progress,
             end_is_committed: false,
         };

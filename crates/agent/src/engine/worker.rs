@@ -15,6 +15,7 @@ use barque_task_engine::{Action, Fact, Observed, Phase, Progress, Report, TaskRu
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,7 +32,7 @@ const DISCONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// Messages that may wait for a worker.
 pub(super) const INBOX_MAX: usize = 64;
 
-/// What a worker is told.
+/// What a worker is told. What is large is boxed: each inbox has room for dozens from the start.
 #[derive(Debug)]
 pub(super) enum Message {
     /// A newer assignment of its task.
@@ -43,7 +44,7 @@ pub(super) enum Message {
     /// The report of its end is committed.
     EndCommitted,
     /// Something happened.
-    Fact(Fact),
+    Fact(Box<Fact>),
     /// What the runtime has of it, after events may have been lost.
     List {
         /// Its containers.
@@ -59,8 +60,9 @@ pub(super) struct Worker {
     run: TaskRun,
     inbox: mpsc::Receiver<Message>,
     actions: FuturesUnordered<BoxFuture<'static, Option<Fact>>>,
-    /// The record of the task in the checkpoint, and the part of it that an assignment changes.
-    remembered: Vec<u8>,
+    /// Whether the checkpoint has `memory` as it is.
+    is_remembered: bool,
+    /// The part of its record that an assignment changes.
     assigned: Vec<u8>,
     reported: Option<Report>,
     /// When an action last ended.
@@ -107,7 +109,7 @@ impl Worker {
             run,
             inbox,
             actions: FuturesUnordered::new(),
-            remembered: Vec::new(),
+            is_remembered: false,
             reported: None,
             acted_at: Timestamp(0),
             is_disconnected: false,
@@ -118,8 +120,9 @@ impl Worker {
     }
 
     /// Works until nothing is left of the task, or the agent ends.
-    pub(super) async fn run(mut self) -> Result<(), AgentError> {
+    pub(super) async fn run(&mut self) -> Result<(), AgentError> {
         let stop = self.shared.stop.clone();
+        let mut stopped = pin!(stop.cancelled());
         loop {
             let is_watched = self.fence();
             let step = self.run.step(self.shared.clock.now());
@@ -144,7 +147,7 @@ impl Worker {
             }
             let wake_at = step.wake_at.map(|at| self.shared.clock.instant(at));
             tokio::select! {
-                () = stop.cancelled() => return Ok(()),
+                () = &mut stopped => return Ok(()),
                 message = self.inbox.recv() => match message {
                     Some(message) => self.hear(message),
                     None => return Ok(()),
@@ -199,9 +202,10 @@ impl Worker {
                 if assigned.generation != self.memory.generation
                     || assigned.task.desired_status > self.memory.task.desired_status
                 {
-                    let memory = Arc::make_mut(&mut self.memory);
+                    let memory = self.memory_mut();
                     memory.generation = assigned.generation;
-                    memory.task.desired_status = memory.task.desired_status.max(assigned.task.desired_status);
+                    let task = Arc::make_mut(&mut memory.task);
+                    task.desired_status = task.desired_status.max(assigned.task.desired_status);
                     self.assigned = memory.encode_assigned();
                 }
                 if assigned.is_of_before {
@@ -213,15 +217,15 @@ impl Worker {
                 // A task that has stopped was removed because its end is committed: it keeps its time to be looked at. Nobody
                 // else may have said so, if the session ended at that moment.
                 if self.run.is_stopped() {
-                    Arc::make_mut(&mut self.memory).end_is_committed = true;
+                    self.note_end_committed(true);
                 } else {
                     self.run.observe(Fact::StopWanted, now);
                     self.run.observe(Fact::CleanUpWanted, now);
                 }
             }
             Message::CleanUp => self.run.observe(Fact::CleanUpWanted, now),
-            Message::EndCommitted => Arc::make_mut(&mut self.memory).end_is_committed = true,
-            Message::Fact(fact) => self.run.observe(fact, now),
+            Message::EndCommitted => self.note_end_committed(true),
+            Message::Fact(fact) => self.run.observe(*fact, now),
             // A list from before the last action would deny what that action did. Another one will come.
             Message::List { asked_at, .. } if asked_at <= self.acted_at => {}
             Message::List { observed, .. } => self.run.reconcile(&observed, now),
@@ -232,23 +236,31 @@ impl Worker {
     fn tell_again(&mut self, known: &Task) {
         let told = self.reported.as_ref();
         if told.is_some_and(|told| (told.last_status, told.health) != (known.last_status, known.health)) {
-            Arc::make_mut(&mut self.memory).end_is_committed = false;
+            self.note_end_committed(false);
             self.reported = None;
+        }
+    }
+
+    fn memory_mut(&mut self) -> &mut TaskMemory {
+        self.is_remembered = false;
+        Arc::make_mut(&mut self.memory)
+    }
+
+    fn note_end_committed(&mut self, is_committed: bool) {
+        if self.memory.end_is_committed != is_committed {
+            self.memory_mut().end_is_committed = is_committed;
         }
     }
 
     /// Puts what changed into the checkpoint. Waits for the disk if the task is over, for then it will be reported for good; and before its
     /// containers are removed, for until then they tell a machine that has lost its last records that the task has run.
     async fn remember(&mut self, removes: bool) -> Result<(), AgentError> {
-        let progress = self.run.progress();
-        if self.memory.progress != *progress {
-            Arc::make_mut(&mut self.memory).progress = progress.clone();
+        if self.memory.progress != *self.run.progress() {
+            self.memory_mut().progress = self.run.progress().clone();
         }
-        let record = self.memory.encode(&self.assigned);
-        let is_new = record != self.remembered;
+        let is_new = !std::mem::replace(&mut self.is_remembered, true);
         if is_new {
-            self.shared.checkpoint.put_task(self.run.id(), record.clone())?;
-            self.remembered = record;
+            self.shared.checkpoint.put_task(self.run.id(), self.memory.encode(&self.assigned))?;
         }
         if removes || is_new && self.run.is_stopped() && !self.memory.end_is_committed {
             self.shared.checkpoint.sync().await?;

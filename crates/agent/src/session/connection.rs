@@ -15,11 +15,13 @@ use barque_proto::agent::v1::{
 };
 use std::collections::VecDeque;
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, sleep_until};
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
@@ -36,15 +38,20 @@ const UP_MAX: usize = 64;
 const UNACKED_MAX: usize = 64;
 /// Pause before a COMPLETE set is asked for, so that a master that is behind can catch up.
 const RESYNC_PAUSE: Duration = Duration::from_millis(200);
+/// What happens within so long is reported together in any case.
+const TOGETHER: Duration = Duration::from_millis(1);
 /// Clocks further apart than this are worth a warning.
 const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
+
+/// To the master. Boxed, or each heartbeat would take the room of a hello.
+type Up = mpsc::Sender<Box<agent_message::Message>>;
 
 /// A running session.
 struct Live<'a> {
     session: &'a mut Session,
     /// To the same master, for streams.
     way: Way,
-    up: mpsc::Sender<AgentMessage>,
+    up: Up,
     down: Streaming<MasterMessage>,
     heartbeat_interval: Duration,
     lease_lasts: Duration,
@@ -53,6 +60,8 @@ struct Live<'a> {
     unacked: VecDeque<(u64, Duration)>,
     resync_at: Option<Instant>,
     flush_at: Option<Instant>,
+    /// Until when reports gather, because others have just been sent.
+    gathers_until: Instant,
 }
 
 /// Why a session cannot go on.
@@ -101,6 +110,7 @@ pub(super) async fn hold(session: &mut Session, master: &str) -> Result<Ended, A
         unacked: VecDeque::new(),
         resync_at: None,
         flush_at: None,
+        gathers_until: Instant::now(),
     };
     match live.serve().await {
         Over::Ended(ended) => Ok(ended),
@@ -108,7 +118,7 @@ pub(super) async fn hold(session: &mut Session, master: &str) -> Result<Ended, A
     }
 }
 
-type Opened = (Channel, Way, mpsc::Sender<AgentMessage>, Streaming<MasterMessage>, Welcome);
+type Opened = (Channel, Way, Up, Streaming<MasterMessage>, Welcome);
 
 /// Connects and exchanges hello and welcome; the reason if that does not succeed.
 async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, String>, AgentError> {
@@ -142,9 +152,10 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Stri
         ..session.hello.clone()
     };
     // Cannot be full: it is the first.
-    let _ = up.try_send(AgentMessage { message: Some(agent_message::Message::Hello(hello)) });
+    let _ = up.try_send(Box::new(agent_message::Message::Hello(hello)));
+    let said = ReceiverStream::new(rx).map(|message| AgentMessage { message: Some(*message) });
     let welcome = async {
-        let mut down = client.session(ReceiverStream::new(rx)).await?.into_inner();
+        let mut down = client.session(said).await?.into_inner();
         match down.message().await? {
             Some(MasterMessage { message: Some(master_message::Message::Welcome(welcome)) }) => {
                 Ok((down, welcome))
@@ -239,11 +250,12 @@ impl Live<'_> {
             // This master has not heard it.
             usage.mark_changed();
         }
+        let mut stopped = pin!(stop.cancelled());
         loop {
             let flush_at = self.flush_at;
             let expires_at = outbox.expires_at(status_timeout);
             let done = tokio::select! {
-                () = stop.cancelled() => Err(Over::Ended(Ended::Stopping)),
+                () = &mut stopped => Err(Over::Ended(Ended::Stopping)),
                 message = self.down.message() => match message {
                     Ok(Some(MasterMessage { message: Some(message) })) => self.hear(message).await,
                     // A message of a later release, which old agents may pass over.
@@ -257,7 +269,7 @@ impl Live<'_> {
                     self.say(agent_message::Message::Usage(UsageReport { tasks }))
                 }
                 () = outbox.changed(), if flush_at.is_none() => {
-                    self.flush_at = Some(Instant::now() + self.session.timing.flush_delay);
+                    self.flush_at = Some(self.gathers_until.max(Instant::now() + TOGETHER));
                     Ok(())
                 }
                 () = until(flush_at) => self.flush(),
@@ -281,9 +293,7 @@ impl Live<'_> {
     }
 
     fn say(&self, message: agent_message::Message) -> Result<(), Over> {
-        self.up
-            .try_send(AgentMessage { message: Some(message) })
-            .map_err(|_| lost("the master does not read what the agent sends"))
+        self.up.try_send(Box::new(message)).map_err(|_| lost("the master does not read what the agent sends"))
     }
 
     fn beat(&mut self) -> Result<(), Over> {
@@ -305,6 +315,7 @@ impl Live<'_> {
         self.flush_at = None;
         while let Some((number, reports)) = self.session.shared.outbox.take(Instant::now()) {
             self.say(agent_message::Message::StatusBatch(StatusBatch { number, reports }))?;
+            self.gathers_until = Instant::now() + self.session.timing.flush_delay;
         }
         Ok(())
     }

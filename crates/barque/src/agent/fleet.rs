@@ -3,7 +3,8 @@
 use super::{AgentFile, Error};
 use crate::descriptors;
 use barque_agent::{Agent, AgentConfig, MemoryCheckpoint, StateLocation, Timing};
-use barque_runtime::sim::{SimConfig, SimRuntime, SimWorld};
+use barque_runtime::sim::{SimConfig, SimRuntime};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -12,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 /// Zones that the instances of a fleet go round, as the last letter of the zone.
 const ZONES: [char; 3] = ['a', 'b', 'c'];
 
-/// Pause between the starts of two agents: a thousand join in a second.
-const START_INTERVAL: Duration = Duration::from_millis(1);
+/// Agents that wait for their first welcome at a time: they join as fast as the masters take them, and overrun no listener's backlog.
+const JOINING_MAX: usize = 64;
 
 /// Agents that share a process also share its stalls. Heartbeats still show who is gone; pings each half second would take thousands
 /// of connections for dead whose answers only wait to be read.
@@ -33,9 +34,16 @@ pub(super) async fn run(file: &AgentFile, count: u32, stop: CancellationToken) -
     descriptors::raise_limit();
     let base = AgentConfig { timing: timing(), ..file.agent()? };
     let simulation = file.simulation.clone().unwrap_or_default();
-    let world = SimWorld::new();
     let mut agents = JoinSet::new();
+    let mut joining: VecDeque<CancellationToken> = VecDeque::new();
     for number in 1..=count {
+        if joining.len() == JOINING_MAX
+            && let Some(first) = joining.pop_front()
+        {
+            first.cancelled().await;
+        }
+        let welcomed = CancellationToken::new();
+        joining.push_back(welcomed.clone());
         let name = format!("{}-{number:05}", base.name);
         let config = AgentConfig {
             zone: zone(&base.zone, number),
@@ -43,12 +51,17 @@ pub(super) async fn run(file: &AgentFile, count: u32, stop: CancellationToken) -
             // One process cannot serve one port for all of them.
             introspection: None,
             name: name.clone(),
+            welcomed: welcomed.clone(),
             ..base.clone()
         };
         let machine = SimConfig { instance: name, ..simulation.config() };
-        let runtime = Arc::new(SimRuntime::in_world(machine, &world));
-        agents.spawn(Agent::run(config, runtime, stop.clone()));
-        tokio::time::sleep(START_INTERVAL).await;
+        let runtime = Arc::new(SimRuntime::new(machine));
+        let agent = Box::pin(Agent::run(config, runtime, stop.clone()));
+        agents.spawn(async move {
+            // One that has ended waits no more.
+            let _makes_room = welcomed.drop_guard();
+            agent.await
+        });
     }
     tracing::info!(count, "simulated instances run");
     let mut outcome = Ok(());

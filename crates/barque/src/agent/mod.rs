@@ -33,6 +33,7 @@ use settings::Flags;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
+use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -87,11 +88,7 @@ pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
     rustls::crypto::ring::default_provider()
         .install_default()
         .map_err(|_| "a TLS provider is installed already")?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .thread_name("agent")
-        .build()?;
+    let runtime = threads(&config).enable_all().thread_name("agent").build()?;
     let (program, updates) = Installed::new(options.config.as_deref())?;
     let path = program.path().to_owned();
     let role = live(&options, &config, Arc::new(program), updates);
@@ -99,6 +96,16 @@ pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
         None => Ok(()),
         Some(update) => Err(format!("the update failed: {}", PART.become_new(&path, &update)).into()),
     }
+}
+
+/// The instances of a simulated fleet take turns on one thread, strictly in order: none waits so long that it seems lost.
+fn threads(config: &AgentFile) -> Builder {
+    if let (RuntimeChoice::Sim, Some(_)) = (config.runtime, config.instances) {
+        return Builder::new_current_thread();
+    }
+    let mut threads = Builder::new_multi_thread();
+    threads.worker_threads(2);
+    threads
 }
 
 /// The agent with all updates that it gets; the one that this process is to become, if that is how it ends.
