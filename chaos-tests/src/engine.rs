@@ -168,7 +168,7 @@ impl Drop for Engine {
         self.go_on();
         let all = self.ask(&["ps", "--all", "--quiet"]);
         let ids: Vec<&str> = all.split_whitespace().collect();
-        let _ = self.ask(&[&["rm", "--force", "--volumes"], ids.as_slice()].concat());
+        processes::remove_containers(Some(&self.host()), &ids);
         // A plugin runs on without its Engine, as a container does.
         let _ = self.ask(&["plugin", "rm", "--force", VOLUME_PLUGIN]);
         if let Some(mut daemon) = self.daemon.take() {

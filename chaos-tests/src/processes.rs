@@ -2,6 +2,7 @@
 
 use crate::in_time::InTime;
 use crate::wait::PATIENCE;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,16 +141,29 @@ pub fn clear_up(dir: &Path) {
     crate::wait::blocking(Duration::from_secs(10), || !all.iter().any(|process| process.lives()));
     remove_control_groups(dir);
     if dir.join("docker").exists() {
-        for id in docker_ids(dir, None, true) {
-            let _ = docker(None, &["rm", "-f", "-v", &id]);
-        }
+        remove_containers(None, &docker_ids(dir, None, true).iter().map(String::as_str).collect::<Vec<_>>());
         let _ = docker(None, &["rmi", &crate::image::name(dir)]);
     }
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     for point in mounts.lines().rev().filter_map(|line| line.split(' ').nth(1)) {
         if Path::new(point).starts_with(dir) {
-            let _ = nix::mount::umount2(point, nix::mount::MntFlags::MNT_DETACH);
+            let _ = umount2(point, MntFlags::MNT_DETACH);
         }
+    }
+}
+
+/// Removes containers of an Engine, and the mounts that their agent has made for them: each one that is left slows down every container
+/// that this machine starts later.
+pub(crate) fn remove_containers(host: Option<&str>, ids: &[&str]) {
+    let sources = docker(
+        host,
+        &[&["inspect", "--format", "{{range .Mounts}}{{println .Source}}{{end}}"], ids].concat(),
+    );
+    let _ = docker(host, &[&["rm", "--force", "--volumes"], ids].concat());
+    for place in sources.lines().filter(|source| source.starts_with("/run/barque/mounts/")) {
+        // Cut off first, so that nothing is unmounted where it came from.
+        let _ = mount(None::<&str>, place, None::<&str>, MsFlags::MS_PRIVATE | MsFlags::MS_REC, None::<&str>)
+            .and_then(|()| umount2(place, MntFlags::MNT_DETACH));
     }
 }
 
