@@ -30,6 +30,7 @@ mod trace;
 use clap::{Args, Parser, ValueEnum};
 use measure::Measure;
 use sitting::Sitting;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -85,6 +86,9 @@ struct Wanted {
     /// Other sizes than usual: of what grows in `fleet`, tasks of `tasks`, `api` and `footprint`, clients of `writes`.
     #[arg(long, value_name = "COUNT,..", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
     sizes: Vec<u32>,
+    /// Of so many rounds of `writes`, `tasks`, `fleet` and `api` the median counts [default: 3; 1 with --quick]
+    #[arg(long, value_name = "COUNT")]
+    rounds: Option<NonZeroUsize>,
     /// What grows in `fleet`.
     #[arg(long, value_name = "WHAT,..", value_delimiter = ',', default_value = "instances")]
     growing: Vec<instances::Growing>,
@@ -106,8 +110,8 @@ impl Wanted {
     }
 
     /// Of so many the median counts.
-    const fn rounds(&self) -> usize {
-        if self.quick { 1 } else { 3 }
+    fn rounds(&self) -> usize {
+        self.rounds.map_or(if self.quick { 1 } else { 3 }, NonZeroUsize::get)
     }
 }
 

@@ -1,5 +1,6 @@
 //! A figure, and how figures are shown.
 
+use crate::load::{largest, median};
 use crate::sitting::Sitting;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -52,6 +53,24 @@ impl Measure {
             None => self.name.clone(),
         }
     }
+}
+
+/// One figure for each that was measured in several rounds: the median, and of what must never happen the most.
+pub(crate) fn medians(rounds: Vec<Measure>) -> Vec<Measure> {
+    let mut figures: Vec<(Measure, Vec<f64>)> = Vec::new();
+    for measure in rounds {
+        let value = measure.value;
+        match figures.iter_mut().find(|(known, _)| (&known.name, known.size) == (&measure.name, measure.size))
+        {
+            Some((_, values)) => values.push(value),
+            None => figures.push((measure, vec![value])),
+        }
+    }
+    let one = |(measure, values): (Measure, Vec<f64>)| {
+        let value = if measure.aim == Some(0.0) { largest(values) } else { median(values) };
+        Measure { value, ..measure }
+    };
+    figures.into_iter().map(one).collect()
 }
 
 /// The same figure for several sizes.
@@ -134,6 +153,16 @@ pub(crate) fn json(sitting: &Sitting, measures: &[Measure]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn good_rounds_hide_no_loss() {
+        let round = |value: f64| {
+            let took = |size: f64| Measure::new("took", value * size, "s").with(size, "tasks");
+            [took(1.0), took(10.0), Measure::new("lost", value, "").aiming_at(0.0)]
+        };
+        let figures = medians([7.0, 0.0, 2.0].into_iter().flat_map(round).collect());
+        assert_eq!(figures.iter().map(|figure| figure.value).collect::<Vec<_>>(), [2.0, 20.0, 7.0]);
+    }
 
     #[test]
     fn a_curve_knows_how_it_grows() {

@@ -141,7 +141,7 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
             write!(svg, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{text}</text>", bottom + 15.0);
     }
     let _ = write!(svg, "<text x=\"{right}\" y=\"{}\" text-anchor=\"end\">{of}</text>", bottom + 31.0);
-    let mut key = LEFT;
+    let (mut key, mut slopes) = (LEFT, Vec::new());
     for (place, (name, curve)) in lines.iter().enumerate() {
         let at: Vec<String> =
             curve.points.iter().map(|point| format!("{:.1},{:.1}", x(point.0), y(point.1))).collect();
@@ -150,12 +150,8 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
             let _ = write!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\"/>", x(point.0), y(point.1));
         }
         if let Some((slope, last)) = curve.slope().zip(curve.points.last()).filter(|_| of != CLIENTS) {
-            let _ = write!(
-                svg,
-                "<text x=\"{}\" y=\"{:.1}\">slope {slope:.2}</text>",
-                right + 4.0,
-                y(last.1) + 4.0
-            );
+            let at = free_line(&mut slopes, y(last.1) + 4.0);
+            let _ = write!(svg, "<text x=\"{}\" y=\"{at:.1}\">slope {slope:.2}</text>", right + 4.0);
         }
         if !name.is_empty() {
             let _ = write!(svg, "<rect x=\"{key}\" y=\"25\" width=\"9\" height=\"9\"/>");
@@ -167,6 +163,15 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
         svg.push_str("</g>");
     }
     svg
+}
+
+/// Takes room for a line of text, at this height or as little below it as those before allow.
+fn free_line(taken: &mut Vec<f64>, mut at: f64) -> f64 {
+    while taken.iter().any(|other| (other - at).abs() < 12.0) {
+        at += 1.0;
+    }
+    taken.push(at);
+    at
 }
 
 fn number(value: f64) -> String {

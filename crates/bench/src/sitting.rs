@@ -63,9 +63,11 @@ fn machine() -> String {
     let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split(": ").nth(1));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     format!(
-        "{cores} cores of {}, Linux {}",
+        "{cores} cores of {}, Linux {}, {} mounts",
         model.unwrap_or(std::env::consts::ARCH),
-        kernel("sys/kernel/osrelease").trim()
+        kernel("sys/kernel/osrelease").trim(),
+        // Whoever starts a container reads this table again and again.
+        kernel("self/mountinfo").lines().count()
     )
 }
 

@@ -9,7 +9,7 @@ mod grpc;
 use crate::Wanted;
 use crate::control::said;
 use crate::load::{Caller, Sample, pace, saturate};
-use crate::measure::{CLIENTS as CLIENTS_COUNTED, Measure};
+use crate::measure::{CLIENTS as CLIENTS_COUNTED, Measure, medians};
 use crate::peers::{CLIENTS, Missing, run};
 use crate::population::{Population, SERVICE};
 use crate::processes::used_s;
@@ -62,12 +62,12 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
         let mut measures = Vec::new();
         let is_wanted = |operation: &&Operation| wanted.calls.is_empty() || wanted.calls.contains(operation);
         for operation in Operation::value_variants().iter().copied().filter(|it| is_wanted(&it)) {
-            for surface in [Surface::Aws, Surface::Grpc] {
+            for surface in [Surface::Aws, Surface::Grpc].repeat(wanted.rounds()) {
                 measures.extend(bench.measure(operation, surface).await?);
             }
         }
         bench.population.masters.stop().await?;
-        Ok(measures)
+        Ok(medians(measures))
     })
 }
 

@@ -37,11 +37,7 @@ impl Fleet {
             sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
             Ok::<_, Missing>(took_s)
         };
-        let mut lost = 0;
-        let took_s = tokio::select! {
-            took_s = updated => took_s?,
-            never = self.count_lost(&mut lost) => match never {},
-        };
+        let (took_s, lost) = self.counting_lost(updated).await?;
         let mut in_vain: BTreeMap<String, u32> = BTreeMap::new();
         for service in &self.services {
             let view = self.control.service(&service.name).await.map_err(said)?;
@@ -65,6 +61,19 @@ impl Fleet {
             )
             .aiming_at(0.0),
         ])
+    }
+
+    /// What comes of `work`, and the most instances that were called lost at a time meanwhile.
+    pub(super) async fn counting_lost<T>(
+        &self,
+        work: impl Future<Output = Result<T, Missing>>,
+    ) -> Result<(T, u32), Missing> {
+        let mut lost = 0;
+        let done = tokio::select! {
+            done = work => done?,
+            never = self.count_lost(&mut lost) => match never {},
+        };
+        Ok((done, lost))
     }
 
     /// Keeps the most instances that are called lost at a time: by the end of an update they are back.

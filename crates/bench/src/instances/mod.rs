@@ -1,7 +1,7 @@
 //! Thousands of simulated instances on three masters: how fast they join, what they cost while nothing happens, how fast their tasks
 //! start and are replaced, and what becomes of them when the leader dies and when a third of them does.
 //!
-//! Each size has masters and instances of its own.
+//! Each size has masters and instances of its own, in each round; sizes take turns.
 
 mod faults;
 mod shape;
@@ -11,7 +11,7 @@ pub(crate) use shape::Growing;
 use crate::Wanted;
 use crate::control::{Control, small, until};
 use crate::load::largest;
-use crate::measure::Measure;
+use crate::measure::{Measure, medians};
 use crate::peers::{Masters, Missing, run};
 use crate::processes::{resident_max, shares, used_s};
 use barque_proto::control::v1::CreateServiceRequest;
@@ -48,7 +48,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
     run(async {
         let mut measures = Vec::new();
         for &growing in &wanted.growing {
-            for size in growing.sizes(wanted) {
+            for size in growing.sizes(wanted).repeat(wanted.rounds()) {
                 eprintln!("fleet: {size} {}", growing.name());
                 let mut of_fleet = Vec::new();
                 // What was measured before something went wrong still counts.
@@ -58,7 +58,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
                 measures.extend(of_fleet.into_iter().map(|measure| measure.with(size, growing.name())));
             }
         }
-        Ok(measures)
+        Ok(medians(measures))
     })
 }
 
@@ -76,11 +76,17 @@ async fn live(
         measures.extend(fleet.rest("a heartbeat a second", rest).await?);
     }
     fleet.control.register(FAMILY, "", small("any")).await?;
-    measures.extend(fleet.create().await?);
+    let (created, lost_at_first) = fleet.counting_lost(fleet.create()).await?;
+    measures.extend(created);
     if growing == Growing::Tasks {
         measures.extend(fleet.rest("all tasks running", rest).await?);
     }
-    measures.extend(fleet.update().await?);
+    let (updated, lost) = fleet.counting_lost(fleet.update()).await?;
+    measures.extend(updated);
+    let lost = f64::from(lost.max(lost_at_first));
+    measures.push(
+        Measure::new("instances called lost while tasks started or were replaced", lost, "").aiming_at(0.0),
+    );
     measures.push(Measure::new(
         "memory of the largest master after that",
         resident_max(&fleet.masters.processes())?,

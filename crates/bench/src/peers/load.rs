@@ -50,8 +50,7 @@ impl Caller for Calling {
 }
 
 pub(super) async fn measure(all: &[(Peer, Members); 2], wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
-    let (rounds, lasts) =
-        if wanted.quick { (1, Duration::from_secs(2)) } else { (3, Duration::from_secs(4)) };
+    let (rounds, lasts) = (wanted.rounds(), Duration::from_secs(if wanted.quick { 2 } else { 4 }));
     let mut measures = Vec::new();
     for (call, goal) in [(Call::Write, ("writes", 2.0)), (Call::Read, ("linearizable reads", 3.0))] {
         for clients in wanted.sizes(&CLIENTS) {
