@@ -133,6 +133,7 @@ impl Core {
             return Err(refused(format!("node {id} needs a Raft address of its own")));
         }
         if !members.contains_key(&id) {
+            self.still_votes()?;
             self.raft.add_learner(id, node, false).await.map_err(failure)?;
         }
         self.caught_up(id).await
@@ -209,7 +210,13 @@ impl Core {
         self.change_to(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
+    /// A leader that has taken itself out leads on until it has handed over. openraft takes no other change of the members from it.
+    fn still_votes(&self) -> Result<(), ChangeFailure> {
+        if status(self).voters.contains(&self.node_id) { Ok(()) } else { Err(ChangeFailure::NotLeader(None)) }
+    }
+
     async fn change_to(&self, change: ChangeMembers<u64, Node>) -> Result<(), ChangeFailure> {
+        self.still_votes()?;
         // Who loses the vote is no member any more: `false` keeps nobody as a learner.
         self.raft.change_membership(change, false).await.map(drop).map_err(failure)
     }

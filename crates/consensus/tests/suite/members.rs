@@ -2,6 +2,7 @@
 
 use crate::fixture::{Cluster, Journal, PATIENCE};
 use barque_consensus::{Consensus, ConsensusConfig, MembershipError, Node};
+use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -106,6 +107,18 @@ async fn a_leader_can_be_removed() {
     assert_ne!(cluster.leader().await, leader);
     write(&cluster, asked, 1).await;
     assert_eq!(cluster.members[&asked].status().voters.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_replaced_leaves_the_same_request_to_the_next() {
+    let mut cluster = Cluster::founded(3).await;
+    let (leader, asked) = (cluster.leader().await, cluster.follower().await);
+    let node = cluster.start(7).await.node.clone();
+    // The second one has its turn when the leader is no member any more, and has not handed over yet.
+    let replace = || cluster.members[&asked].consensus.replace(leader, 7, &node);
+    tokio::try_join!(replace(), replace()).expect("it is replaced");
+    write(&cluster, asked, 1).await;
+    assert_eq!(cluster.members[&leader].consensus.halted().now_or_never().map(|halt| halt.reason), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
