@@ -141,13 +141,15 @@ fn shapes() -> Step {
 /// Its output is the answer, so it goes straight to the terminal.
 fn bench(arguments: &[String]) -> bool {
     let run = || -> Result<bool, Box<dyn std::error::Error>> {
+        // Figures are those of the program for installations; a first look does not wait for that.
+        let profile = if arguments.iter().any(|argument| argument == "--quick") { "release" } else { "dist" };
         // Both at once: what is measured is never older than the sources, and what they share is built once.
-        let build = ["build", "--release", "--package", "barque", "--package", "barque-bench"];
+        let build = ["build", "--profile", profile, "--package", "barque", "--package", "barque-bench"];
         if !std::process::Command::new("cargo").args(build).status()?.success() {
             return Ok(false);
         }
         let target = cargo_metadata::MetadataCommand::new().no_deps().exec()?.target_directory;
-        Ok(std::process::Command::new(target.join("release/barque-bench"))
+        Ok(std::process::Command::new(target.join(profile).join("barque-bench"))
             .args(arguments)
             .status()?
             .success())
