@@ -98,7 +98,7 @@ pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
     }
 }
 
-/// The instances of a simulated fleet take turns on one thread, strictly in order: none waits so long that it seems lost.
+/// The instances of a simulated fleet take turns on one thread, strictly in order: none waits much longer than the others.
 fn threads(config: &AgentFile) -> Builder {
     if let (RuntimeChoice::Sim, Some(_)) = (config.runtime, config.instances) {
         return Builder::new_current_thread();
