@@ -48,7 +48,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
         let shims = shims(masters.directory());
         let of_shims: f64 = shims.iter().map(|(pid, _)| proportional(*pid)).sum();
         measures.push(Measure::new(
-            format!("memory: the shims of {} tasks together", shims.len()),
+            format!("memory: the shims of {TASKS} tasks and their zygote"),
             of_shims,
             "MiB",
         ));

@@ -79,15 +79,14 @@ pub(crate) fn used_s(pid: u32) -> Result<f64, Missing> {
     Ok(fields.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_PER_SECOND)
 }
 
-/// The shims of tasks whose directories are below this one, with their command lines.
+/// The shims of tasks whose directories are below this one, and their zygote, with their command lines.
 pub(crate) fn shims(directory: &Path) -> Vec<(u32, String)> {
     let directory = directory.display().to_string();
     let command = |pid: u32| {
         let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         (pid, String::from_utf8_lossy(&command).into_owned())
     };
-    let is_shim =
-        |(_, command): &(u32, String)| command.contains("--task-dir") && command.contains(&directory);
+    let is_shim = |(_, command): &(u32, String)| command.contains("oci-shim") && command.contains(&directory);
     all().map(command).filter(is_shim).collect()
 }
 

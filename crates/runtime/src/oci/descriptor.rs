@@ -3,7 +3,6 @@
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
 
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
@@ -22,7 +21,7 @@ pub(super) fn send(over: impl AsFd, file: impl AsFd) -> io::Result<()> {
 }
 
 /// Takes the open file that comes next; `None` if the other end sent something else, or nothing.
-pub(super) fn receive(from: &UnixStream) -> io::Result<Option<OwnedFd>> {
+pub(super) fn receive(from: impl AsFd) -> io::Result<Option<OwnedFd>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let mut bytes = [0; 64];

@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use super::network::Attachment;
 use super::process::ProcessIdentity;
+use super::protocol::Limits;
 use crate::door::Ways;
 use crate::{HostPort, Interface, NetworkMode, PortMapping, Protocol, Sharing, TaskKey};
 
@@ -128,6 +129,9 @@ pub(crate) struct TaskRecord {
     pub(crate) generation: u64,
     pub(crate) network: Network,
     pub(crate) cgroup: String,
+    /// Of that group, which can be made anew with them. Earlier releases did not write them down.
+    #[serde(default)]
+    pub(crate) limits: Option<Limits>,
     /// Relative CPU weight of the task as a whole; 0 if it is that of its containers together.
     #[serde(default)]
     pub(crate) cpu_units: u32,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
 use std::net::Ipv4Addr;
 use std::process::Stdio;
 use std::sync::{Arc, Weak};
@@ -14,7 +15,7 @@ use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::cgroup::Setup;
+use super::cgroup::{self, Setup};
 use super::client::{self, ShimClient};
 use super::config::OciConfig;
 use super::is_rootless;
@@ -24,7 +25,8 @@ use super::layout::{
 use super::network::{self, Bridge, TaskNetworks};
 use super::process::ProcessIdentity;
 use super::protocol::Request;
-use super::{names, prepare, recovery, signal};
+use super::zygote::Zygote;
+use super::{names, prepare, recovery, shim, signal};
 use crate::door::{Doors, Ways};
 use crate::event_hub::EventHub;
 use crate::image::{ImageStore, StoredImage};
@@ -48,6 +50,7 @@ pub(super) struct Machine {
     pub(super) setup: Setup,
     pub(super) events: EventHub,
     pub(super) doors: Doors,
+    pub(super) zygote: Zygote,
     pub(super) shims: Mutex<BTreeMap<TaskKey, Arc<ShimClient>>>,
     /// One connection per shim, however many ask.
     pub(super) connecting: tokio::sync::Mutex<()>,
@@ -167,7 +170,12 @@ impl Machine {
         if let Some(shim) = self.shim_or_settled(&id.task).await? {
             return Ok(shim);
         }
-        self.spawn_shim(&self.task_dir(&id.task)).await?;
+        let task = self.task_dir(&id.task);
+        // The last one took the task's group along.
+        if let Some(TaskRecord { cgroup, limits: Some(limits), .. }) = layout::read_json(&task.record()) {
+            cgroup::limit_task(&self.setup, &cgroup, &limits).map_err(unavailable)?;
+        }
+        self.spawn_shim(&task).await?;
         self.shim_or_error(id).await
     }
 
@@ -216,10 +224,21 @@ impl Machine {
     }
 
     pub(super) async fn spawn_shim(&self, task: &TaskDir) -> Result<(), RuntimeError> {
-        let child = self.shim_command()?.arg("--task-dir").arg(&task.0).output();
+        let late = || RuntimeError::new(RuntimeErrorKind::Timeout, "the shim did not start in time");
+        // Without root each one loads the program anew in any case, in its user namespace.
+        if !is_rootless() {
+            match self.zygote.fork(self.shim_command()?, task, self.config.shim_timeout).await {
+                Ok(answer) => return shim::outcome(&answer).map_err(unavailable),
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(late()),
+                Err(error) => {
+                    tracing::warn!(%error, "the zygote has forked no shim: starting one without it")
+                }
+            }
+        }
+        let child = self.shim_command()?.arg(shim::TASK_DIR).arg(&task.0).output();
         let output = tokio::time::timeout(self.config.shim_timeout, child)
             .await
-            .map_err(|_| RuntimeError::new(RuntimeErrorKind::Timeout, "the shim did not start in time"))?
+            .map_err(|_| late())?
             .map_err(|err| unavailable(format!("cannot run the shim: {err}")))?;
         if output.status.success() {
             return Ok(());
@@ -243,7 +262,11 @@ impl Machine {
         fs::create_dir_all(&dir.0)
             .map_err(|err| unavailable(format!("cannot make {}: {err}", dir.0.display())))?;
         let runtime_id = hex::encode(rand::random::<[u8; 32]>());
-        self.images.lease(&runtime_id, &dir.0, image)?;
+        let (machine, id, owner, leased) =
+            (Arc::clone(self), runtime_id.clone(), dir.0.clone(), image.clone());
+        // It waits for the disk, and heartbeats must not.
+        let lease = tokio::task::spawn_blocking(move || machine.images.lease(&id, &owner, &leased));
+        lease.await.map_err(unavailable)??;
         let network = if spec.disable_networking { Network::None } else { task.network };
         let ip = match network {
             Network::Bridge => Some(self.bridge.leases.take(&dir.0).map_err(|err| cannot(&err))?),

@@ -38,7 +38,7 @@
 //! capabilities), control groups that systemd has delegated to a user, ranges of further ids (`newuidmap`), a way out
 //! without root, and seccomp (libcontainer is built without it, for it needs a C library that a fresh machine has not).
 //!
-//! Map: [`OciConfig`], [`OciRuntime`], [`probe`]; `machine` what the runtime knows; `volumes` and `names` what containers have of each other; `shim` the process; `protocol` what the two say; `layout` what is on
+//! Map: [`OciConfig`], [`OciRuntime`], [`probe`]; `machine` what the runtime knows; `volumes` and `names` what containers have of each other; `shim` the process, `zygote` who forks it; `protocol` what the two say; `layout` what is on
 //! disk; `network`, `cgroup`, `process` the kernel's side; `prepare` how a request is decided; `cdi` what comes with GPUs; `recovery` orphans; `images` the clean-up; `inside` files and ports of running containers.
 
 mod cdi;
@@ -62,6 +62,7 @@ mod runtime;
 mod shim;
 mod signal;
 mod volumes;
+mod zygote;
 
 pub(crate) use layout::is_plain_name;
 pub(crate) use network::{Attachment, TaskNetworks, Transaction};

@@ -68,6 +68,11 @@ fn stat(pid: u32) -> Option<(char, u64)> {
     parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
+/// Where the command line of this process ends in its memory (`arg_end` in `proc_pid_stat(5)`).
+pub(super) fn end_of_command_line() -> Option<u64> {
+    fields(&fs::read_to_string("/proc/self/stat").ok()?)?.get(46)?.parse().ok()
+}
+
 fn parse_stat(text: &str) -> Option<(char, u64)> {
     let fields = fields(text)?;
     Some((fields.first()?.chars().next()?, fields.get(19)?.parse().ok()?))

@@ -22,6 +22,7 @@ use super::layout::{self, Network, StartedRecord, TaskDir, TaskRecord};
 use super::machine::{Machine, not_found, unavailable};
 use super::network::{Attachment, Bridge, TaskNetworks};
 use super::protocol::{Exec, Limits, Reply, Request};
+use super::zygote::Zygote;
 use super::{cdi, exec, images, inside};
 use crate::ability;
 use crate::door::Doors;
@@ -74,6 +75,7 @@ impl OciRuntime {
             setup: Setup::detect().map_err(unavailable)?,
             events: EventHub::default(),
             doors: Doors::default(),
+            zygote: Zygote::default(),
             shims: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
             locks: Mutex::default(),
@@ -192,6 +194,7 @@ impl Runtime for OciRuntime {
         let _changing = lock.lock().await;
         let task = machine.task_dir(&sandbox.task);
         fs::create_dir_all(task.containers()).map_err(unavailable)?;
+        let limits = Limits::of(&sandbox.limits, 0);
         let record = match layout::read_json::<TaskRecord>(&task.record()) {
             Some(record) => record,
             None => {
@@ -202,6 +205,7 @@ impl Runtime for OciRuntime {
                     family: sandbox.family.clone(),
                     revision: sandbox.revision,
                     generation: sandbox.generation,
+                    limits: Some(limits),
                     cpu_units: sandbox.limits.cpu_units,
                     processes: sandbox.processes,
                     ipc: sandbox.ipc,
@@ -224,8 +228,7 @@ impl Runtime for OciRuntime {
             }
         };
         if machine.shim_or_settled(&sandbox.task).await?.is_none() {
-            cgroup::limit_task(&machine.setup, &record.cgroup, &Limits::of(&sandbox.limits, 0))
-                .map_err(unavailable)?;
+            cgroup::limit_task(&machine.setup, &record.cgroup, &limits).map_err(unavailable)?;
             machine.spawn_shim(&task).await?;
         }
         machine

@@ -10,6 +10,7 @@ use barque_runtime::{
     TrafficPeer, TrafficRule,
 };
 
+use crate::shims::*;
 use crate::world::*;
 
 macro_rules! tests {
@@ -21,7 +22,9 @@ macro_rules! tests {
 }
 
 /// What is not done without root, and why.
-pub(crate) const NEEDS_ROOT: [(&str, &str); 10] = [
+pub(crate) const NEEDS_ROOT: [(&str, &str); 12] = [
+    ("shims_come_from_a_zygote_and_need_none", "without root each shim loads the program by itself"),
+    ("control_groups_go_with_one_shim_and_come_with_the_next", "control groups are root's"),
     ("a_device_is_there_as_far_as_it_is_given", "control groups bound devices, and they are root's"),
     ("a_gpu_comes_with_what_its_vendor_says", "the devices of the tests are root's"),
     ("a_privileged_container_has_every_device", "without root there are no privileged containers"),
@@ -45,7 +48,8 @@ pub(crate) const UNDER_VERSION_2: [&str; 5] = [
 
 tests! {
     a_device_is_there_as_far_as_it_is_given, a_gpu_comes_with_what_its_vendor_says, a_hanging_shim_keeps_nobody_alive,
-    a_privileged_container_has_every_device,
+    a_privileged_container_has_every_device, shims_come_from_a_zygote_and_need_none,
+    control_groups_go_with_one_shim_and_come_with_the_next,
     a_container_runs_and_its_end_is_told, output_comes_with_its_source, a_container_is_who_and_where_it_was_told,
     signals_arrive_and_exit_codes_say_so, a_dynamic_port_leads_inside, a_taken_port_is_an_error,
     a_dead_carrier_of_ports_is_replaced, two_containers_of_a_task_listen_on_the_same_port, datagrams_go_in_and_come_back,

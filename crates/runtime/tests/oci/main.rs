@@ -11,6 +11,7 @@
 
 mod cases;
 mod measure;
+mod shims;
 mod world;
 
 use std::os::unix::process::CommandExt;

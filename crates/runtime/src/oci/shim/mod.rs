@@ -33,11 +33,13 @@ mod trial;
 mod user;
 mod userns;
 mod volume;
+mod zygote;
 
 pub(crate) use capabilities::holds_every_capability;
 pub(in crate::oci) use device_gate::is_possible as guards_devices;
 pub(in crate::oci) use dial::{DIAL, EXIT_REFUSED};
 pub(in crate::oci) use trial::PROBE;
+pub(in crate::oci) use zygote::ZYGOTE;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -60,10 +62,12 @@ use super::recovery;
 use together::Together;
 use userns::Rootless;
 
+/// Before the directory of its task.
+pub(in crate::oci) const TASK_DIR: &str = "--task-dir";
 /// What the shim says to whoever started it, when it serves.
 const READY: &[u8] = b"ready";
 
-/// The whole life of a shim; `args` are those after the program's own name for this command: `--task-dir DIR`, or
+/// The whole life of a shim; `args` are those after the program's own name for this command: `--task-dir DIR`, or `--zygote ROOM` to fork many, or
 /// `--probe` to try whether one can live here without root, or `--dial` to connect to a port. The program must know this command by the same words when
 /// it is run again: without root, it is.
 ///
@@ -78,9 +82,13 @@ pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     let inside = args.pop_if(|last| last == userns::INSIDE).is_some();
     let work: Box<dyn Fn() -> Result<(), String>> = match args.as_slice() {
-        [flag, dir] if flag == "--task-dir" => {
+        [flag, dir] if flag == TASK_DIR => {
             let task = TaskDir(PathBuf::from(dir));
             Box::new(move || daemonize(&task, inside).map_err(|err| err.to_string()))
+        }
+        [flag, room] if flag == ZYGOTE => {
+            let room_bytes = flag.len() + room.len() + 2;
+            Box::new(move || zygote::daemonize(room_bytes).map_err(|err| err.to_string()))
         }
         [flag] if flag == PROBE => Box::new(trial::run),
         _ => return usage(),
@@ -109,31 +117,36 @@ fn note(text: &str) {
 fn daemonize(task: &TaskDir, inside: bool) -> io::Result<()> {
     fork::close_all_but(&BTreeSet::new());
     let (mut said, say) = io::pipe()?;
-    let mut say = Some(say);
-    fork::fork(|| {
-        let Some(mut say) = say.take() else { return 1 };
-        // Freed from the agent's session and standard streams, so that nothing that ends the agent ends it.
-        let _ = rustix::process::setsid();
-        match begin(task, inside) {
-            Ok(mut server) => {
-                let ready = say.write_all(READY).and_then(|()| detach(task));
-                drop(say);
-                i32::from(ready.and_then(|()| server.run()).is_err())
-            }
-            Err(err) => {
-                let _ = say.write_all(err.to_string().as_bytes());
-                1
-            }
-        }
-    })?;
     // Only the shim's end is left, so that the answer ends when the shim has said it or died.
-    drop(say);
+    fork::fork(|| live(task, inside, say))?;
     let mut answer = Vec::new();
     said.read_to_end(&mut answer)?;
+    outcome(&answer)
+}
+
+/// Whether a shim serves that has said this.
+pub(in crate::oci) fn outcome(answer: &[u8]) -> io::Result<()> {
     if answer == READY {
         return Ok(());
     }
-    Err(io::Error::other(format!("the shim could not start: {}", String::from_utf8_lossy(&answer))))
+    Err(io::Error::other(format!("the shim could not start: {}", String::from_utf8_lossy(answer))))
+}
+
+/// A shim from its fork to its exit code. It says whether it serves, and ends if nobody waits to hear that.
+fn live(task: &TaskDir, inside: bool, mut say: impl Write) -> i32 {
+    // Freed from the agent's session and standard streams, so that nothing that ends the agent ends it.
+    let _ = rustix::process::setsid();
+    match begin(task, inside) {
+        Ok(server) => {
+            let ready = say.write_all(READY).and_then(|()| detach(task));
+            drop(say);
+            i32::from(ready.and_then(|()| server.run()).is_err())
+        }
+        Err(err) => {
+            let _ = say.write_all(err.to_string().as_bytes());
+            1
+        }
+    }
 }
 
 /// Everything that can fail before it serves.

@@ -95,13 +95,19 @@ impl Server {
     }
 
     /// Serves until it is told to shut down and has said so, or nobody needs it any more.
-    pub(super) fn run(&mut self) -> io::Result<()> {
+    pub(super) fn run(mut self) -> io::Result<()> {
         while !(self.is_deserted()
             || self.ending && self.connections.values().all(|connection| connection.output.is_empty()))
         {
             for source in self.wait()? {
                 self.handle(&source);
             }
+        }
+        // An agent that comes now waits for the end of this process, and starts another.
+        drop(self.listener);
+        // Perhaps none ever does. Empty groups take memory, and with version 1 each makes the next one slower.
+        if self.together.record.limits.is_some() {
+            cgroup::remove(&self.setup, &self.together.record.cgroup);
         }
         Ok(())
     }
