@@ -113,8 +113,11 @@ pub struct AgentConfig {
 pub struct Timing {
     /// A master that does not accept a connection within this is passed over.
     pub connect_timeout: Duration,
-    /// How often HTTP/2 asks whether the other end lives, and how long it may take to answer.
-    pub keepalive: Duration,
+    /// After so long a silence HTTP/2 asks whether the master lives. Longer than heartbeats are apart as a rule: one that acknowledges
+    /// them need not be asked.
+    pub keepalive_interval: Duration,
+    /// How long it may take to answer.
+    pub keepalive_timeout: Duration,
     /// From hello to welcome. A master answers after it has committed the registration, so an election fits in.
     pub welcome_timeout: Duration,
     /// Heartbeats in a row without acknowledgement before another master is tried.
@@ -138,7 +141,8 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             connect_timeout: Duration::from_millis(500),
-            keepalive: Duration::from_millis(500),
+            keepalive_interval: Duration::from_millis(1100),
+            keepalive_timeout: Duration::from_millis(500),
             welcome_timeout: Duration::from_secs(3),
             missed_acks_max: 3,
             flush_delay: Duration::from_millis(20),

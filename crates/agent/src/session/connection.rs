@@ -126,8 +126,8 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Stri
     let endpoint = match Endpoint::from_shared(format!("http://{master}")) {
         Ok(endpoint) => endpoint
             .connect_timeout(timing.connect_timeout)
-            .http2_keep_alive_interval(timing.keepalive)
-            .keep_alive_timeout(timing.keepalive)
+            .http2_keep_alive_interval(timing.keepalive_interval)
+            .keep_alive_timeout(timing.keepalive_timeout)
             .keep_alive_while_idle(true)
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)

@@ -16,12 +16,13 @@ const ZONES: [char; 3] = ['a', 'b', 'c'];
 /// Agents that wait for their first welcome at a time: they join as fast as the masters take them, and overrun no listener's backlog.
 const JOINING_MAX: usize = 64;
 
-/// Agents that share a process also share its stalls. Heartbeats still show who is gone; pings each half second would take thousands
+/// Agents that share a process also share its stalls. Heartbeats still show who is gone; pings as hasty as usual would take thousands
 /// of connections for dead whose answers only wait to be read.
 fn timing() -> Timing {
     Timing {
         connect_timeout: Duration::from_secs(5),
-        keepalive: Duration::from_secs(20),
+        keepalive_interval: Duration::from_secs(20),
+        keepalive_timeout: Duration::from_secs(20),
         welcome_timeout: Duration::from_secs(20),
         missed_acks_max: 6,
         ..Timing::default()
