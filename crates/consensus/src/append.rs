@@ -28,7 +28,7 @@ impl Core {
         command: Bytes,
         expected: LeaderId,
     ) -> impl Future<Output = Submission> {
-        let append = || drop(self.calls.spawn_on(append_all(Arc::clone(self)), &self.runtime));
+        let append = || self.calls.spawn("appends", append_all(Arc::clone(self)));
         let answer = self.appends.add((expected, command), append);
         async { answer.await.unwrap_or(Submission::Unknown) }
     }

@@ -5,6 +5,7 @@ use crate::config::Timing;
 use crate::forwarded::Forwarded;
 use crate::hand_over::HandOver;
 use crate::leadership::{LeaderToken, Leadership};
+use crate::supervisor::Supervisor;
 use crate::transport::Peers;
 use crate::waiting::Progress;
 use barque_mutant::{Mutant, is_on};
@@ -19,7 +20,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
-use tokio_util::task::TaskTracker;
 use tonic::metadata::{Ascii, MetadataValue};
 
 /// A running node.
@@ -43,9 +43,7 @@ pub(crate) struct Core {
     /// Reads that wait to hear how far this node must have applied.
     pub(crate) reads: Batcher<(), u64>,
     /// Calls that outlive whoever made them.
-    pub(crate) calls: TaskTracker,
-    /// Where they run.
-    pub(crate) runtime: Handle,
+    pub(crate) calls: Supervisor,
     /// For work that blocks.
     pub(crate) workers: Arc<dyn Workers>,
     /// Terms in which this node has no lease.

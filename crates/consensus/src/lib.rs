@@ -15,14 +15,15 @@
 //!   run at about the same speed, and permits only what is checked again when it is applied.
 //! - Nothing is sent to, and nothing accepted from, a node of another cluster.
 //! - Consensus, its timers and its port run on threads of their own; log writes and apply each on one more.
-//! - A node that cannot write its log, or whose state machine refuses an entry, stops for good and says why.
+//! - A node that cannot write its log, whose state machine refuses an entry, or one of whose tasks panics, stops for good and says why.
 //!
 //! # Not here
 //! What is proposed and by whom (`replica` and above), how it is kept on disk (`storage`).
 //!
 //! # Map
 //! `node` start to end | [`Remains`] what a stopped one has | `operation` propose, read, members, status, word to the leader | [`StateMachine`] | `waiting` for outcomes |
-//! `batch` one call for many | `append` in rounds | `forwarded` once and not twice | `leadership`, `hand_over` | `slow_disk` hands it over | `transport` gRPC between masters | [`autopilot`] who should vote | `config` | `error`
+//! `batch` one call for many | `append` in rounds | `forwarded` once and not twice | `leadership`, `hand_over` | `slow_disk` hands it over | `transport` gRPC between masters | [`autopilot`] who should vote |
+//! `pulse` timers | `witness` reads without heartbeats | `supervisor` tasks | `config` | `error`
 
 mod append;
 pub mod autopilot;
@@ -39,6 +40,7 @@ mod pulse;
 mod remains;
 mod slow_disk;
 mod state_machine;
+mod supervisor;
 mod transport;
 mod waiting;
 mod witness;

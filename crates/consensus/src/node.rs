@@ -8,6 +8,7 @@ use crate::forwarded::Forwarded;
 use crate::hand_over::HandOver;
 use crate::leadership::{self, LeaderToken, Leadership};
 use crate::state_machine::{Applier, StateMachine};
+use crate::supervisor::Supervisor;
 use crate::transport::{Network, Peers, RaftServer, raft_server};
 use crate::waiting::{Progress, Waiting};
 use crate::{pulse, slow_disk};
@@ -26,8 +27,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio_util::task::TaskTracker;
 use tonic::transport::Server;
 
 /// Consensus and its timers have a thread to themselves. A second one would be woken for each thing that the first could do next, and find
@@ -55,7 +54,7 @@ struct Running {
     /// That of consensus, and that of its listener.
     runtimes: Mutex<Vec<Runtime>>,
     /// The node's own tasks. They end with the runtime.
-    tasks: Mutex<JoinSet<()>>,
+    tasks: Supervisor,
     handle: Handle,
 }
 
@@ -83,9 +82,10 @@ impl<S: StateMachine> Consensus<S> {
         let workers = Arc::clone(&config.workers);
         let (handle, runtime) = workers.runtime("consensus", WORKER_THREADS)?;
         let (listening, of_listener) = workers.runtime("listener", 1)?;
+        let halt = watch::Sender::new(None);
         let running = Arc::new(Running {
             runtimes: Mutex::new(runtime.into_iter().chain(of_listener).collect()),
-            tasks: Mutex::default(),
+            tasks: Supervisor::new(handle.clone(), halt.clone()),
             handle: handle.clone(),
         });
         let storage_config = StorageConfig {
@@ -101,7 +101,6 @@ impl<S: StateMachine> Consensus<S> {
 
         let waiting = Arc::new(Waiting::new(config.waiting_proposals_max));
         let (applied, progress) = Progress::channel();
-        let halt = watch::Sender::new(None);
         let applier = Applier {
             state_machine,
             waiting: Arc::clone(&waiting),
@@ -123,8 +122,8 @@ impl<S: StateMachine> Consensus<S> {
         let raft = raft.map_err(|fatal| recovery_failed(&fatal, halt.borrow().as_ref()))?;
 
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
-        running.spawn(leadership::publish(raft.server_metrics(), leadership_sender));
-        running.spawn(watch_for_halt(raft.clone(), log, halt.clone()));
+        running.tasks.spawn("says who leads", leadership::publish(raft.server_metrics(), leadership_sender));
+        running.tasks.spawn("waits for its end", watch_for_halt(raft.clone(), log, halt.clone()));
         let core = Arc::new(Core {
             raft,
             node_id,
@@ -134,13 +133,12 @@ impl<S: StateMachine> Consensus<S> {
             peers,
             progress,
             leadership,
+            calls: Supervisor::new(handle, halt.clone()),
             halt,
             forwarded: Mutex::new(Forwarded::new(std::time::Instant::now())),
             proposals: Batcher::default(),
             appends: Batcher::default(),
             reads: Batcher::default(),
-            calls: TaskTracker::new(),
-            runtime: handle,
             workers,
             hand_over: HandOver::default(),
             changing: tokio::sync::Mutex::default(),
@@ -195,7 +193,7 @@ impl<S: StateMachine> Consensus<S> {
             .initial_stream_window_size(Some(4 << 20))
             .initial_connection_window_size(Some(8 << 20))
             .add_service(self.raft_service());
-        self.running.spawn(async move {
+        self.running.tasks.spawn("serves the Raft port", async move {
             if let Err(error) = server.serve_with_incoming(incoming).await {
                 tracing::error!(%error, "the Raft port is no longer served");
             }
@@ -254,7 +252,7 @@ impl<S: StateMachine> Consensus<S> {
         if let Err(error) = core.raft.shutdown().await {
             tracing::error!(%error, "consensus did not end by itself");
         }
-        running.tasks.lock().abort_all();
+        running.tasks.abort_all();
         let runtimes = std::mem::take(&mut *running.runtimes.lock());
         for runtime in runtimes {
             let ended = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
@@ -278,12 +276,8 @@ impl<S: StateMachine> Clone for Consensus<S> {
 impl Running {
     fn keep_time(&self, core: &Arc<Core>) {
         let slow = Arc::default();
-        self.spawn(slow_disk::hand_over(Arc::clone(core), Arc::clone(&slow)));
-        self.spawn(pulse::keep(Arc::clone(core), slow));
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.lock().spawn_on(task, &self.handle);
+        self.tasks.spawn("watches the disk", slow_disk::hand_over(Arc::clone(core), Arc::clone(&slow)));
+        self.tasks.spawn("keeps time", pulse::keep(Arc::clone(core), slow));
     }
 }
 

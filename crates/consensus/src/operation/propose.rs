@@ -162,7 +162,7 @@ async fn submit(core: &Arc<Core>, leader: LeaderId, command: Bytes) -> Submissio
     if leader.node_id == core.node_id {
         return core.submit(command, leader).await;
     }
-    let forward = || drop(core.calls.spawn_on(forward_all(Arc::clone(core)), &core.runtime));
+    let forward = || core.calls.spawn("forwards proposals", forward_all(Arc::clone(core)));
     core.proposals.add((leader, command), forward).await.unwrap_or(Submission::Unknown)
 }
 
