@@ -49,4 +49,10 @@ impl Population {
             .await?;
         Ok(Self { masters, control, instances })
     }
+
+    /// Waits until no task is on its way: what one load has left to do is not the time of the next.
+    pub(crate) async fn settle(&self) -> Result<(), Missing> {
+        let is_settled = async || Ok(self.control.status().await?.pending_task_count == 0);
+        until("no task is pending", PATIENCE, is_settled).await.map(drop)
+    }
 }

@@ -87,6 +87,7 @@ impl Bench {
         let name = |what: &str| format!("{operation:?}{what}: {surface_name}");
         let (mut measures, mut best) = (Vec::new(), (0.0, 1));
         for count in CLIENTS {
+            self.population.settle().await?;
             let masters = self.population.masters.processes();
             let used = || masters.iter().map(|pid| used_s(*pid)).sum::<Result<f64, _>>();
             let clients = self.clients(operation, surface, count).await?;

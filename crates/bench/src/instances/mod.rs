@@ -99,6 +99,13 @@ async fn live(
         let mut fleet = Fleet::start(wanted, growing.shape(size), LOST_AFTER_LONG).await?;
         fleet.join().await?;
         measures.extend(fleet.rest("one in ten seconds", rest).await?);
+        // Heartbeats take the more of the machine the more instances there are: this is how the work itself grows.
+        fleet.control.register(FAMILY, "", small("any")).await?;
+        fleet.create().await?;
+        for measure in fleet.update().await? {
+            measures
+                .push(Measure { name: format!("{}: a heartbeat in ten seconds", measure.name), ..measure });
+        }
         fleet.stop().await?;
     }
     Ok(())

@@ -118,7 +118,9 @@ async fn load(
 ) -> Result<Cost, Missing> {
     let (addresses, made) = (members.addresses(), Arc::new(AtomicU32::new(0)));
     let mut connected = Vec::new();
-    for (address, _) in addresses.iter().cycle().zip(0..clients) {
+    // A single client talks to the leader of either: by way of a follower it would be a matter of luck.
+    let leader = members.leader().await.ok_or_else(|| format!("{peer:?} has no leader"))?;
+    for (address, _) in addresses.iter().cycle().skip(leader).zip(0..clients) {
         let client = Client::connect(peer, address).await?;
         connected.push(Calling { client, call, made: Arc::clone(&made) });
     }
