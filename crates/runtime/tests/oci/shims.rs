@@ -1,7 +1,6 @@
 //! Where shims come from, and what they leave.
 
 use std::fs::read_to_string;
-use std::path::Path;
 
 use barque_runtime::{NetworkMode, ResourceLimits, Runtime};
 
@@ -47,23 +46,26 @@ pub(crate) async fn control_groups_go_with_one_shim_and_come_with_the_next() {
     let mut world = World::new().await;
     let limits = ResourceLimits { pids_max: 77, ..ResourceLimits::default() };
     let task = world.task_with(NetworkMode::None, limits).await;
-    let bound = || {
-        let parents = ["/sys/fs/cgroup/pids/barque", "/sys/fs/cgroup/barque"];
-        parents
-            .iter()
-            .find_map(|parent| read_to_string(Path::new(parent).join(&task.0).join("pids.max")).ok())
+    let read = |controller: &str, file: &str| {
+        let below =
+            |hierarchy| read_to_string(format!("/sys/fs/cgroup/{hierarchy}/barque/{}/{file}", task.0));
+        below(controller).or_else(|_| below("")).ok()
     };
-    let first = container(&task, "first", &["sleep", "1000"]);
+    let bounds = || [read("pids", "pids.max"), read("cpu", "cpu.shares").or(read("cpu", "cpu.weight"))];
+    let mut first = container(&task, "first", &["sleep", "1000"]);
+    first.limits.cpu_units = 768;
     world.start_spec(&first).await;
+    let before = bounds();
+    assert_eq!(before[0].as_deref(), Some("77\n"));
     world.runtime.signal_container(&first.id, 9).await.unwrap();
     world.end(&first.id).await;
     let shim = world.shim_pid(&task);
     // A runtime that knows nothing of the task stands for an agent that is gone.
     world.runtime = World::new().await.runtime.clone();
     eventually("the shim has gone", || !runs(shim)).await;
-    assert_eq!(bound(), None);
+    assert_eq!(bounds(), [None, None]);
 
     world.restart().await;
-    world.start_spec(&container(&task, "second", &["sleep", "1000"])).await;
-    assert_eq!(bound().as_deref(), Some("77\n"));
+    world.runtime.restart_container(&first.id).await.unwrap();
+    assert_eq!(bounds(), before);
 }

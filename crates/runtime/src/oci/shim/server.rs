@@ -380,6 +380,8 @@ impl Server {
         }
         let container = Container::create(&self.together, spec, &self.setup, self.rootless.clone())?;
         self.containers.insert(name.to_owned(), container);
+        // With another shim the task's group is another one too.
+        self.weigh_task();
         Ok(())
     }
 
