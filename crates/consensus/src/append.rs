@@ -28,7 +28,7 @@ impl Core {
         command: Bytes,
         expected: LeaderId,
     ) -> impl Future<Output = Submission> {
-        let append = || self.calls.spawn("appends", append_all(Arc::clone(self)));
+        let append = || self.calls.spawn_brief("appends", append_all(Arc::clone(self)));
         let answer = self.appends.add((expected, command), append);
         async { answer.await.unwrap_or(Submission::Unknown) }
     }

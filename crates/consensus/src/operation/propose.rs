@@ -162,7 +162,7 @@ async fn submit(core: &Arc<Core>, leader: LeaderId, command: Bytes) -> Submissio
     if leader.node_id == core.node_id {
         return core.submit(command, leader).await;
     }
-    let forward = || core.calls.spawn("forwards proposals", forward_all(Arc::clone(core)));
+    let forward = || core.calls.spawn_brief("forwards proposals", forward_all(Arc::clone(core)));
     core.proposals.add((leader, command), forward).await.unwrap_or(Submission::Unknown)
 }
 

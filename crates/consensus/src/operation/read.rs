@@ -30,7 +30,7 @@ impl<S: StateMachine> Consensus<S> {
         if is_on(Mutant::ReadsAtOnce) {
             return Ok(0);
         }
-        let ask = || core.calls.spawn("asks for read indexes", ask_for_all(Arc::clone(core)));
+        let ask = || core.calls.spawn_brief("asks for read indexes", ask_for_all(Arc::clone(core)));
         let index = core.reads.add((), ask);
         let reached = async {
             // It is told, or this node has ended.

@@ -81,8 +81,7 @@ impl Peers {
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .keep_alive_timeout(KEEPALIVE)
-            // An election must find its connection well. On the others a call is soon enough to find out.
-            .keep_alive_while_idle(lane == Lane::Beat)
+            .keep_alive_while_idle(true)
             .initial_stream_window_size(Some(4 << 20))
             .initial_connection_window_size(Some(8 << 20));
         let endpoint =
