@@ -1,6 +1,6 @@
 //! The operations of ECS, from the list that the server keeps of what it does with them.
 
-const LIST: &str = include_str!("../../../../crates/gateway/OPERATIONS.md");
+const LIST: &str = include_str!("../../../../crates/api/gateway/OPERATIONS.md");
 
 /// An operation.
 #[derive(Debug, Clone, PartialEq, Eq)]

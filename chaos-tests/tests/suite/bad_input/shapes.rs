@@ -5,7 +5,7 @@ use super::operations::{self, Operation};
 use serde_json::{Map, Value, json};
 
 /// ECS's shapes, as the server has them.
-const TABLE: &str = include_str!("../../../../crates/gateway/model/ecs.json");
+const TABLE: &str = include_str!("../../../../crates/api/gateway/model/ecs.json");
 
 const MALFORMED: &str = "SerializationException";
 const INVALID: &str = "InvalidParameterException";

@@ -1,0 +1,96 @@
+//! Turns AWS's published service models into the shapes the gateway speaks.
+//!
+//! ```text
+//! service-2.json(.gz) --reduce--> crates/api/gateway/model/<service>.json --render--> .../service/<service>/shapes.rs
+//!   (botocore, not kept)            (facts only, committed)                         (committed, @generated)
+//! ```
+//!
+//! # Invariants
+//! - The reduced table carries facts only: names, types, members, limits, patterns, enumerations, errors. No sentence of
+//!   the model's documentation passes through [`reduce`], because its types have no place for one.
+//! - [`render`] is a function of the reduced table: the same table gives the same bytes, which a test compares with the
+//!   committed file.
+//! - Every operation of the service is named in the table with its declared errors; shapes are kept for served ones only.
+//!
+//! # Not here
+//! How a request is checked against the table (`barque-gateway`, `validate`), and what an operation does.
+//!
+//! # Map
+//! [`services`] which services and operations are served, [`table`] the reduced table, [`reduce`] model to table,
+//! [`render`] table to Rust, [`name`] identifiers.
+
+pub mod name;
+pub mod reduce;
+pub mod render;
+pub mod services;
+pub mod table;
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use services::{SERVICES, Service};
+
+/// Why shapes could not be generated.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A file could not be read or written.
+    #[error("{path}: {source}")]
+    Io { path: PathBuf, source: std::io::Error },
+    /// A file is not the JSON this step expects.
+    #[error("{path}: {source}")]
+    Json { path: PathBuf, source: serde_json::Error },
+    /// The model names something that it does not define, or an operation that Barque claims to serve is not in it.
+    #[error("the model of {service} lacks {what}")]
+    Missing { service: &'static str, what: String },
+    /// No service of this name is generated.
+    #[error("unknown service {0}: see barque_shapegen::services")]
+    UnknownService(String),
+}
+
+/// Writes the Rust of every service again from the committed tables. `root` is the workspace's root.
+/// Returns the files that changed.
+pub fn render_all(root: &Path) -> Result<Vec<PathBuf>, Error> {
+    let mut changed = Vec::new();
+    for service in SERVICES {
+        let rust = render_one(root, service)?;
+        let path = root.join(service.rust_path);
+        if std::fs::read_to_string(&path).ok().as_deref() != Some(rust.as_str()) {
+            write(&path, rust.as_bytes())?;
+            changed.push(path);
+        }
+    }
+    Ok(changed)
+}
+
+/// The Rust of one service, from its committed table.
+pub fn render_one(root: &Path, service: &'static Service) -> Result<String, Error> {
+    let path = root.join(service.table_path);
+    let text = std::fs::read_to_string(&path).map_err(|source| Error::Io { path: path.clone(), source })?;
+    let table: table::Table = serde_json::from_str(&text).map_err(|source| Error::Json { path, source })?;
+    render::render(service, &table)
+}
+
+/// Reduces the published model at `model` (`service-2.json`, gzipped or not) to the committed table of service `name`.
+/// Only needed when AWS's model moves on, or when an operation is added to [`SERVICES`].
+pub fn reduce_file(root: &Path, name: &str, model: &Path) -> Result<PathBuf, Error> {
+    let service =
+        SERVICES.iter().find(|s| s.name == name).ok_or_else(|| Error::UnknownService(name.to_owned()))?;
+    let io = |source| Error::Io { path: model.to_owned(), source };
+    let bytes = std::fs::read(model).map_err(io)?;
+    let mut text = Vec::new();
+    if bytes.starts_with(&[0x1f, 0x8b]) {
+        flate2::read::GzDecoder::new(bytes.as_slice()).read_to_end(&mut text).map_err(io)?;
+    } else {
+        text = bytes;
+    }
+    let parsed =
+        serde_json::from_slice(&text).map_err(|source| Error::Json { path: model.to_owned(), source })?;
+    let table = reduce::reduce(service, &parsed)?;
+    let path = root.join(service.table_path);
+    write(&path, table.to_text().as_bytes())?;
+    Ok(path)
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    std::fs::write(path, bytes).map_err(|source| Error::Io { path: path.to_owned(), source })
+}

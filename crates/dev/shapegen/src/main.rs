@@ -1,0 +1,17 @@
+//! `barque-shapegen`: writes the shapes again from the committed tables;
+//! `barque-shapegen SERVICE MODEL` first reduces a published `service-2.json(.gz)` to the table of SERVICE.
+
+use std::path::Path;
+
+fn main() -> Result<(), barque_shapegen::Error> {
+    let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [service, model] = arguments.as_slice() {
+        let table = barque_shapegen::reduce_file(root, service, Path::new(model))?;
+        println!("reduced {}", table.display());
+    }
+    for path in barque_shapegen::render_all(root)? {
+        println!("wrote {}", path.display());
+    }
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! The committed files are what the generator makes today.
+
+use std::path::Path;
+
+use barque_shapegen::reduce::Model;
+use barque_shapegen::services::{SERVICES, Service};
+use barque_shapegen::{reduce, render, render_one};
+use expect_test::expect;
+
+fn root() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."))
+}
+
+#[test]
+fn committed_shapes_are_those_of_the_committed_table() {
+    for service in SERVICES {
+        let committed = std::fs::read_to_string(root().join(service.rust_path)).unwrap();
+        let rendered = render_one(root(), service).unwrap();
+        assert!(committed == rendered, "{} is stale: run `cargo xtask shapes`", service.rust_path);
+    }
+}
+
+#[test]
+fn committed_table_is_written_canonically_and_knows_every_served_operation() {
+    for service in SERVICES {
+        let text = std::fs::read_to_string(root().join(service.table_path)).unwrap();
+        let table: barque_shapegen::table::Table = serde_json::from_str(&text).unwrap();
+        assert!(table.to_text() == text, "{} is not as the generator writes it", service.table_path);
+        assert!(!text.contains("documentation"), "documentation leaked into {}", service.table_path);
+        for name in service.served {
+            assert!(table.operations[*name].input.is_some(), "{name} has no shapes: reduce the model again");
+        }
+    }
+}
+
+static TOY: Service =
+    Service { name: "toy", table_path: "toy.json", rust_path: "toy.rs", served: &["PutNode"] };
+
+fn toy() -> Model {
+    let model = serde_json::json!({
+        "metadata": {"apiVersion": "2020-01-01", "targetPrefix": "Toy"},
+        "documentation": "<p>Dropped.</p>",
+        "operations": {
+            "PutNode": {"input": {"shape": "Node"}, "output": {"shape": "Seen"}, "errors": [{"shape": "ServerException"}],
+                        "documentation": "<p>Dropped.</p>"},
+            "Other": {"input": {"shape": "Unreached"}, "errors": []}
+        },
+        "shapes": {
+            "Node": {"type": "structure", "required": ["URLName"], "members": {
+                "URLName": {"shape": "Name", "documentation": "<p>Dropped.</p>"}, "type": {"shape": "Name"},
+                "parent": {"shape": "Node"}, "children": {"shape": "Nodes"}, "free": {"shape": "Free"}}},
+            "Nodes": {"type": "list", "member": {"shape": "Node"}, "max": 3},
+            "Name": {"type": "string", "enum": ["a", "b"], "documentation": "<p>Dropped.</p>"},
+            "Free": {"type": "structure", "members": {}, "document": true},
+            "Seen": {"type": "structure", "members": {"at": {"shape": "When"}, "counts": {"shape": "Counts"}}},
+            "When": {"type": "timestamp"},
+            "Counts": {"type": "map", "key": {"shape": "Name"}, "value": {"shape": "Count"}},
+            "Count": {"type": "long", "min": 0},
+            "Unreached": {"type": "structure", "members": {}},
+            "ServerException": {"type": "structure", "members": {}, "exception": true, "fault": true}
+        }
+    });
+    serde_json::from_value(model).expect("the toy model is a model")
+}
+
+#[test]
+fn only_facts_of_served_operations_survive_the_reduction() {
+    expect![[r#"
+        {
+        "version":"2020-01-01",
+        "targetPrefix":"Toy",
+        "operations":{
+        "Other":{"errors":[]},
+        "PutNode":{"input":"Node","output":"Seen","errors":["ServerException"]}
+        },
+        "shapes":{
+        "Count":{"type":"long","min":0},
+        "Counts":{"type":"map","key":"Name","value":"Count"},
+        "Free":{"type":"structure","document":true},
+        "Name":{"type":"string","enum":["a","b"]},
+        "Node":{"type":"structure","members":{"URLName":"Name","children":"Nodes","free":"Free","parent":"Node","type":"Name"},"required":["URLName"]},
+        "Nodes":{"type":"list","member":"Node","max":3},
+        "Seen":{"type":"structure","members":{"at":"When","counts":"Counts"}},
+        "ServerException":{"type":"structure","exception":true,"fault":true},
+        "When":{"type":"timestamp"}
+        }
+        }
+    "#]]
+    .assert_eq(&reduce::reduce(&TOY, &toy()).unwrap().to_text());
+}
+
+#[test]
+fn recursion_is_boxed_and_wire_names_survive() {
+    let table = reduce::reduce(&TOY, &toy()).unwrap();
+    let rust = render::render(&TOY, &table).unwrap();
+    let from = rust.find("#[derive(Clone").unwrap();
+    expect![[r##"
+        #[derive(Clone, Default, Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        pub struct Node {
+            #[serde(rename = "URLName")]
+            pub url_name: Option<String>,
+            pub children: Option<Vec<Node>>,
+            pub free: Option<serde_json::Value>,
+            pub parent: Option<Box<Node>>,
+            pub r#type: Option<String>,
+        }
+
+        #[derive(Clone, Default, Serialize)]
+        #[serde(rename_all = "camelCase")]
+        pub struct Seen {
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub at: Option<Timestamp>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub counts: Option<BTreeMap<String, i64>>,
+        }
+
+        /// The errors that the service declares.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum ErrorKind {
+            Server,
+        }
+
+        impl ErrorKind {
+            /// The name on the wire.
+            pub fn name(self) -> &'static str {
+                match self {
+                    Self::Server => "ServerException",
+                }
+            }
+
+            /// Whether the error is the server's fault (HTTP 500) and not the caller's (400).
+            pub fn is_fault(self) -> bool {
+                matches!(self, Self::Server)
+            }
+        }
+    "##]]
+    .assert_eq(&rust[from..]);
+}
+
+#[test]
+fn a_served_operation_that_the_model_lacks_is_an_error() {
+    static WRONG: Service = Service { name: "toy", table_path: "", rust_path: "", served: &["Nope"] };
+    expect!["the model of toy lacks operation Nope"]
+        .assert_eq(&reduce::reduce(&WRONG, &toy()).unwrap_err().to_string());
+}

@@ -1,0 +1,438 @@
+//! Each rule with a text that breaks it and one that keeps it: a rule that cannot fail is a defect.
+
+use expect_test::{Expect, expect};
+use std::time::{Duration, Instant};
+use xtask::layers::{self, Crate, Import};
+use xtask::tidy::{RULES, SourceFile, check_files, deploy, files, size, tests_named, words};
+use xtask::{Finding, panics, readme, steps};
+
+fn table(findings: &[Finding]) -> String {
+    findings.iter().map(|finding| format!("{finding}\n")).collect()
+}
+
+/// What the rules about one file say about a text in it.
+fn check(path: &str, text: &str, expected: Expect) {
+    let file = SourceFile::new(path, text);
+    let findings: Vec<Finding> = RULES.iter().flat_map(|(_, rule)| rule(&file)).collect();
+    expected.assert_eq(&table(&findings));
+}
+
+const GOOD_ROOT: &str = "//! A thing.\n//!\n//! # Invariants\n//! # Not here\n#![no_std]\n";
+
+#[test]
+fn a_good_file_is_left_alone() {
+    check("crates/core/model/src/lib.rs", GOOD_ROOT, expect![""]);
+    check("crates/core/model/src/task.rs", "//! Tasks.\n", expect![""]);
+    check("crates/barque/src/main.rs", "//! The binary.\n", expect![""]);
+}
+
+#[test]
+fn a_file_has_a_bounded_number_of_lines() {
+    let long = "fn f() {}\n".repeat(size::LINES_MAX + 1);
+    let path = "crates/instance/agent/src/x.rs";
+    check(
+        path,
+        &long,
+        expect![[r#"
+        crates/instance/agent/src/x.rs: 701 lines without tests, at most 700: split it by subject into a folder of modules
+    "#]],
+    );
+    check(path, &format!("// @generated\n{long}"), expect![""]);
+    check("crates/instance/agent/tests/x.rs", &long, expect![""]);
+    let half = "fn f() {}\n".repeat(size::LINES_MAX / 2 + 10);
+    let with_tests = format!("{half}\n#[cfg(test)]\nmod tests {{\n{half}}}\n");
+    check(path, &with_tests, expect![""]);
+    check(
+        path,
+        &format!("{with_tests}{half}"),
+        expect![[r#"
+        crates/instance/agent/src/x.rs: 721 lines without tests, at most 700: split it by subject into a folder of modules
+    "#]],
+    );
+}
+
+#[test]
+fn a_crate_explains_itself() {
+    check(
+        "crates/instance/agent/src/lib.rs",
+        "use core::fmt;\n//! # Not here\n",
+        expect![[r#"
+        crates/instance/agent/src/lib.rs:1: begins without `//!`: say in one sentence what it is for
+        crates/instance/agent/src/lib.rs:1: its `//!` has no part `Invariants`: say what always holds, and what lives elsewhere
+    "#]],
+    );
+    check(
+        "crates/barque/src/main.rs",
+        "fn main() {}\n",
+        expect![[r#"
+        crates/barque/src/main.rs:1: begins without `//!`: say in one sentence what it is for
+    "#]],
+    );
+}
+
+#[test]
+fn nothing_is_left_unfinished() {
+    for mark in [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")] {
+        let file = SourceFile::new("crates/instance/agent/src/x.rs", &format!("// {mark}: later\n"));
+        assert_eq!(words::check_unfinished(&file).len(), 1, "{mark}");
+        let file = SourceFile::new("crates/instance/agent/src/x.rs", &format!("let {mark}X = \"a{mark}\";\n"));
+        assert_eq!(words::check_unfinished(&file), [], "{mark}");
+    }
+}
+
+#[test]
+fn no_line_ends_in_a_space() {
+    check(
+        "README.md",
+        "a \nb\t\nc\n",
+        expect![[r#"
+        README.md:1: ends in a space: remove it (`cargo xtask fix`)
+        README.md:2: ends in a space: remove it (`cargo xtask fix`)
+    "#]],
+    );
+    check("crates/api/gateway/model/ecs.json", "a \n", expect![""]);
+}
+
+#[test]
+fn names_say_something() {
+    check(
+        "crates/instance/agent/src/utils.rs",
+        "",
+        expect![[r#"
+        crates/instance/agent/src/utils.rs: `utils` says nothing: name it after the noun it holds
+    "#]],
+    );
+    check(
+        "crates/instance/agent/src/common/mod.rs",
+        "",
+        expect![[r#"
+        crates/instance/agent/src/common/mod.rs: `common` says nothing: name it after the noun it holds
+    "#]],
+    );
+    check(
+        "crates/instance/agent/src/x.rs",
+        "    pub(crate) mod helpers {\n",
+        expect![[r#"
+        crates/instance/agent/src/x.rs:1: `helpers` says nothing: name it after the noun it holds
+    "#]],
+    );
+}
+
+#[test]
+fn a_lint_is_allowed_for_a_reason() {
+    check(
+        "crates/instance/agent/src/x.rs",
+        "#[allow(dead_code)]\nfn f() {}\n// reason = none\n",
+        expect![[r#"
+        crates/instance/agent/src/x.rs:1: allows a lint without a reason: write `#[expect(LINT, reason = "..")]`
+    "#]],
+    );
+    check("crates/instance/agent/src/x.rs", "#![allow(\n    dead_code,\n    reason = \"why\"\n)]\n", expect![""]);
+    check("crates/instance/agent/src/x.rs", "#[expect(dead_code, reason = \"why\")]\n", expect![""]);
+}
+
+#[test]
+fn tests_do_not_sleep() {
+    // The name comes in by a variable, so that this file does not break the rule itself.
+    let name = "sleep";
+    let sleep = &format!("    tokio::time::{name}(PAUSE).await;\n");
+    check(
+        "crates/instance/agent/tests/x.rs",
+        sleep,
+        expect![[r#"
+        crates/instance/agent/tests/x.rs:1: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
+    "#]],
+    );
+    check(
+        "chaos-tests/src/wait.rs",
+        &format!("    {name}_until(then).await;\n"),
+        expect![[r#"
+        chaos-tests/src/wait.rs:1: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
+    "#]],
+    );
+    check(
+        "crates/instance/agent/src/x.rs",
+        &format!("#[cfg(test)]\nmod tests {{\n{sleep}}}\n"),
+        expect![[r#"
+        crates/instance/agent/src/x.rs:3: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
+    "#]],
+    );
+    check("crates/instance/agent/src/x.rs", sleep, expect![""]);
+    check(
+        "crates/instance/agent/tests/x.rs",
+        &format!("    // polls: the leader,\n    // until there is one.\n{sleep}"),
+        expect![""],
+    );
+    check(
+        "crates/instance/agent/tests/x.rs",
+        &format!("// {name}(1)\nclock.{name}(1);\nrun(\"{name}(1)\");\n"),
+        expect![""],
+    );
+}
+
+#[test]
+fn pure_crates_are_without_std() {
+    check(
+        "crates/core/model/src/lib.rs",
+        &GOOD_ROOT.replace("#![no_std]", ""),
+        expect![[r#"
+        crates/core/model/src/lib.rs:1: is pure and lacks `#![no_std]`: add it, and use `core` and `alloc`
+    "#]],
+    );
+    check(
+        "crates/core/state/src/x.rs",
+        "extern crate std;\n",
+        expect![[r#"
+        crates/core/state/src/x.rs:1: brings `std` into a pure crate: use `core` and `alloc`, and take what is left as an argument
+    "#]],
+    );
+    check("crates/core/state/src/x.rs", "#[cfg(test)]\nextern crate std;\n", expect![""]);
+    check("crates/instance/agent/src/x.rs", "extern crate std;\n", expect![""]);
+}
+
+#[test]
+fn dependencies_are_declared_once_with_a_reason() {
+    let text =
+        "[workspace.dependencies]\nours = { path = \"x\" }\n\n# Why.\na = \"1\"\nb = \"1\"\n\nc = \"1\"\n";
+    check(
+        "Cargo.toml",
+        text,
+        expect![[r#"
+        Cargo.toml:8: has no reason: say in a comment above it why it is used
+    "#]],
+    );
+    let text = "[package]\nname = \"x\"\n[dependencies]\na.workspace = true\nb = \"1\"\n[dev-dependencies]\n\
+                c = { workspace = true, features = [\"x\"] }\nbarque-state = { workspace = true, features = [\"x\"] }\n";
+    check(
+        "crates/instance/agent/Cargo.toml",
+        text,
+        expect![[r#"
+        crates/instance/agent/Cargo.toml:5: has a version of its own: declare it in the workspace's Cargo.toml and write `.workspace = true`
+        crates/instance/agent/Cargo.toml:7: chooses features: choose them in the workspace's Cargo.toml
+    "#]],
+    );
+}
+
+#[test]
+fn machine_paths_are_found() {
+    let machine = ["/srv/clone".to_owned()];
+    let bad =
+        SourceFile::new("README.md", "see `/srv/clone/x`\nand ok/srv/clone/x /srv/cloned/x /srv/clone\n");
+    expect![[r#"
+        README.md:1: names `/srv/clone`, a path of this machine: take it from an argument, or from a temporary directory
+    "#]].assert_eq(&table(&words::check_machine_paths(&[bad], &machine)));
+    assert!(!files::machine_paths(&xtask::root()).is_empty());
+}
+
+#[test]
+fn the_top_level_is_fixed() {
+    let paths =
+        ["Cargo.toml", "Cargo.lock", "LICENSE", "crates/x", "docs/y.md", ".ci/run", "deploy/x", "proto/x"];
+    expect![[r#"
+        docs: does not belong at the top: move it into crates, deploy or chaos-tests
+        README.md: is missing at the top of the repository
+        chaos-tests: is missing at the top of the repository
+    "#]]
+    .assert_eq(&table(&files::check_top_level(&paths)));
+}
+
+#[test]
+fn every_file_is_a_module_and_every_crate_is_in_the_map() {
+    let good = [
+        SourceFile::new("crates/a/src/lib.rs", &format!("{GOOD_ROOT}mod b;\npub mod c;\n")),
+        SourceFile::new("crates/a/src/b.rs", "mod d;\n"),
+        SourceFile::new("crates/a/src/b/d.rs", ""),
+        SourceFile::new("crates/a/src/c/mod.rs", ""),
+        SourceFile::new("crates/a/tests/free.rs", ""),
+        SourceFile::new("crates/a/Cargo.toml", ""),
+    ];
+    let about_crates = |files: &[SourceFile]| -> Vec<Finding> {
+        check_files(files).into_iter().filter(|finding| finding.path.starts_with("crates/")).collect()
+    };
+    assert_eq!(about_crates(&good), []);
+    let mut bad = good.to_vec();
+    bad.push(SourceFile::new("crates/a/src/orphan.rs", ""));
+    bad.push(SourceFile::new("crates/a/src/b/orphan.rs", ""));
+    bad.push(SourceFile::new("crates/README.md", "| `model` |\n"));
+    expect![[r#"
+        crates/README.md: its map lacks `a`: add a line for the crate
+        crates/a/src/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
+        crates/a/src/b/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
+    "#]]
+    .assert_eq(&table(&about_crates(&bad)));
+}
+
+#[test]
+fn deploy_speaks_of_options_that_exist() {
+    let mut files = vec![
+        SourceFile::new("crates/barque/src/main.rs", ""),
+        SourceFile::new("deploy/x.toml", "# A key.\ndata_dir = \"/x\"\nnone = 1\n\n[[lists]]\n"),
+        SourceFile::new(
+            "deploy/x.service",
+            "[Service]\nExecStart=/x/barque server --data-dir --no-such-thing\n",
+        ),
+    ];
+    assert_eq!(deploy::check(&files), []);
+    files.push(SourceFile::new("crates/barque/src/config.rs", "struct Config { data_dir: PathBuf }"));
+    expect![[r#"
+        deploy/x.toml:3: `none` is nothing that crates/barque reads: name what it reads, or remove it
+        deploy/x.toml:5: `lists` is nothing that crates/barque reads: name what it reads, or remove it
+        deploy/x.service:2: `no_such_thing` is nothing that crates/barque reads: name what it reads, or remove it
+    "#]].assert_eq(&table(&deploy::check(&files)));
+}
+
+#[test]
+fn what_must_not_happen_names_tests_that_there_are() {
+    let page = "`x::y`\n## What must not happen\n| `a::b::holds` `a::holds_too` |\n| `a::b::lost` `a::b::plain` |\n## Else\n`x::y`\n";
+    let files = [
+        SourceFile::new("chaos-tests/README.md", page),
+        SourceFile::new("crates/a/src/b/tests.rs", "#[test]\n#[ignore]\nfn holds() {}\n\nfn plain() {}\n"),
+        SourceFile::new(
+            "crates/a/src/lib.rs",
+            "mod tests {\n    #[tokio::test]\n    async fn holds_too() {}\n}\n",
+        ),
+    ];
+    expect![[r#"
+        chaos-tests/README.md:4: `a::b::lost` is no test: name one, or say that there is none
+        chaos-tests/README.md:4: `a::b::plain` is no test: name one, or say that there is none
+    "#]]
+    .assert_eq(&table(&tests_named::check(&files)));
+}
+
+fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
+    let import = |name: &&str| Import {
+        name: name.trim_end_matches('?').to_owned(),
+        is_for_tests: name.ends_with('?'),
+    };
+    let mut crates: Vec<Crate> = edges
+        .iter()
+        .map(|(name, imports)| Crate { name: (*name).into(), imports: imports.iter().map(import).collect() })
+        .collect();
+    for (name, _) in layers::LAYERS {
+        if !crates.iter().any(|each| each.name == name) {
+            crates.push(Crate { name: name.into(), imports: Vec::new() });
+        }
+    }
+    crates
+}
+
+#[test]
+fn imports_go_downwards() {
+    let good = workspace(&[
+        ("barque-state", &["barque-model", "thiserror", "proptest?"]),
+        ("barque-consensus", &["barque-storage", "openraft", "tokio"]),
+        ("barque-gateway", &["barque-operations", "barque-control?"]),
+        ("barque-records", &["sled"]),
+    ]);
+    assert_eq!(layers::check(&good), []);
+    let bad = workspace(&[
+        ("barque-model", &["barque-state", "serde"]),
+        ("barque-state", &["barque-codec?", "tokio"]),
+        ("barque-controller", &["barque-agent"]),
+        ("barque-gateway", &["barque-control", "openraft", "sled"]),
+        ("barque-agent", &["bollard", "libcontainer", "oci-client", "raft-engine"]),
+        ("barque-stray", &["barque-model"]),
+    ]);
+    expect![[r#"
+        barque-model: layer 0 imports barque-state of layer 1: imports go only downwards; move the type down, or invert the call with a trait
+        barque-model: is pure and imports serde: take what it computes as an argument, or do it in a crate of layer 3 or above
+        barque-state: layer 1 imports barque-codec of layer 3: imports go only downwards; move the type down, or invert the call with a trait
+        barque-state: is pure and imports tokio: take what it computes as an argument, or do it in a crate of layer 3 or above
+        barque-controller: imports barque-agent beside it in layer 6: what both need belongs below; what joins them, in barque
+        barque-gateway: imports barque-control beside it in layer 7: what both need belongs below; what joins them, in barque
+        barque-gateway: imports openraft, which only barque-storage and barque-consensus may: propose and read through barque-consensus
+        barque-gateway: imports sled, which only barque-records may: keep records in barque-records, state in memory or in the log through barque-replica
+        barque-agent: imports bollard, which only barque-runtime may: use the trait of barque-runtime
+        barque-agent: imports libcontainer, which only barque-runtime may: use the trait of barque-runtime
+        barque-agent: imports oci-client, which only barque-runtime may: use the image store of barque-runtime
+        barque-agent: imports raft-engine, which only barque-storage may: use the log of barque-storage
+        barque-stray: has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md
+    "#]].assert_eq(&table(&layers::check(&bad)));
+}
+
+#[test]
+fn the_table_of_layers_names_crates_that_exist() {
+    let mut crates = workspace(&[]);
+    assert_eq!(layers::check(&crates), []);
+    crates.retain(|each| each.name != "barque-cli");
+    expect![[r#"
+        barque-cli: has a layer but is no crate: remove it from the table
+    "#]]
+    .assert_eq(&table(&layers::check(&crates)));
+}
+
+#[test]
+fn the_test_command_is_read_from_the_readme() {
+    let command = |readme: &str| readme::test_command(readme).map(|words| words.join(" "));
+    assert_eq!(
+        command("```\n$ cargo test --workspace # all\n```\n").as_deref(),
+        Some("cargo test --workspace")
+    );
+    assert_eq!(command("Run `cargo test --workspace`, then\n").as_deref(), Some("cargo test --workspace"));
+    assert_eq!(command("Run cargo test, or `cargo tests`.\n```\nx cargo test\n```\n"), None);
+}
+
+#[test]
+fn skipped_tests_are_heard() {
+    assert_eq!(steps::skip_reason("test a::b ... skipped: no Engine answers "), Some("no Engine answers"));
+    assert_eq!(steps::skip_reason("test skipped ... ok"), None);
+}
+
+#[test]
+fn a_failed_test_is_named_with_what_it_said() {
+    let output = "\
+test a::holds ... ok
+thread 'a::expects_a_panic' (6) panicked at a.rs:1:1:
+as it should
+test a::expects_a_panic ... ok
+
+thread 'a::fails' (7) panicked at a.rs:65:5:
+assertion failed:
+  left: 1
+stack backtrace:
+   0: begin_unwind
+test a::says_nothing ... FAILED
+test a::fails ... FAILED
+";
+    let output: Vec<String> = output.lines().map(Into::into).collect();
+    expect![[r"
+        a::says_nothing
+        a::fails
+            a.rs:65:5:
+            assertion failed:
+              left: 1"]]
+    .assert_eq(&panics::of_failed_tests(&output).join("\n"));
+}
+
+#[test]
+fn a_failed_step_fails_the_whole() {
+    let step = |command: &str| steps::Step::new("self-test", command);
+    assert!(steps::run_all("self-test", &[step("cargo --version")]));
+    assert!(!steps::run_all("self-test", &[step("cargo --version"), step("cargo no-such-command")]));
+    assert!(!steps::run_all("self-test", &[step("no-such-program-at-all")]));
+
+    let (tests, fails) = ([step("echo Running tests")], [step("no-such-program-at-all")]);
+    assert!(steps::run_beside("self-test", &tests, &[step("cargo --version")]));
+    assert!(!steps::run_beside("self-test", &tests, &fails), "what runs beside tests counts");
+    assert!(steps::run_beside("self-test", &[step("cargo --version")], &fails), "it begins with the tests");
+}
+
+#[test]
+fn a_step_that_is_stuck_ends_with_all_that_it_began() {
+    let dir = tempfile::tempdir().unwrap();
+    let pid = dir.path().join("pid");
+    // The second one keeps the output open, as what a test leaves behind does.
+    let script = format!("sleep 1000 & echo $! > {}; wait", pid.display());
+    let mut step = steps::Step::of("self-test", vec!["sh".into(), "-c".into(), script]);
+    step.silence_max = Duration::from_secs(1);
+    assert!(!steps::run_all("self-test", &[step]));
+    let left = std::fs::read_to_string(pid).unwrap();
+    let stat = format!("/proc/{}/stat", left.trim());
+    let has_ended = || std::fs::read_to_string(&stat).map_or(true, |state| state.contains(") Z "));
+    let begun = Instant::now();
+    while !has_ended() {
+        assert!(begun.elapsed() < Duration::from_secs(60), "what was killed lives on");
+        // polls: a killed process ends when a processor has time for it.
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
