@@ -7,15 +7,15 @@ use std::ops::RangeInclusive;
 const OF_ECS: [&str; 3] = ["container-port-range", "container-restart-policy", "docker-plugin.local"];
 
 /// Containers with all rights.
-pub(crate) const PRIVILEGED: &str = "com.amazonaws.ecs.capability.privileged-container";
+pub const PRIVILEGED: &str = "com.amazonaws.ecs.capability.privileged-container";
 /// Containers that see processes, or use shared memory, of others. Those of their task need `task-namespaces` beside it.
-pub(crate) const SHARED_NAMESPACES: &str = "ecs.capability.pid-ipc-namespace-sharing";
+pub const SHARED_NAMESPACES: &str = "ecs.capability.pid-ipc-namespace-sharing";
 
 /// Tasks with a network interface of their own (`awsvpc`).
-pub(crate) const TASK_INTERFACE: &str = "ecs.capability.task-eni";
+pub const TASK_INTERFACE: &str = "ecs.capability.task-eni";
 
 /// Profiles of AppArmor.
-pub(crate) const APPARMOR: &str = "com.amazonaws.ecs.capability.apparmor";
+pub const APPARMOR: &str = "com.amazonaws.ecs.capability.apparmor";
 
 /// What every runtime does and ECS has no name for, with `barque.capability.` before it.
 const OF_BARQUE: [&str; 19] = [
@@ -42,7 +42,7 @@ const OF_BARQUE: [&str; 19] = [
 
 /// What every runtime does, for an interface of Docker in these versions, which stand for what came with them as far as tasks
 /// can ask for it.
-pub(crate) fn everywhere(api_minors: RangeInclusive<usize>) -> Vec<String> {
+pub fn everywhere(api_minors: RangeInclusive<usize>) -> Vec<String> {
     let api = api_minors.map(|minor| format!("com.amazonaws.ecs.capability.docker-remote-api.1.{minor}"));
     let logs = ["com.amazonaws.ecs.capability.logging-driver.json-file".to_owned()];
     let ecs = OF_ECS.map(|name| format!("ecs.capability.{name}"));
@@ -50,16 +50,16 @@ pub(crate) fn everywhere(api_minors: RangeInclusive<usize>) -> Vec<String> {
 }
 
 /// What the kernel or the Engine of a machine may lack.
-pub(crate) const OF_SOME: [&str; 6] =
+pub const OF_SOME: [&str; 6] =
     [WAITING_LOGS, "security-groups", "swap", "swappiness", "task-namespaces", "volume-options"];
 
 /// Containers with GPUs, if the machine has any.
-pub(crate) const GPU: &str = "gpu";
+pub const GPU: &str = "gpu";
 
 /// Containers that wait while their log files are full of lines that were not delivered.
-pub(crate) const WAITING_LOGS: &str = "blocking-logs";
+pub const WAITING_LOGS: &str = "blocking-logs";
 
 /// An ability that ECS has no name for.
-pub(crate) fn barque(name: &str) -> String {
+pub fn barque(name: &str) -> String {
     format!("barque.capability.{name}")
 }

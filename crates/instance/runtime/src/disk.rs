@@ -17,7 +17,7 @@ pub struct Disk {
 
 impl Disk {
     /// The disk that a directory is on; `None` if nothing is there, or a file system that does not say how large it is.
-    pub(crate) fn of(path: &Path, has_images: bool) -> Option<Self> {
+    pub fn of(path: &Path, has_images: bool) -> Option<Self> {
         let found = rustix::fs::statvfs(path).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         let (free_bytes, total_bytes) = (bytes(found.f_bavail), bytes(found.f_blocks));

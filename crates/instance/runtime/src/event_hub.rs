@@ -14,20 +14,20 @@ const EVENTS_MAX: usize = 1024;
 /// The last free place of a listener's queue is kept for [`RuntimeEvent::Lagged`]: whatever is dropped after it
 /// happened before the listener gets to read it, and so before the listener reads the list again.
 #[derive(Debug, Default)]
-pub(crate) struct EventHub {
+pub struct EventHub {
     listeners: Mutex<Vec<mpsc::Sender<RuntimeEvent>>>,
 }
 
 impl EventHub {
     /// Adds a listener for the events from now on.
-    pub(crate) fn subscribe(&self) -> mpsc::Receiver<RuntimeEvent> {
+    pub fn subscribe(&self) -> mpsc::Receiver<RuntimeEvent> {
         let (sender, receiver) = mpsc::channel(EVENTS_MAX + 1);
         self.listeners.lock().push(sender);
         receiver
     }
 
     /// Tells every listener; those that are gone are forgotten.
-    pub(crate) fn publish(&self, event: &RuntimeEvent) {
+    pub fn publish(&self, event: &RuntimeEvent) {
         self.listeners.lock().retain(|listener| offer(listener, event));
     }
 }

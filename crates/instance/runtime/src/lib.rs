@@ -14,32 +14,27 @@
 //! **Not here**: when to start or stop anything (`barque-task-engine`), what the control plane knows
 //! (`barque-agent`).
 
-mod ability;
+pub mod ability;
 mod disk;
-pub mod docker;
 mod door;
 mod error;
 mod event;
 mod event_hub;
-mod host_ports;
-pub mod image;
-pub mod logfile;
-mod netns;
-pub mod oci;
+mod file_name;
 mod port;
+pub mod registry;
 pub mod resolv_conf;
-pub mod sim;
-pub mod sleeper;
 mod spec;
-mod staging;
 mod stats;
 
 pub use disk::Disk;
-pub use door::{DOOR, Door, MachineDoor, NAMES, NameSockets, addresses_of, leads_port_80};
+pub use door::{DOOR, Door, NAMES, NameSockets};
 pub use error::{RuntimeError, RuntimeErrorKind};
 pub use event::{ContainerState, ObservedContainer, RuntimeEvent};
-pub use image::RegistryCredentials;
+pub use event_hub::EventHub;
+pub use file_name::is_plain_name;
 pub use port::{Duplex, PortStream};
+pub use registry::RegistryCredentials;
 pub use spec::{
     ContainerId, ContainerSpec, Device, ExecSpec, Gpu, HostPort, ImageInfo, Interface, KeptImage, Link,
     LinuxSettings, LogLine, LogPosition, LogQuery, LogSettings, LogSource, Mount, MountSource, NameSettings,
@@ -56,7 +51,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Asks a process to end.
-const SIGTERM: i32 = 15;
+pub const SIGTERM: i32 = 15;
 
 /// Runs containers. Object safe: the agent holds an `Arc<dyn Runtime>`.
 #[async_trait::async_trait]

@@ -1,0 +1,20 @@
+//! Linux host facilities that the `oci` and `docker` runtimes share: cgroups, network namespaces, task networks, firewall rules,
+//! metadata listeners, host ports and bind mounts.
+//!
+//! **Invariants**
+//! - Work in another network namespace runs on a dedicated thread that exits afterwards, so no other thread changes its namespace.
+//! - Network setup is idempotent, and several agents on one host can run it concurrently.
+//! - Bridges, namespaces and firewall rules outlive the agent that created them.
+//!
+//! **Not here**: creating and supervising containers (`barque-runtime-oci`, `barque-runtime-docker`), serving requests on the
+//! metadata listeners (`barque-agent`).
+
+pub mod cgroup;
+pub mod door;
+pub mod host_ports;
+pub mod netns;
+pub mod network;
+pub mod port;
+pub mod privileges;
+pub mod staging;
+pub mod stats;

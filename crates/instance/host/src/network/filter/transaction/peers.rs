@@ -1,0 +1,54 @@
+//! Rules that restrict the senders of a VXLAN network.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use netlink_bindings::nftables::{MetaKeys, PayloadBase, Registers, VerdictCode};
+use netlink_bindings::traits::Pusher;
+
+use super::{
+    DESTINATION_PORT, EARLY, Expressions, FORWARD, Field, INET4, Lookup, SOURCE, Set, Transaction, equals,
+    load, lookup, meta, verdict,
+};
+use crate::network::overlay;
+
+/// `NF_INET_LOCAL_IN`. Unlike prerouting, this hook sees packets after reassembly, so fragments cannot hide the VNI.
+const INPUT: u32 = 1;
+const UDP: u8 = 17;
+/// The VXLAN network identifier: four bytes into the VXLAN header, which follows the eight bytes of UDP's.
+const VNI: Field = Field { base: PayloadBase::TransportHeader, offset: 12, length: 3 };
+
+impl Transaction {
+    /// Replaces the table with one that drops the packets of VXLAN network `vni` unless their source address is in `peers`, and
+    /// always if they arrive on one of `local_interfaces` (a trailing `*` matches any suffix). Other VXLAN networks may share the
+    /// port and are not affected.
+    ///
+    /// Forwarded packets are filtered too: after masquerading, those of a container would have the address of a peer.
+    pub(crate) fn restrict_vxlan(&mut self, vni: u32, peers: &BTreeSet<Ipv4Addr>, local_interfaces: &[&str]) {
+        self.empty_table(INET4);
+        self.make_set(Set::Peers);
+        self.add(Set::Peers, peers.iter().map(|peer| (peer.octets().to_vec(), None)));
+        for (chain, hook) in [("input", INPUT), ("forward", FORWARD)] {
+            self.base_chain(INET4, chain, (hook, EARLY));
+            for interface in local_interfaces {
+                let name =
+                    interface.strip_suffix('*').map_or_else(|| format!("{interface}\0"), str::to_owned);
+                self.rule(INET4, chain, |rule| {
+                    let rule = meta(is_vxlan(rule, vni), MetaKeys::Iifname, Registers::Reg3200);
+                    verdict(equals(rule, name.as_bytes()), VerdictCode::Drop)
+                });
+            }
+            self.rule(INET4, chain, |rule| {
+                let rule = load(is_vxlan(rule, vni), &SOURCE, Registers::Reg3200);
+                verdict(lookup(rule, Set::Peers.name(), Lookup::Absent), VerdictCode::Drop)
+            });
+        }
+    }
+}
+
+fn is_vxlan<P: Pusher>(rule: Expressions<P>, vni: u32) -> Expressions<P> {
+    let [_, vni @ ..] = vni.to_be_bytes();
+    let rule = equals(meta(rule, MetaKeys::L4Proto, Registers::Reg3200), &[UDP]);
+    let rule = equals(load(rule, &DESTINATION_PORT, Registers::Reg3200), &overlay::PORT.to_be_bytes());
+    equals(load(rule, &VNI, Registers::Reg3200), &vni)
+}

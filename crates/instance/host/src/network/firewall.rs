@@ -1,0 +1,152 @@
+//! Barque's rules in the host's firewall.
+//!
+//! Other programs flush and reload that firewall at any time, so a [`FirewallMonitor`] reinstalls what is missing. The expected
+//! rules follow from the host alone (its bridges, and the peer lists in the state directory). An agent therefore restores them
+//! without a master or a new task, agents that share a host agree on them, and `barque doctor` can check them.
+//!
+//! The rules of security groups are in the namespace of the switch, which a reload of the host's firewall does not touch.
+
+mod monitor;
+pub(super) mod peers;
+
+pub use monitor::FirewallMonitor;
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::{fmt, fs, io};
+
+use ipnet::Ipv4Net;
+use nix::net::if_::if_nametoindex;
+use parking_lot::Mutex;
+
+use super::filter::Transaction;
+use super::{outbound, overlay, tasks};
+use crate::door::port_80;
+use crate::netns::LOOPBACK;
+use crate::network::BridgeConfig;
+
+const IP_FORWARD: &str = "/proc/sys/net/ipv4/ip_forward";
+
+/// Serializes changes within this process, so that a repair never reinstalls an outdated peer list.
+static CHANGES: Mutex<()> = Mutex::new(());
+
+/// Rules that are checked and installed together.
+#[derive(Debug)]
+pub(crate) enum RuleGroup {
+    /// Lets a bridge's traffic through the `filter` table of `iptables`.
+    Accept { bridge: String },
+    /// Gives a bridge's outbound traffic the host's address.
+    Masquerade { bridge: String, subnet: Ipv4Net },
+    /// The `net.ipv4.ip_forward` parameter.
+    IpForward,
+    /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those on `bridge`.
+    VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
+    /// Redirects port 80 of the credentials endpoint to the agent, for tasks in network mode `host`.
+    EndpointRedirect,
+}
+
+impl RuleGroup {
+    /// The groups that connect a bridge to the outside.
+    pub(super) fn outbound(bridge: &str, subnet: Ipv4Net) -> [Self; 3] {
+        let bridge = bridge.to_owned();
+        [Self::Accept { bridge: bridge.clone() }, Self::Masquerade { bridge, subnet }, Self::IpForward]
+    }
+
+    fn is_installed(&self) -> io::Result<bool> {
+        match self {
+            Self::Accept { bridge } => outbound::is_accepted(bridge),
+            Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).is_applied(),
+            Self::IpForward => Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0"),
+            Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).is_applied(),
+            Self::EndpointRedirect => port_80::replacement().is_applied(),
+        }
+    }
+
+    /// Idempotent. Each table is replaced in one transaction.
+    fn install(&self) -> Result<(), String> {
+        let installed = match self {
+            Self::Accept { bridge } => outbound::accept(bridge),
+            Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).commit(),
+            Self::IpForward => fs::write(IP_FORWARD, "1"),
+            Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).commit(),
+            Self::EndpointRedirect => port_80::replacement().commit(),
+        };
+        installed.map_err(|error| format!("failed to install {self}: {error}"))
+    }
+}
+
+impl fmt::Display for RuleGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Accept { bridge } => write!(f, "the forwarding rules of {bridge}"),
+            Self::Masquerade { bridge, .. } => write!(f, "the masquerade rule of {bridge}"),
+            Self::IpForward => f.write_str("net.ipv4.ip_forward=1"),
+            Self::VxlanPeers { network, .. } => write!(f, "the VXLAN sender filter of {network}"),
+            Self::EndpointRedirect => f.write_str("the redirect of the credentials endpoint"),
+        }
+    }
+}
+
+fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Transaction {
+    let mut transaction = Transaction::new(&format!("{}-vxlan", tasks::bridge_name(network)));
+    // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets arrive on.
+    let local_interfaces = [LOOPBACK, bridge, &format!("{}*", tasks::BRIDGE_PREFIX), "docker0"];
+    transaction.restrict_vxlan(overlay::vni(network), peers, &local_interfaces);
+    transaction
+}
+
+/// Installs the groups in order and stops at the first error.
+pub(super) async fn install(groups: [RuleGroup; 3]) -> Result<(), String> {
+    change(move || groups.iter().try_for_each(RuleGroup::install)).await
+}
+
+/// Runs a change on a blocking thread, since the kernel may have to load modules for it.
+async fn change(work: impl FnOnce() -> Result<(), String> + Send + 'static) -> Result<(), String> {
+    let changed = tokio::task::spawn_blocking(|| {
+        let _changing = CHANGES.lock();
+        work()
+    });
+    changed.await.unwrap_or_else(|error| Err(error.to_string()))
+}
+
+/// The rules that the bridges and task networks of this host need.
+pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
+    // Each task network has files in the state directory that are named after its bridge.
+    let entries = fs::read_dir(&config.state).into_iter().flatten().flatten();
+    let networks: BTreeSet<Ipv4Net> =
+        entries.filter_map(|entry| tasks::network_of_bridge(entry.path().file_stem()?.to_str()?)).collect();
+    let mut groups: Vec<_> = networks.iter().filter_map(|network| peers::load(config, *network)).collect();
+    let bridges = networks.iter().map(|network| (tasks::bridge_name(*network), *network));
+    for (bridge, subnet) in bridges.chain([(config.name.clone(), config.subnet)]) {
+        if config.outbound && if_nametoindex(bridge.as_str()).is_ok() {
+            groups.extend(RuleGroup::outbound(&bridge, subnet));
+        }
+    }
+    groups
+}
+
+/// The result of [`check_firewall`]: descriptions of rules, such as `the masquerade rule of barque0`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct FirewallStatus {
+    /// Rules that the host needs and has.
+    pub installed: BTreeSet<String>,
+    /// Rules that the host needs, but that are missing or were changed.
+    pub missing: BTreeSet<String>,
+}
+
+/// Compares the host's firewall with the rules that its containers need. Changes nothing.
+///
+/// # Errors
+/// The ruleset cannot be read, for example without `CAP_NET_ADMIN`.
+pub fn check_firewall(config: &BridgeConfig) -> io::Result<FirewallStatus> {
+    let redirect = port_80::is_served().then_some(RuleGroup::EndpointRedirect);
+    let mut status = FirewallStatus::default();
+    for group in expected(config).into_iter().chain(redirect) {
+        let list = if group.is_installed()? { &mut status.installed } else { &mut status.missing };
+        list.insert(group.to_string());
+    }
+    Ok(status)
+}
+
+#[cfg(test)]
+mod tests;

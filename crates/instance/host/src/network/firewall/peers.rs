@@ -1,0 +1,51 @@
+//! The machines that may send VXLAN packets to a task network.
+//!
+//! The list is kept in the state directory, one address per line, so that the filter can be restored before a restarted agent
+//! reaches a master.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use ipnet::Ipv4Net;
+use tempfile::NamedTempFile;
+
+use super::{RuleGroup, change};
+use crate::network::BridgeConfig;
+use crate::network::tasks;
+
+/// Replaces the list of a network, and its filter.
+pub(in crate::network) async fn update(
+    config: BridgeConfig,
+    network: Ipv4Net,
+    peers: BTreeSet<Ipv4Addr>,
+) -> Result<(), String> {
+    change(move || {
+        store(&config, network, &peers)
+            .map_err(|error| format!("failed to write {}: {error}", path(&config, network).display()))?;
+        RuleGroup::VxlanPeers { network, peers, bridge: config.name }.install()
+    })
+    .await
+}
+
+/// The filter of a network; `None` if it has no list.
+pub(super) fn load(config: &BridgeConfig, network: Ipv4Net) -> Option<RuleGroup> {
+    let text = fs::read_to_string(path(config, network)).ok()?;
+    let peers = text.lines().filter_map(|line| line.parse().ok()).collect();
+    Some(RuleGroup::VxlanPeers { network, peers, bridge: config.name.clone() })
+}
+
+fn store(config: &BridgeConfig, network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>) -> io::Result<()> {
+    fs::create_dir_all(&config.state)?;
+    let lines: Vec<String> = peers.iter().map(|peer| format!("{peer}\n")).collect();
+    let mut file = NamedTempFile::new_in(&config.state)?;
+    file.write_all(lines.concat().as_bytes())?;
+    file.persist(path(config, network))?;
+    Ok(())
+}
+
+fn path(config: &BridgeConfig, network: Ipv4Net) -> PathBuf {
+    config.state.join(format!("{}.peers", tasks::bridge_name(network)))
+}

@@ -1,0 +1,131 @@
+//! The rules come back after the host's firewall was changed.
+
+use std::net::IpAddr;
+
+use super::*;
+use crate::door::MachineDoor;
+
+/// Equivalent to the `/etc/nftables.conf` that Debian ships.
+const DEBIAN_RELOAD: &str = "nft 'flush ruleset; table inet filter {
+    chain input { type filter hook input priority filter; };
+    chain forward { type filter hook forward priority filter; };
+    chain output { type filter hook output priority filter; };
+}'";
+
+/// A host with every kind of rule.
+struct Fixture {
+    host: Host,
+    peer: Host,
+    /// One in network mode `bridge`, one in `awsvpc`.
+    containers: [Place; 2],
+    endpoint: Option<MachineDoor>,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let [mut host, peer] = Host::pair().await;
+        host.start_agent().await;
+        host.join(&[HOST, PEER]).await;
+        let containers = [host.start_container().await, host.start_task(TASK).await];
+        let endpoint =
+            inside(host.place.pid(), || MachineDoor::open(barque_runtime::DOOR.port())).await.unwrap();
+        Self { host, peer, containers, endpoint: Some(endpoint) }
+    }
+
+    async fn assert_containers_reach_the_outside(&self) {
+        let server = bind(&self.peer.place, PEER).await;
+        for container in &self.containers {
+            let client = bind(container, Ipv4Addr::UNSPECIFIED).await;
+            client.send_to(b"request", server.local_addr().unwrap()).unwrap();
+            let (_, source) = server.recv_from(&mut [0; 16]).unwrap();
+            assert_eq!(source.ip(), IpAddr::V4(HOST));
+            server.send_to(b"reply", source).unwrap();
+            client.recv(&mut [0; 16]).unwrap();
+        }
+    }
+
+    async fn wait_for_tables(&self, tables: &[String], after: &str) {
+        let is_restored = async || {
+            let current = self.host.ruleset().await;
+            tables.iter().all(|table| current.contains(table))
+        };
+        wait_until(&format!("the rules are back after `{after}`"), is_restored).await;
+    }
+}
+
+async fn assert_restored_after(script: &str) {
+    let fixture = Fixture::new().await;
+    let tables = fixture.host.ruleset().await;
+    assert_eq!(tables.len(), 4, "{tables:#?}");
+    fixture.host.shell(script).await;
+    fixture.wait_for_tables(&tables, script).await;
+    wait_until("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
+    fixture.assert_containers_reach_the_outside().await;
+}
+
+#[tokio::test]
+async fn rules_are_restored_after_each_kind_of_change() {
+    if !is_supported() {
+        return;
+    }
+    let scripts = [
+        DEBIAN_RELOAD,
+        "nft delete table ip barque0; nft delete table ip barque-door",
+        "nft flush table ip bqn0abe000016; nft flush table ip bqn0abe000016-vxlan",
+        "nft flush chain ip barque-door answered; nft flush set ip bqn0abe000016-vxlan peers",
+        "nft 'flush chain ip barque0 postrouting; delete chain ip barque0 postrouting'",
+        "nft 'add table ip barque0 { flags dormant; }; add element ip bqn0abe000016-vxlan peers { 192.0.2.9 }'",
+        "iptables -P FORWARD DROP; echo 0 >/proc/sys/net/ipv4/ip_forward",
+        // Without a jump to it, rules in Docker's chain would have no effect.
+        "iptables -P FORWARD DROP; iptables -N DOCKER-USER",
+    ];
+    futures::future::join_all(scripts.map(assert_restored_after)).await;
+}
+
+#[tokio::test]
+async fn a_restarted_agent_restores_and_logs_the_rules_without_a_task_or_a_master() {
+    if !is_supported() {
+        return;
+    }
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let writer = std::fs::File::options().append(true).open(log.path()).unwrap();
+    tracing_subscriber::fmt().with_writer(Arc::new(writer)).init();
+    let mut fixture = Fixture::new().await;
+    (fixture.host.agent, fixture.endpoint) = (None, None);
+    // The other tests write to the same log, but have no bridge of this name.
+    fixture.host.shell("ip link set barque0 down; ip link set barque0 name restarted0 up").await;
+    fixture.host.config.name = "restarted0".to_owned();
+    fixture.host.shell("nft flush ruleset").await;
+    let missing = [
+        "the VXLAN sender filter of 10.190.0.0/16",
+        "the masquerade rule of bqn0abe000016",
+        "the masquerade rule of restarted0",
+    ];
+    assert_eq!(Vec::from_iter(fixture.host.status().await.missing), missing);
+
+    fixture.host.start_agent().await;
+    wait_until("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
+    fixture.assert_containers_reach_the_outside().await;
+    let peers = fixture.host.shell("nft list set ip bqn0abe000016-vxlan peers").await;
+    assert!(peers.contains("{ 192.0.2.1, 192.0.2.2 }"), "{peers}");
+    let is_logged = async || {
+        let text = std::fs::read_to_string(log.path()).unwrap();
+        text.lines().any(|line| line.contains("restored rules") && line.contains("rule of restarted0"))
+    };
+    wait_until("the repair is logged", is_logged).await;
+}
+
+#[tokio::test]
+async fn intact_rules_are_not_reported_as_missing() {
+    if !is_supported() {
+        return;
+    }
+    let fixture = Fixture::new().await;
+    // More addresses than fit in one netlink message.
+    let machines: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();
+    let (config, network) = (fixture.host.config.clone(), "10.191.0.0/16".parse().unwrap());
+    let update = move || super::super::peers::update(config, network, machines.into_iter().collect());
+    inside(fixture.host.place.pid(), update).await.unwrap();
+    let status = fixture.host.status().await;
+    assert_eq!((status.installed.len(), status.missing.len()), (8, 0), "{status:?}");
+}

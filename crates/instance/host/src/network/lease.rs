@@ -1,0 +1,109 @@
+//! Who has which address behind the bridge: one file per address, shared by every runtime of this machine.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use ipnet::Ipv4Net;
+use rand::Rng;
+
+/// Addresses tried at random before all are tried in order.
+const RANDOM_TRIES: u32 = 64;
+
+/// The addresses of one bridge.
+#[derive(Debug, Clone)]
+pub struct Leases {
+    dir: PathBuf,
+    subnet: Ipv4Net,
+}
+
+impl Leases {
+    pub fn new(dir: PathBuf, subnet: Ipv4Net) -> Self {
+        Self { dir, subnet }
+    }
+
+    /// The bridge's own address, the first of the subnet.
+    pub(crate) fn gateway(&self) -> Ipv4Addr {
+        Ipv4Addr::from(u32::from(self.subnet.network()) + 1)
+    }
+
+    /// Takes a free address for as long as the directory `owner` exists or until it is released.
+    pub fn take(&self, owner: &Path) -> Result<Ipv4Addr, String> {
+        let failed = |err: io::Error| format!("cannot write {}: {err}", self.dir.display());
+        fs::create_dir_all(&self.dir).map_err(failed)?;
+        let _lock = self.lock().map_err(failed)?;
+        let first = u32::from(self.gateway()) + 1;
+        let last = u32::from(self.subnet.broadcast()).saturating_sub(1);
+        if first > last {
+            return Err(format!("the subnet {} has no room for containers", self.subnet));
+        }
+        let mut rng = rand::rng();
+        // At random, so that an address is not given again at once to somebody else.
+        let random: Vec<u32> = (0..RANDOM_TRIES).map(|_| rng.random_range(first..=last)).collect();
+        for candidate in random.into_iter().chain(first..=last) {
+            let ip = Ipv4Addr::from(candidate);
+            if self.try_take(ip, owner).map_err(failed)? {
+                return Ok(ip);
+            }
+        }
+        Err(format!("every address of {} is taken", self.subnet))
+    }
+
+    /// Gives an address back, if it still is the owner's.
+    pub fn release(&self, ip: Ipv4Addr, owner: &Path) {
+        let Ok(_lock) = self.lock() else { return };
+        let path = self.dir.join(ip.to_string());
+        if fs::read_to_string(&path).is_ok_and(|text| Path::new(&text) == owner) {
+            let _ = fs::remove_file(path);
+        }
+    }
+
+    fn try_take(&self, ip: Ipv4Addr, owner: &Path) -> io::Result<bool> {
+        let path = self.dir.join(ip.to_string());
+        if fs::read_to_string(&path).is_ok_and(|holder| Path::new(&holder).is_dir()) {
+            return Ok(false);
+        }
+        File::create(&path)?.write_all(owner.as_os_str().as_encoded_bytes())?;
+        Ok(true)
+    }
+
+    /// Held while the files are looked at and changed, against other runtimes of this machine.
+    fn lock(&self) -> io::Result<File> {
+        let lock = File::options().create(true).truncate(false).write(true).open(self.dir.join("lock"))?;
+        lock.lock()?;
+        Ok(lock)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_different_until_none_is_left_and_come_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let leases = Leases::new(dir.path().join("net"), "10.9.8.0/29".parse().unwrap());
+        let owners: Vec<PathBuf> = (0..5).map(|n| dir.path().join(n.to_string())).collect();
+        let mut taken = Vec::new();
+        for owner in &owners {
+            fs::create_dir(owner).unwrap();
+            taken.push(leases.take(owner).unwrap());
+        }
+        let gateway = leases.gateway();
+        let mut sorted = taken.clone();
+        sorted.sort();
+        sorted.dedup();
+        let expect: Vec<Ipv4Addr> = (2..7).map(|n| Ipv4Addr::new(10, 9, 8, n)).collect();
+        assert_eq!(sorted, expect, "the gateway {gateway} and the ends of the subnet are nobody's");
+        assert!(leases.take(&owners[0]).unwrap_err().contains("every address"));
+
+        leases.release(taken[1], &owners[0]);
+        leases.take(&owners[0]).unwrap_err();
+        leases.release(taken[1], &owners[1]);
+        assert_eq!(leases.take(&owners[0]).unwrap(), taken[1]);
+
+        fs::remove_dir(&owners[3]).unwrap();
+        assert_eq!(leases.take(&owners[4]).unwrap(), taken[3], "a lease ends with its owner");
+    }
+}

@@ -1,0 +1,199 @@
+//! What a container uses: its control group and its network, read from the kernel.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use barque_runtime::{ContainerStats, NetworkStats};
+
+use crate::cgroup::Setup;
+
+/// A bound of version 1 that stands for none: what fits into a page counter.
+const UNBOUNDED_BYTES: u64 = 1 << 62;
+/// The kernel counts CPU time of the machine in hundredths of a second, whatever its own tick is.
+const NS_PER_TICK: u64 = 10_000_000;
+
+/// What the container uses whose first process is `pid`. `None` if it has ended.
+pub fn of_process(setup: &Setup, pid: u32) -> Option<ContainerStats> {
+    let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+    let interfaces = fs::read_to_string(format!("/proc/{pid}/net/dev")).ok()?;
+    let read = |controller: &str, file: &str| -> Option<String> {
+        let group = group_of(&groups, setup, controller)?;
+        fs::read_to_string(setup.dir(controller, group)?.join(file)).ok()
+    };
+    let mut stats = match setup {
+        Setup::V2 => version_2(&read),
+        Setup::V1(_) => version_1(&read),
+        Setup::Absent => ContainerStats::default(),
+    };
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    stats.online_cpus = u32::try_from(cpus).unwrap_or(u32::MAX);
+    stats.system_cpu_ns = fs::read_to_string("/proc/stat").map_or(0, |text| machine_cpu_ns(&text));
+    stats.networks = networks(&interfaces);
+    Some(stats)
+}
+
+/// The group of a process for one controller, from its `/proc/PID/cgroup`.
+fn group_of<'a>(groups: &'a str, setup: &Setup, controller: &str) -> Option<&'a str> {
+    groups.lines().find_map(|line| {
+        let mut parts = line.splitn(3, ':');
+        let (_, controllers, group) = (parts.next()?, parts.next()?, parts.next()?);
+        let is_meant = match setup {
+            Setup::V2 => controllers.is_empty(),
+            Setup::V1(_) | Setup::Absent => controllers.split(',').any(|name| name == controller),
+        };
+        is_meant.then_some(group)
+    })
+}
+
+fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
+    let one = |controller, file| read(controller, file).and_then(|text| text.trim().parse::<u64>().ok());
+    let limit = one("memory", "memory.limit_in_bytes").unwrap_or_default();
+    let blocks = read("blkio", "blkio.throttle.io_service_bytes").unwrap_or_default();
+    let bytes = |word: &str| {
+        let lines = blocks.lines().filter_map(|line| {
+            let mut parts = line.split_whitespace();
+            let (_, kind, count) = (parts.next()?, parts.next()?, parts.next()?);
+            (kind == word).then(|| count.parse::<u64>().ok()).flatten()
+        });
+        lines.sum()
+    };
+    ContainerStats {
+        cpu_usage_ns: one("cpuacct", "cpuacct.usage").unwrap_or_default(),
+        memory_usage_bytes: one("memory", "memory.usage_in_bytes").unwrap_or_default(),
+        memory_limit_bytes: if limit >= UNBOUNDED_BYTES { 0 } else { limit },
+        pids: one("pids", "pids.current").unwrap_or_default(),
+        block_read_bytes: bytes("Read"),
+        block_write_bytes: bytes("Write"),
+        ..ContainerStats::default()
+    }
+}
+
+fn version_2(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
+    let one = |file| read("", file).and_then(|text| text.trim().parse::<u64>().ok()).unwrap_or_default();
+    let cpu = read("", "cpu.stat").unwrap_or_default();
+    let usage_us = cpu.lines().find_map(|line| line.strip_prefix("usage_usec ")?.trim().parse::<u64>().ok());
+    let blocks = read("", "io.stat").unwrap_or_default();
+    let bytes = |word: &str| {
+        blocks.split_whitespace().filter_map(|field| field.strip_prefix(word)?.parse::<u64>().ok()).sum()
+    };
+    ContainerStats {
+        cpu_usage_ns: usage_us.unwrap_or_default() * 1000,
+        memory_usage_bytes: one("memory.current"),
+        // "max" is no number, and no bound.
+        memory_limit_bytes: one("memory.max"),
+        pids: one("pids.current"),
+        block_read_bytes: bytes("rbytes="),
+        block_write_bytes: bytes("wbytes="),
+        ..ContainerStats::default()
+    }
+}
+
+/// From `/proc/stat`: what all processors have spent, whatever with.
+fn machine_cpu_ns(text: &str) -> u64 {
+    let line = text.lines().find_map(|line| line.strip_prefix("cpu ")).unwrap_or_default();
+    // Time of guests, in the last two columns, is counted in the first two already.
+    let ticks: u64 = line.split_whitespace().take(8).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+    ticks * NS_PER_TICK
+}
+
+/// From `/proc/PID/net/dev`.
+fn networks(text: &str) -> BTreeMap<String, NetworkStats> {
+    let interface = |line: &str| {
+        let (name, counts) = line.split_once(':')?;
+        let counts: Vec<u64> = counts.split_whitespace().filter_map(|count| count.parse().ok()).collect();
+        let [
+            rx_bytes,
+            rx_packets,
+            rx_errors,
+            rx_dropped,
+            _,
+            _,
+            _,
+            _,
+            tx_bytes,
+            tx_packets,
+            tx_errors,
+            tx_dropped,
+            ..,
+        ] = counts[..]
+        else {
+            return None;
+        };
+        let stats = NetworkStats {
+            rx_bytes,
+            rx_packets,
+            rx_errors,
+            rx_dropped,
+            tx_bytes,
+            tx_packets,
+            tx_errors,
+            tx_dropped,
+        };
+        Some((name.trim().to_owned(), stats)).filter(|(name, _)| name != "lo")
+    };
+    text.lines().filter_map(interface).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernels_tables_are_read() {
+        let interfaces = "Inter-|   Receive                |  Transmit\n \
+            face |bytes packets errs drop fifo frame compressed multicast|bytes packets errs drop fifo colls carrier compressed\n    \
+            lo:       5       1    0    0    0     0          0         0        5       1    0    0    0     0       0          0\n  \
+            eth0:     906      11    0    2    0     0          0         0      656       8    1    0    0     0       0          0\n";
+        let eth0 = NetworkStats {
+            rx_bytes: 906,
+            rx_packets: 11,
+            rx_dropped: 2,
+            tx_bytes: 656,
+            tx_packets: 8,
+            tx_errors: 1,
+            ..NetworkStats::default()
+        };
+        assert_eq!(networks(interfaces), BTreeMap::from([("eth0".to_owned(), eth0)]));
+        assert_eq!(machine_cpu_ns("cpu  1 2 3 4 0 0 0 0 100 100\ncpu0 1 2 3 4\n"), 10 * NS_PER_TICK);
+    }
+
+    #[test]
+    fn both_versions_say_the_same() {
+        let version_1_files = |controller: &str, file: &str| {
+            let text = match (controller, file) {
+                ("cpuacct", "cpuacct.usage") => "7000\n",
+                ("memory", "memory.usage_in_bytes") => "4096\n",
+                ("memory", "memory.limit_in_bytes") => "9223372036854771712\n",
+                ("pids", "pids.current") => "2\n",
+                ("blkio", _) => "8:0 Read 10\n8:0 Write 20\n8:0 Total 30\n8:16 Read 1\nTotal 31\n",
+                _ => return None,
+            };
+            Some(text.to_owned())
+        };
+        let version_2_files = |_: &str, file: &str| {
+            let text = match file {
+                "cpu.stat" => "usage_usec 7\nuser_usec 3\n",
+                "memory.current" => "4096\n",
+                "memory.max" => "max\n",
+                "pids.current" => "2\n",
+                "io.stat" => "8:0 rbytes=10 wbytes=20 rios=1\n8:16 rbytes=1 wbytes=0 rios=1\n",
+                _ => return None,
+            };
+            Some(text.to_owned())
+        };
+        let stats = version_1(&version_1_files);
+        assert_eq!(stats, version_2(&version_2_files));
+        assert_eq!((stats.cpu_usage_ns, stats.block_read_bytes, stats.memory_limit_bytes), (7000, 11, 0));
+    }
+
+    #[test]
+    fn a_process_is_found_in_its_groups() {
+        let groups = "12:cpu,cpuacct:/docker/a\n4:memory:/docker/a\n0::/b\n";
+        let setup = Setup::V1(Vec::new());
+        assert_eq!(group_of(groups, &setup, "cpuacct"), Some("/docker/a"));
+        assert_eq!(group_of(groups, &setup, "pids"), None);
+        assert_eq!(group_of(groups, &Setup::V2, "memory"), Some("/b"));
+        assert!(of_process(&setup, std::process::id()).is_some());
+        assert_eq!(of_process(&setup, u32::MAX), None);
+    }
+}

@@ -1,0 +1,105 @@
+//! Images made on the spot from a few files, without a network.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use barque_runtime::ImageInfo;
+
+use super::config::{self, ImageConfig, ProcessDefaults, RootFs};
+use super::store::{Origin, RefRecord};
+use super::{ImageError, ImageStore, digest, reference};
+
+/// A file of an image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImageFile {
+    /// Path inside the image; directories above it are made.
+    pub path: String,
+    /// Its bytes.
+    pub contents: Vec<u8>,
+    /// Permission bits, such as `0o755`.
+    pub mode: u32,
+}
+
+/// What an image is made of. Equal recipes give equal images, byte for byte.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImageRecipe {
+    /// The only layer.
+    pub files: Vec<ImageFile>,
+    /// Stands before the command.
+    pub entry_point: Vec<String>,
+    /// The command.
+    pub command: Vec<String>,
+    /// Environment.
+    pub environment: BTreeMap<String, String>,
+    /// Where to start; empty means `/`.
+    pub working_directory: String,
+    /// Who runs it; empty means root.
+    pub user: String,
+}
+
+impl ImageStore {
+    /// Makes an image of one layer and gives it a name.
+    ///
+    /// # Errors
+    /// [`ImageError::Reference`] if `name` is none; [`ImageError::Escape`] if a file's path leads outside;
+    /// [`ImageError::Io`] if the store cannot be written.
+    pub fn build(&self, name: &str, recipe: &ImageRecipe) -> Result<ImageInfo, ImageError> {
+        let _hold = self.hold()?;
+        let full_name = reference::normalize(name)?;
+        let archive = layer(&recipe.files).map_err(|err| ImageError::malformed("recipe", err))?;
+        let diff_id = digest::of(&archive);
+        self.add_layer(&diff_id, archive.as_slice())?;
+        let config = ImageConfig {
+            architecture: config::machine_architecture().to_owned(),
+            os: "linux".to_owned(),
+            config: ProcessDefaults {
+                user: recipe.user.clone(),
+                env: recipe.environment.iter().map(|(name, value)| format!("{name}={value}")).collect(),
+                entrypoint: recipe.entry_point.clone(),
+                cmd: recipe.command.clone(),
+                working_dir: recipe.working_directory.clone(),
+                ..ProcessDefaults::default()
+            },
+            rootfs: RootFs { kind: "layers".to_owned(), diff_ids: vec![diff_id.clone()] },
+        };
+        let config = serde_json::to_vec(&config).map_err(|err| ImageError::malformed("recipe", err))?;
+        let record = RefRecord {
+            reference: full_name,
+            image_id: digest::of(&config),
+            manifest_digest: String::new(),
+            size_bytes: archive.len() as u64,
+            origin: Origin::Local,
+            diff_ids: vec![diff_id],
+        };
+        self.put(&config, &record)?;
+        Ok(record.info(name))
+    }
+}
+
+fn layer(files: &[ImageFile]) -> io::Result<Vec<u8>> {
+    let mut builder = tar::Builder::new(Vec::new());
+    // Everybody may write here, as in any Unix.
+    append(&mut builder, "tmp/", 0o1777, tar::EntryType::Directory, &[])?;
+    for file in files {
+        let path = file.path.trim_start_matches('/');
+        append(&mut builder, path, file.mode, tar::EntryType::Regular, &file.contents)?;
+    }
+    builder.into_inner()
+}
+
+fn append(
+    builder: &mut tar::Builder<Vec<u8>>,
+    path: &str,
+    mode: u32,
+    kind: tar::EntryType,
+    contents: &[u8],
+) -> io::Result<()> {
+    let mut header = tar::Header::new_gnu();
+    header.set_entry_type(kind);
+    header.set_mode(mode);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(0);
+    header.set_size(contents.len() as u64);
+    builder.append_data(&mut header, path, contents)
+}

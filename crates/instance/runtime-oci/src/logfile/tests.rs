@@ -1,0 +1,158 @@
+//! A writer and its readers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use barque_runtime::{LogLine, LogQuery, LogSource};
+use tokio::sync::mpsc;
+
+use super::*;
+
+const SMALL: Rotation = Rotation { segment_bytes: 100, segments: 3, keeps_undelivered: false };
+
+fn texts(lines: &[LogLine]) -> Vec<String> {
+    lines.iter().map(|line| String::from_utf8_lossy(&line.bytes).into_owned()).collect()
+}
+
+#[test]
+fn lines_come_back_as_written_with_time_and_source() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
+    log.write(LogSource::Stdout, 5, b"one\ntw").unwrap();
+    log.write(LogSource::Stderr, 6, b"a b\r\n\n").unwrap();
+    log.write(LogSource::Stdout, 7, b"o\nrest").unwrap();
+    log.finish(LogSource::Stdout, 8).unwrap();
+    let lines = read(dir.path(), LogQuery::default()).unwrap();
+    let expect: [(u64, LogSource, &str); 5] = [
+        (5, LogSource::Stdout, "one"),
+        (6, LogSource::Stderr, "a b\r"),
+        (6, LogSource::Stderr, ""),
+        (7, LogSource::Stdout, "two"),
+        (8, LogSource::Stdout, "rest"),
+    ];
+    let lines: Vec<_> = lines.iter().map(|line| (line.at_ms, line.source, line.bytes.as_slice())).collect();
+    assert_eq!(lines, expect.map(|(at_ms, source, text)| (at_ms, source, text.as_bytes())));
+}
+
+#[test]
+fn a_query_narrows_by_time_and_count() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
+    for at_ms in 1..=9 {
+        log.write(LogSource::Stdout, at_ms, format!("{at_ms}\n").as_bytes()).unwrap();
+    }
+    let narrowed = |since_ms, tail| {
+        texts(&read(dir.path(), LogQuery { since_ms, tail, ..LogQuery::default() }).unwrap()).join(" ")
+    };
+    assert_eq!(narrowed(0, 2), "8 9");
+    assert_eq!(narrowed(7, 0), "7 8 9");
+    assert_eq!(narrowed(7, 2), "8 9");
+    assert_eq!(narrowed(0, 100), "1 2 3 4 5 6 7 8 9");
+}
+
+#[test]
+fn long_lines_are_split_and_lose_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
+    let long = "x".repeat(3 * LINE_BYTES_MAX + 7);
+    log.write(LogSource::Stdout, 1, format!("{long}\nnext\n").as_bytes()).unwrap();
+    log.write(LogSource::Stdout, 1, long.as_bytes()).unwrap();
+    log.finish(LogSource::Stdout, 1).unwrap();
+    let lines = texts(&read(dir.path(), LogQuery::default()).unwrap());
+    assert_eq!(lines.iter().map(String::len).max(), Some(LINE_BYTES_MAX));
+    assert_eq!(lines.concat(), format!("{long}next{long}"));
+    assert!(lines.contains(&"next".to_owned()));
+    let whole = read(dir.path(), LogQuery::default()).unwrap().into_iter().filter(|line| !line.is_partial);
+    assert_eq!(whole.map(|line| line.bytes.len()).collect::<Vec<_>>(), [7, 4, 7], "the ends of three lines");
+}
+
+#[test]
+fn reading_goes_on_after_a_position_whatever_has_been_removed_since() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = LogWriter::open(dir.path(), SMALL).unwrap();
+    let mut write = |number: u32| log.write(LogSource::Stdout, 1, format!("line {number}\n").as_bytes());
+    let after = |after| read(dir.path(), LogQuery { after, ..LogQuery::default() }).unwrap();
+    (0..30).for_each(|number| write(number).unwrap());
+    let all = after(LogPosition::default());
+    for (at, line) in all.iter().enumerate() {
+        assert_eq!(after(line.position), all[at + 1..]);
+    }
+    (30..60).for_each(|number| write(number).unwrap());
+    assert_eq!(after(all[0].position), after(LogPosition::default()), "its segment has gone");
+}
+
+#[test]
+fn a_log_that_keeps_what_was_not_delivered_fills_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = LogWriter::open(dir.path(), Rotation { keeps_undelivered: true, ..SMALL }).unwrap();
+    let mut written = 0;
+    let mut fill = || {
+        while !log.is_full() {
+            log.write(LogSource::Stdout, 1, format!("line {written}\n").as_bytes()).unwrap();
+            written += 1;
+        }
+        // The last words of a container that ends are written in any case.
+        log.write(LogSource::Stdout, 1, format!("line {written}\n").as_bytes()).unwrap();
+        written += 1;
+        written
+    };
+    let first = fill();
+    let lines = read(dir.path(), LogQuery::default()).unwrap();
+    assert_eq!(lines.len(), first, "none is lost");
+    mark_delivered(dir.path(), lines[first - 1].position).unwrap();
+    assert!(fill() > first, "there is room again");
+    let rest = LogQuery { after: lines[first - 1].position, ..LogQuery::default() };
+    assert_eq!(texts(&read(dir.path(), rest).unwrap())[0], format!("line {first}"));
+}
+
+#[test]
+fn old_segments_go_and_a_new_writer_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    for start in [0, 100] {
+        let mut log = LogWriter::open(dir.path(), SMALL).unwrap();
+        for n in start..start + 100 {
+            log.write(LogSource::Stdout, 1, format!("line {n}\n").as_bytes()).unwrap();
+        }
+    }
+    assert_eq!(segments(dir.path()).len(), SMALL.segments);
+    let lines = texts(&read(dir.path(), LogQuery::default()).unwrap());
+    let first: usize = lines[0].trim_start_matches("line ").parse().unwrap();
+    assert!(first > 100, "the oldest are gone: {first}");
+    let expect: Vec<String> = (first..200).map(|n| format!("line {n}")).collect();
+    assert_eq!(lines, expect);
+}
+
+#[tokio::test]
+async fn a_follower_sees_every_line_across_segments_and_then_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let keep_all = Rotation { segment_bytes: 100, segments: 1000, ..SMALL };
+    let mut log = LogWriter::open(dir.path(), keep_all).unwrap();
+    log.write(LogSource::Stdout, 1, b"line 0\nli").unwrap();
+    let done = Arc::new(AtomicBool::new(false));
+    let (sender, mut receiver) = mpsc::channel(4);
+    let (path, writer_done) = (dir.path().to_owned(), done.clone());
+    let follower = tokio::spawn(async move {
+        follow(&path, LogQuery::default(), &sender, || writer_done.load(Ordering::SeqCst)).await
+    });
+    assert_eq!(receiver.recv().await.unwrap().bytes, b"line 0");
+    log.write(LogSource::Stdout, 1, b"ne 1\n").unwrap();
+    assert_eq!(receiver.recv().await.unwrap().bytes, b"line 1");
+    for n in 2..200 {
+        log.write(LogSource::Stdout, 1, format!("line {n}\n").as_bytes()).unwrap();
+    }
+    done.store(true, Ordering::SeqCst);
+    for n in 2..200 {
+        assert_eq!(receiver.recv().await.unwrap().bytes, format!("line {n}").as_bytes());
+    }
+    assert_eq!(receiver.recv().await, None);
+    follower.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_follower_ends_with_its_receiver() {
+    let dir = tempfile::tempdir().unwrap();
+    let _log = LogWriter::open(dir.path(), SMALL).unwrap();
+    let (sender, receiver) = mpsc::channel(1);
+    drop(receiver);
+    follow(dir.path(), LogQuery::default(), &sender, || false).await.unwrap();
+}

@@ -1,0 +1,203 @@
+//! A command inside a running container, and its streams.
+
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+
+use barque_host::cgroup::Setup;
+use rustix::process::{Pid, Signal};
+use rustix::termios::Winsize;
+
+use super::container::{Child, Container, reason};
+use super::join::Stdio;
+use super::terminal;
+use crate::protocol::{self, Exec, Failure, FailureKind, Kind};
+
+/// Bytes on their way to or from a command beyond which the other side waits.
+pub(super) const BACKLOG_BYTES_MAX: usize = 256 << 10;
+
+/// A command that runs, or has ended and is being told about.
+pub(super) struct Session {
+    child: Child,
+    ended: bool,
+    tty: bool,
+    /// The terminal, or the write end of standard input.
+    stdin: Option<OwnedFd>,
+    pub(super) to_stdin: Vec<u8>,
+    stdin_ends: bool,
+    /// Read ends of standard output (with a terminal, of both) and error.
+    outputs: [Option<OwnedFd>; 2],
+}
+
+impl Session {
+    /// Starts a command in a container.
+    pub(super) fn start(container: &Container, setup: &Setup, exec: &Exec) -> Result<Self, Failure> {
+        let failed = |err: &dyn std::error::Error| Failure::new(FailureKind::Start, reason(err));
+        let target = container.join_target(setup)?;
+        if exec.args.first().is_none_or(String::is_empty) {
+            return Err(Failure::new(FailureKind::Start, "no command is given"));
+        }
+        let env = environment(target.program.env(), exec);
+        let spawn = |stdio| {
+            target.spawn(&exec.args, &env, &stdio).map_err(|err| Failure::new(FailureKind::Start, err))
+        };
+        let (ours, theirs) = UnixStream::pair().map_err(|err| failed(&err))?;
+        let (child, stdin, outputs) = if exec.tty {
+            terminal::preload_libraries();
+            let size = Winsize { ws_row: exec.rows, ws_col: exec.columns, ws_xpixel: 0, ws_ypixel: 0 };
+            let child = spawn(Stdio::Terminal { socket: theirs.as_fd(), size })?;
+            let terminal = terminal::receive(&ours)?;
+            let output = terminal.try_clone().map_err(|err| failed(&err))?;
+            (child, terminal, [Some(output), None])
+        } else {
+            let pipe =
+                || rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC).map_err(|err| failed(&err));
+            let ((stdin, to_stdin), (from_stdout, stdout), (from_stderr, stderr)) =
+                (pipe()?, pipe()?, pipe()?);
+            for ours in [&to_stdin, &from_stdout, &from_stderr] {
+                rustix::io::ioctl_fionbio(ours, true).map_err(|err| failed(&err))?;
+            }
+            (spawn(Stdio::Pipes([stdin, stdout, stderr]))?, to_stdin, [Some(from_stdout), Some(from_stderr)])
+        };
+        Ok(Self {
+            child,
+            ended: false,
+            tty: exec.tty,
+            stdin: Some(stdin),
+            to_stdin: Vec::new(),
+            stdin_ends: false,
+            outputs,
+        })
+    }
+
+    /// Its process, until that is reaped.
+    pub(super) fn pid(&self) -> Option<Pid> {
+        (!self.ended).then_some(self.child.pid)
+    }
+
+    /// What to wait for: its end, unless that is known.
+    pub(super) fn end_fd(&self) -> Option<BorrowedFd<'_>> {
+        (!self.ended).then(|| self.child.fd())
+    }
+
+    /// What to wait for: its outputs that are still open.
+    pub(super) fn output_fds(&self) -> impl Iterator<Item = (usize, BorrowedFd<'_>)> {
+        self.outputs.iter().enumerate().filter_map(|(slot, fd)| Some((slot, fd.as_ref()?.as_fd())))
+    }
+
+    /// What to wait for: room for input, if there is any to write.
+    pub(super) fn input_fd(&self) -> Option<BorrowedFd<'_>> {
+        if self.to_stdin.is_empty() { None } else { self.stdin.as_ref().map(AsFd::as_fd) }
+    }
+
+    /// Takes a frame of the agent's.
+    pub(super) fn frame(&mut self, kind: Kind, payload: &[u8]) {
+        match kind {
+            Kind::Stdin => {
+                self.to_stdin.extend_from_slice(payload);
+                self.write_input();
+            }
+            Kind::StdinEnd => {
+                if self.tty {
+                    // A terminal has no end; this is what a person types for it.
+                    self.to_stdin.push(4);
+                }
+                self.stdin_ends = true;
+                self.write_input();
+            }
+            Kind::Resize => {
+                if let (Some(terminal), true, Ok((columns, rows))) =
+                    (&self.stdin, self.tty, serde_json::from_slice::<(u16, u16)>(payload))
+                {
+                    resize(terminal, columns, rows);
+                }
+            }
+            Kind::Signal => {
+                let signal = serde_json::from_slice(payload).ok().and_then(Signal::from_named_raw);
+                if let (Some(signal), false) = (signal, self.ended) {
+                    let _ = rustix::process::kill_process(self.child.pid, signal);
+                }
+            }
+            Kind::Message | Kind::Stdout | Kind::Stderr | Kind::Exited => {}
+        }
+    }
+
+    /// Writes as much of its input as it takes now.
+    pub(super) fn write_input(&mut self) {
+        let Some(stdin) = &self.stdin else {
+            self.to_stdin.clear();
+            return;
+        };
+        while !self.to_stdin.is_empty() {
+            match rustix::io::write(stdin, &self.to_stdin) {
+                Ok(written) => drop(self.to_stdin.drain(..written)),
+                Err(rustix::io::Errno::AGAIN) => return,
+                Err(_) => {
+                    // Nobody reads it any more.
+                    self.to_stdin.clear();
+                    self.stdin = None;
+                    return;
+                }
+            }
+        }
+        if self.stdin_ends && !self.tty {
+            self.stdin = None;
+        }
+    }
+
+    /// Frames of what it wrote, into `out`. False if there was nothing (more).
+    pub(super) fn read_output(&mut self, slot: usize, out: &mut Vec<u8>) -> bool {
+        let Some(fd) = &self.outputs[slot] else { return false };
+        let mut buffer = [0; 32 << 10];
+        match rustix::io::read(fd, &mut buffer) {
+            Ok(read) if read > 0 => {
+                let kind = if slot == 0 { Kind::Stdout } else { Kind::Stderr };
+                protocol::encode(out, kind, &buffer[..read]);
+                true
+            }
+            Err(rustix::io::Errno::AGAIN) => false,
+            // The end; of a terminal, as an error.
+            Ok(_) | Err(_) => {
+                self.outputs[slot] = None;
+                false
+            }
+        }
+    }
+
+    /// If it has ended: the rest of its output and its exit code, into `out`. True then.
+    pub(super) fn try_finish(&mut self, out: &mut Vec<u8>) -> bool {
+        let Some(code) = self.child.try_reap() else { return false };
+        self.ended = true;
+        for slot in 0..2 {
+            while self.read_output(slot, out) {}
+        }
+        protocol::encode(out, Kind::Exited, code.to_string().as_bytes());
+        true
+    }
+
+    /// Ends it: nobody listens any more.
+    pub(super) fn kill(&mut self) {
+        if !self.ended {
+            self.ended = true;
+            self.child.kill_and_reap();
+        }
+    }
+}
+
+/// The container's environment, overridden by the command's.
+fn environment(inherited: &[String], exec: &Exec) -> Vec<String> {
+    let names: Vec<&str> = exec.env.iter().filter_map(|variable| variable.split('=').next()).collect();
+    let kept =
+        inherited.iter().filter(|variable| !names.contains(&variable.split('=').next().unwrap_or_default()));
+    let mut env: Vec<String> = kept.chain(&exec.env).cloned().collect();
+    if exec.tty && !env.iter().any(|variable| variable.starts_with("TERM=")) {
+        env.push("TERM=xterm".to_owned());
+    }
+    env
+}
+
+fn resize(terminal: &OwnedFd, columns: u16, rows: u16) {
+    if columns > 0 && rows > 0 {
+        let size = Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
+        let _ = rustix::termios::tcsetwinsize(terminal, size);
+    }
+}

@@ -1,0 +1,120 @@
+//! Resolves and checks the destinations of mounts.
+//!
+//! Images and volumes control the symbolic links on the way to a mount point. libcontainer keeps each mount inside the
+//! root file system, but afterwards uses paths such as `ROOTFS/dev/ptmx` with the host's root directory. A link at `/dev`,
+//! or a volume that lands on `/` or `/dev`, would make it delete and create files on the host. A volume in `/proc` would
+//! defeat the masked paths. So libcontainer receives only destinations without links. It cannot follow a link that another
+//! container adds to a volume later, because volumes are `nosymfollow` until all mounts are made.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use barque_host::staging;
+
+/// The kernel's limit on symbolic links in one path.
+const LINKS_MAX: usize = 40;
+
+/// Directories on which the runtime mounts file systems of the kernel.
+const KERNEL_DIRECTORIES: [&str; 3] = ["dev", "proc", "sys"];
+
+/// Files in `/proc` that a mount may replace. LXCFS uses them to show a container its own limits.
+const REPLACEABLE_IN_PROC: [&str; 8] =
+    ["cpuinfo", "diskstats", "loadavg", "meminfo", "slabinfo", "stat", "swaps", "uptime"];
+
+/// The directory tree that a container will have.
+pub(super) struct Tree {
+    /// Mount points in the container, each with the host path of its contents unless it is a new file system.
+    mounts: Vec<(PathBuf, Option<PathBuf>)>,
+}
+
+impl Tree {
+    /// The tree of a mounted image. Fails if one of the kernel's directories is something else in the image.
+    pub(super) fn new(rootfs: &Path) -> Result<Self, String> {
+        let rootfs =
+            rootfs.canonicalize().map_err(|err| format!("failed to find the root file system: {err}"))?;
+        let mut mounts = Vec::new();
+        for name in KERNEL_DIRECTORIES {
+            if fs::symlink_metadata(rootfs.join(name)).is_ok_and(|found| !found.is_dir()) {
+                return Err(format!("/{name} in the image must be a directory"));
+            }
+            mounts.push((Path::new("/").join(name), None));
+        }
+        mounts.push((PathBuf::from("/"), Some(rootfs)));
+        Ok(Self { mounts })
+    }
+
+    /// Adds a mount and returns its destination without symbolic links. Parents must be added before their children.
+    pub(super) fn mount(&mut self, destination: &str, contents: Option<&Path>) -> Result<String, String> {
+        let refuse = |cause: &str| format!("nothing can be mounted at {destination}: {cause}");
+        let resolved =
+            self.resolve(destination).ok_or_else(|| refuse("too many levels of symbolic links"))?;
+        let text =
+            resolved.to_str().ok_or_else(|| refuse("it leads to a path that is not UTF-8"))?.to_owned();
+        let is_in_proc = text.strip_prefix("/proc/").is_some_and(|file| !REPLACEABLE_IN_PROC.contains(&file));
+        if is_in_proc || matches!(text.as_str(), "/" | "/dev" | "/proc") {
+            return Err(refuse(&format!("the container has its own {text}")));
+        }
+        self.mounts.push((resolved, contents.map(Path::to_owned)));
+        Ok(text)
+    }
+
+    fn resolve(&self, path: &str) -> Option<PathBuf> {
+        let reversed = |path: &Path| path.iter().rev().map(OsStr::to_owned).collect::<Vec<OsString>>();
+        let (mut resolved, mut pending, mut links) = (PathBuf::from("/"), reversed(Path::new(path)), 0);
+        while let Some(name) = pending.pop() {
+            if name == ".." {
+                resolved.pop();
+            } else if name != "." {
+                // Pushing the component `/` starts again at the root.
+                resolved.push(name);
+                if let Some(target) = self.read_link(&resolved) {
+                    links += 1;
+                    if links > LINKS_MAX {
+                        return None;
+                    }
+                    resolved.pop();
+                    pending.extend(reversed(&target));
+                }
+            }
+        }
+        Some(resolved)
+    }
+
+    /// The target of a link whose parent directories are not links.
+    fn read_link(&self, path: &Path) -> Option<PathBuf> {
+        let covering = self.mounts.iter().filter(|(point, _)| path.starts_with(point));
+        let (point, contents) = covering.max_by_key(|(point, _)| point.iter().count())?;
+        let below = path.strip_prefix(point).ok()?;
+        let directory = staging::open(&contents.as_ref()?.join(below.parent()?), false).ok()?;
+        let target = rustix::fs::readlinkat(directory, below.file_name()?, Vec::new()).ok()?;
+        Some(OsStr::from_bytes(target.as_bytes()).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn destinations_resolve_through_the_image_and_earlier_volumes() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().canonicalize().unwrap();
+        let (image, volume) = (dir.join("image"), dir.join("volume"));
+        fs::create_dir_all(image.join("var")).unwrap();
+        fs::create_dir(&volume).unwrap();
+        symlink("../run", image.join("var/run")).unwrap();
+        symlink("loop", image.join("loop")).unwrap();
+        symlink("releases/7", volume.join("current")).unwrap();
+        symlink("../../../..", volume.join("up")).unwrap();
+        let mut tree = Tree::new(&image).unwrap();
+        assert_eq!(tree.mount("/var/run/app", Some(&volume)).unwrap(), "/run/app");
+        assert_eq!(tree.mount("/run/app/current/log", None).unwrap(), "/run/app/releases/7/log");
+        assert_eq!(tree.mount("/proc/meminfo", None).unwrap(), "/proc/meminfo");
+        for refused in ["/loop", "/run/app/up", "/run/app/up/dev", "//proc/./sys", "/var/../proc"] {
+            tree.mount(refused, None).unwrap_err();
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Ports of the host, bound before a container starts, so that a conflict is an error and not a surprise.
+
+use std::io::ErrorKind;
+
+use barque_host::host_ports::{self, Bound};
+
+use crate::layout::Port;
+
+/// A published port, or several in a row, with what listens on each.
+pub(super) type Row = (Port, Vec<Bound>);
+
+/// Binds every port that is asked for: one that asks for 0 gets a free one between `first` and `last`.
+///
+/// # Errors
+/// In words: which port, and that it is taken.
+pub(super) fn bind(asked: &[Port], (first, last): (u16, u16)) -> Result<Vec<Row>, String> {
+    asked.iter().map(|port| bind_row(port, first, last)).collect()
+}
+
+fn bind_row(asked: &Port, first: u16, last: u16) -> Result<Row, String> {
+    let Port { bind_ip, host_port, port_count, udp, .. } = *asked;
+    let protocol = if udp { "udp" } else { "tcp" };
+    if host_port != 0 {
+        let ports = (0..port_count).map(|further| host_port.saturating_add(further));
+        let bound = ports.map(|port| host_ports::bind(udp, bind_ip, port).map_err(|err| (port, err)));
+        let bound = bound.collect::<Result<_, _>>().map_err(|(port, err)| {
+            let address = format!("{bind_ip}:{port}/{protocol}");
+            if err.kind() == ErrorKind::AddrInUse {
+                return format!("port is already allocated: {address} is in use on this machine");
+            }
+            let hint = if err.kind() == ErrorKind::PermissionDenied {
+                "; without root, ports begin at sysctl net.ipv4.ip_unprivileged_port_start"
+            } else {
+                ""
+            };
+            format!("cannot listen on {address}: {err}{hint}")
+        })?;
+        return Ok((*asked, bound));
+    }
+    let row = host_ports::row(port_count, (first, last), |port| host_ports::bind(udp, bind_ip, port).ok());
+    let (host_port, bound) = row.ok_or_else(|| match port_count {
+        1 => format!("no free {protocol} port between {first} and {last} on this machine"),
+        count => format!(
+            "{count} contiguous {protocol} ports are unavailable between {first} and {last} on this machine"
+        ),
+    })?;
+    Ok((Port { host_port, ..*asked }, bound))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{Ipv4Addr, TcpListener};
+
+    fn port(host_port: u16, udp: bool) -> Port {
+        Port { bind_ip: Ipv4Addr::LOCALHOST, container_port: 80, host_port, port_count: 1, udp }
+    }
+
+    #[test]
+    fn a_taken_port_is_named() {
+        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let number = taken.local_addr().unwrap().port();
+        let err = bind(&[port(number, false)], (1, 1)).unwrap_err();
+        assert_eq!(
+            err,
+            format!("port is already allocated: 127.0.0.1:{number}/tcp is in use on this machine")
+        );
+        bind(&[port(number, true)], (1, 1)).unwrap();
+    }
+
+    #[test]
+    fn dynamic_ports_are_different_in_range_and_run_out() {
+        // Whatever is free right now: two neighbours above some port nobody fixed.
+        let range = (40_000..60_000u16)
+            .step_by(7)
+            .find(|port| {
+                (*port..=port + 1).all(|port| host_ports::bind(false, Ipv4Addr::LOCALHOST, port).is_ok())
+            })
+            .map(|port| (port, port + 1))
+            .unwrap();
+        let two = bind(&[port(0, false), port(0, false)], range).unwrap();
+        let mut numbers: Vec<u16> = two.iter().map(|(port, _)| port.host_port).collect();
+        numbers.sort_unstable();
+        assert_eq!(numbers, [range.0, range.1]);
+        let err = bind(&[port(0, false)], range).unwrap_err();
+        assert!(err.contains("no free tcp port"), "{err}");
+    }
+}

@@ -1,0 +1,170 @@
+//! The last steps of a process that enters a container: it gives up its privileges and executes the init program.
+//!
+//! libcontainer builds the namespaces and mounts of the first process, and hands it over while it is still privileged.
+//! That lets the runtime install a seccomp filter without `no_new_privs`. Exec sessions take the same steps.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
+use std::rc::Rc;
+
+use libcontainer::oci_spec::runtime::{Process, Spec};
+use libcontainer::syscall::syscall::create_syscall;
+use libcontainer::workload::default::DefaultExecutor;
+use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
+use nix::sched::{CloneFlags, setns};
+use nix::sys::signal::SigSet;
+use nix::unistd::Gid;
+use rustix::fs::{Mode, OFlags, ResolveFlags};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::container::reason;
+use super::init::{Init, Role};
+use super::mounts::Finish;
+use super::seccomp::Filter;
+use super::{fork, userns};
+use crate::protocol::CreateContainer;
+
+/// A container's program, and the confinement that all of its processes share.
+#[derive(Clone)]
+pub(super) struct Program {
+    init: Rc<Init>,
+    /// The `process` section of the OCI configuration.
+    pub(super) process: Process,
+    /// `None` for a privileged container.
+    filter: Option<Rc<Filter>>,
+    mounts: Finish,
+    has_init: bool,
+    /// Whether the shim runs in a user namespace.
+    pub(super) is_rootless: bool,
+    /// User and group to appear as, in rootless mode.
+    pub(super) appear_as: Option<(u32, u32)>,
+    /// Most processes of the task, in rootless mode.
+    pub(super) processes_max: Option<u64>,
+}
+
+impl Program {
+    /// Takes the program from an OCI configuration, and leaves libcontainer a process that keeps the shim's privileges.
+    pub(super) fn take(config: &mut Value, spec: &CreateContainer, init: Rc<Init>) -> Result<Self, String> {
+        let full = config["process"].take();
+        let process =
+            Process::deserialize(&full).map_err(|err| format!("invalid process settings: {err}"))?;
+        let granted = full["capabilities"]["bounding"].as_array().into_iter().flatten();
+        let granted: Vec<&str> = granted.filter_map(Value::as_str).collect();
+        let filter = (!spec.privileged).then(|| Filter::new(&granted).map(Rc::new)).transpose()?;
+        // Without a HOME, libcontainer calls getpwuid(3), which loads NSS modules from the image (CVE-2019-14271).
+        let path = spec.env.iter().map(String::as_str).filter(|variable| variable.starts_with("PATH="));
+        let env: Vec<&str> = path.chain(["HOME=/"]).collect();
+        config["process"] = json!({
+            "user": { "uid": 0, "gid": 0 },
+            "cwd": "/",
+            "env": env,
+            "args": full["args"],
+            "terminal": full["terminal"],
+            "rlimits": full["rlimits"],
+            "apparmorProfile": full["apparmorProfile"],
+        });
+        Ok(Self {
+            init,
+            process,
+            filter,
+            mounts: Finish::of(&config["mounts"]),
+            has_init: spec.linux.init_process,
+            is_rootless: false,
+            appear_as: None,
+            processes_max: None,
+        })
+    }
+
+    /// Confines this process, which is privileged and in the container's mount namespace. In rootless mode an exec
+    /// session passes the `user_namespace` that the first process created to appear as another user.
+    pub(super) fn confine(&self, user_namespace: Option<&File>) -> Result<(), String> {
+        let syscall = create_syscall();
+        self.enter_working_directory().map_err(|err| {
+            format!("failed to enter the working directory \"{}\": {err}", self.process.cwd().display())
+        })?;
+        if let Some(max) = self.processes_max {
+            userns::bound_processes(max).map_err(failed("limit the number of processes"))?;
+        }
+        let user = self.process.user();
+        if !self.is_rootless {
+            // Also when the list is empty, so that the agent's own groups are not inherited.
+            let groups: Vec<Gid> =
+                user.additional_gids().iter().flatten().copied().map(Gid::from_raw).collect();
+            nix::unistd::setgroups(&groups).map_err(failed("set the supplementary groups"))?;
+        }
+        // This keeps the capabilities, which the following steps need.
+        syscall.set_id(user.uid().into(), user.gid().into()).map_err(failed("switch the user"))?;
+        match (user_namespace, self.appear_as) {
+            (Some(namespace), _) => {
+                setns(namespace, CloneFlags::CLONE_NEWUSER).map_err(failed("join the user namespace"))?;
+            }
+            (None, Some(user)) => userns::appear_as(user).map_err(failed("create a user namespace"))?,
+            (None, None) => {}
+        }
+        fork::forbid_inspection()?;
+        if self.process.no_new_privileges() == Some(true) {
+            rustix::thread::set_no_new_privs(true).map_err(failed("set no_new_privs"))?;
+        }
+        if let Some(filter) = &self.filter {
+            filter.install().map_err(failed("install the seccomp filter"))?;
+        }
+        let capabilities =
+            self.process.capabilities().as_ref().ok_or("the process has no capability sets")?;
+        libcontainer::capabilities::drop_privileges(capabilities, syscall.as_ref())
+            .map_err(failed("drop capabilities"))
+    }
+
+    /// A magic link such as `/proc/self/fd/7` could lead to a directory of the host (CVE-2024-21626).
+    fn enter_working_directory(&self) -> rustix::io::Result<()> {
+        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let (path, resolve) = (self.process.cwd(), ResolveFlags::NO_MAGICLINKS);
+        let directory = rustix::fs::openat2(rustix::fs::CWD, path, flags, Mode::empty(), resolve)?;
+        rustix::process::fchdir(directory.as_fd())
+    }
+
+    /// The environment of the container's program.
+    pub(super) fn env(&self) -> &[String] {
+        self.process.env().as_deref().unwrap_or_default()
+    }
+
+    /// Replaces this process, which must be confined, with the init program.
+    pub(super) fn exec_init(&self, role: Role, args: &[String], env: &[String]) -> io::Result<Infallible> {
+        self.init.exec(role, args, env)
+    }
+}
+
+impl Executor for Program {
+    /// Runs in the first process after its mounts are made and before it waits to be started. This is the last callback
+    /// whose error reaches the shim.
+    fn validate(&self, spec: &Spec) -> Result<(), ExecutorValidationError> {
+        let confined = self.mounts.apply().and_then(|()| self.confine(None));
+        confined.map_err(ExecutorValidationError::ArgValidationError)?;
+        if self.has_init {
+            // A signal that arrives before the init program runs stays pending.
+            let _ = SigSet::all().thread_block();
+        }
+        DefaultExecutor {}.validate(spec)
+    }
+
+    /// The environment is passed to `execveat` instead, so that it cannot influence the shim's code.
+    fn setup_envs(&self, _: HashMap<String, String>) -> Result<(), ExecutorSetEnvsError> {
+        Ok(())
+    }
+
+    fn exec(&self, _: &Spec) -> Result<(), ExecutorError> {
+        let role = if self.has_init { Role::Supervise } else { Role::Exec };
+        let Err(err) = self.exec_init(role, self.process.args().as_deref().unwrap_or_default(), self.env());
+        // The shim no longer waits for a result, so the error goes to the container's log.
+        eprintln!("cannot run the program: {err}");
+        Err(ExecutorError::Other(err.to_string()))
+    }
+}
+
+/// Formats an error of an operation, which is given as a verb phrase.
+pub(super) fn failed<E: std::error::Error>(operation: &str) -> impl Fn(E) -> String {
+    move |err| format!("failed to {operation}: {}", reason(&err))
+}

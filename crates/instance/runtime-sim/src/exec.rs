@@ -1,0 +1,52 @@
+//! Commands "inside" simulated containers: enough to try what carries their bytes.
+//!
+//! `echo WORD...` answers, `exit N` ends with N, `cat` gives back its input until that is closed, everything else
+//! is not found (127). A signal ends `cat` with 128 + its number.
+
+use barque_runtime::{ExecInput, ExecOutput, ExecSpec};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+/// Plays a command to its end.
+pub(super) async fn play(
+    exec: ExecSpec,
+    mut inputs: mpsc::Receiver<ExecInput>,
+    outputs: mpsc::Sender<ExecOutput>,
+    cancel: CancellationToken,
+) {
+    let words: Vec<&str> = exec.command.iter().map(String::as_str).collect();
+    let exit_code = match words.as_slice() {
+        ["exit", code] => code.parse().unwrap_or(1),
+        ["echo", words @ ..] => {
+            let text = format!("{}\n", words.join(" "));
+            // A session that is gone wants no output; that is no failure of the command.
+            let _gone = outputs.send(ExecOutput::Stdout(text.into_bytes())).await;
+            0
+        }
+        ["cat"] => tokio::select! {
+            () = cancel.cancelled() => return,
+            () = outputs.closed() => return,
+            exit_code = cat(&mut inputs, &outputs) => exit_code,
+        },
+        _ => {
+            let text = format!("{}: not found in this simulated container\n", words.first().unwrap_or(&""));
+            let _gone = outputs.send(ExecOutput::Stderr(text.into_bytes())).await;
+            127
+        }
+    };
+    let _gone = outputs.send(ExecOutput::Exited { exit_code }).await;
+}
+
+async fn cat(inputs: &mut mpsc::Receiver<ExecInput>, outputs: &mpsc::Sender<ExecOutput>) -> i32 {
+    while let Some(input) = inputs.recv().await {
+        match input {
+            ExecInput::Stdin(bytes) => {
+                let _gone = outputs.send(ExecOutput::Stdout(bytes)).await;
+            }
+            ExecInput::StdinEnd => return 0,
+            ExecInput::Resize { .. } => {}
+            ExecInput::Signal(signal) => return 128 + signal,
+        }
+    }
+    0
+}
