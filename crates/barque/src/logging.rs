@@ -38,7 +38,7 @@ impl Level {
             // openraft warns about every failed RPC; `barque-consensus` reports each outage once.
             Self::Warn => "warn,openraft=error",
             Self::Info => "info,openraft=error,h2=warn,raft_engine=warn",
-            Self::Debug => "info,barque=debug,barque_agent=debug,barque_runtime=debug,h2=warn",
+            Self::Debug => "info,barque=debug,barque_agent=debug,barque_runtime=debug,barque_host=debug,barque_image=debug,h2=warn",
         }
     }
 }

@@ -17,7 +17,7 @@ mod demo_web;
 mod descriptors;
 mod dev;
 mod doctor;
-mod footprint;
+mod error;
 mod logging;
 mod options;
 mod owner;
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     // Before anything else: the shim may not share its process with a thread.
     let mut arguments = std::env::args_os();
     if arguments.nth(1).is_some_and(|word| word == "oci-shim") {
-        return barque_runtime::oci::shim_main(arguments);
+        return barque_runtime_oci::shim_main(arguments);
     }
     let options = Options::parse();
     let role = match options.command {

@@ -1,6 +1,7 @@
 //! What an agent is told.
 
 use super::cleanup::CleanupTable;
+use super::error::ConfigError;
 use super::registries::{self, RegistryTable};
 use super::simulation::Simulation;
 use super::timeouts::TimeoutTable;
@@ -9,11 +10,11 @@ use barque_agent::{
     AgentConfig, AwsLogs, Gpu, OperatorPolicy, RequestRate, RoleCredentials, Secrets, StateLocation,
     TaskPolicy, find_gpus,
 };
+use barque_image::{Proxies, PullOptions};
 use barque_model::container_definition::PortRange;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag, attribute, tag};
 use barque_runtime::PullBehavior;
-use barque_runtime::docker::DockerConfig;
-use barque_runtime::image::{Proxies, PullOptions};
+use barque_runtime_docker::DockerConfig;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -223,7 +224,7 @@ impl AgentFile {
     ///
     /// # Errors
     /// A sentence that says which value cannot be.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.agent()?;
         self.pulls()?;
         self.engine().map(drop)
@@ -233,7 +234,7 @@ impl AgentFile {
     ///
     /// # Errors
     /// As of [`Self::check`].
-    pub(super) fn pulls(&self) -> Result<PullOptions, String> {
+    pub(super) fn pulls(&self) -> Result<PullOptions, ConfigError> {
         let mut options = PullOptions::default();
         self.timeouts.of_pulls(&mut options)?;
         options.registries.special = registries::settings(&self.registries)?;
@@ -249,10 +250,14 @@ impl AgentFile {
     ///
     /// # Errors
     /// As of [`Self::check`].
-    pub(super) fn dynamic_ports(&self) -> Result<Option<(u16, u16)>, String> {
+    pub(super) fn dynamic_ports(&self) -> Result<Option<(u16, u16)>, ConfigError> {
         let Some(text) = &self.dynamic_ports else { return Ok(None) };
         let range = PortRange::parse(text).map(|range| (range.first, range.last));
-        range.map(Some).ok_or_else(|| format!("dynamic_ports: \"{text}\" is no range such as 40000-41000"))
+        range.map(Some).ok_or_else(|| ConfigError::Value {
+            key: "dynamic_ports",
+            text: text.clone(),
+            expected: "a range such as 40000-41000",
+        })
     }
 
     /// Whether tasks in network mode `awsvpc` are kept from the cloud's instance metadata service.
@@ -264,7 +269,7 @@ impl AgentFile {
     ///
     /// # Errors
     /// As of [`Self::check`].
-    pub(crate) fn engine(&self) -> Result<DockerConfig, String> {
+    pub(crate) fn engine(&self) -> Result<DockerConfig, ConfigError> {
         let mut config = DockerConfig {
             // Agents that share an Engine must not take each other's containers for their own.
             owner: self.data_dir.display().to_string(),
@@ -278,8 +283,10 @@ impl AgentFile {
         if let Some(host) = &self.docker_host {
             let socket = host.strip_prefix("unix://").filter(|path| path.starts_with('/'));
             config.socket = socket
-                .ok_or_else(|| {
-                    format!("docker_host: \"{host}\" is no socket of this machine, such as unix:///path")
+                .ok_or_else(|| ConfigError::Value {
+                    key: "docker_host",
+                    text: host.clone(),
+                    expected: "a local socket such as unix:///path",
                 })?
                 .into();
         }
@@ -290,12 +297,12 @@ impl AgentFile {
     ///
     /// # Errors
     /// A sentence that says which value cannot be.
-    pub(crate) fn agent(&self) -> Result<AgentConfig, String> {
+    pub(crate) fn agent(&self) -> Result<AgentConfig, ConfigError> {
         if self.runtime != RuntimeChoice::Sim && (self.instances.is_some() || self.simulation.is_some()) {
-            return Err("`instances` and `[simulation]` go with runtime = \"sim\"".into());
+            return Err(ConfigError::RequiresSimulation);
         }
         if self.instances.is_some() && self.join_token.is_some() {
-            return Err("a simulated fleet has no certificates: it goes with masters on loopback".into());
+            return Err(ConfigError::SimulatedJoinToken);
         }
         let name = self.name.clone().map_or_else(host_name, Ok)?;
         let state = StateLocation::Directory(self.data_dir.clone());
@@ -320,17 +327,20 @@ impl AgentFile {
         config.metadata_files = self.metadata_files;
         if let Some([steady, burst]) = self.metadata_rate {
             if steady == 0 || burst == 0 {
-                return Err("metadata_rate: containers must be able to ask at all".into());
+                return Err(ConfigError::OutOfRange {
+                    key: "metadata_rate",
+                    requirement: "two positive numbers",
+                });
             }
             config.metadata_rate = RequestRate { steady, burst };
         }
         let tag = |(key, value): (&String, &String)| Tag { key: key.clone(), value: value.clone() };
         config.tags = self.instance_tags.iter().map(tag).collect();
-        tag::validate(&config.tags).map_err(|error| format!("instance_tags: {error}"))?;
+        tag::validate(&config.tags).map_err(ConfigError::Tags)?;
         config.resources = match (self.cpu_units, self.memory_mib) {
             (Some(cpu_units), Some(memory_mib)) => Some(Resources { cpu_units, memory_mib }),
             (None, None) => None,
-            (Some(_), None) | (None, Some(_)) => return Err("cpu_units and memory_mib go together".into()),
+            (Some(_), None) | (None, Some(_)) => return Err(ConfigError::PartialResources),
         };
         let told = self.gpus.iter().map(|(id, path)| Gpu { id: id.clone(), path: path.clone() });
         config.gpus = told.collect();
@@ -348,26 +358,28 @@ impl AgentFile {
         for (name, value) in &self.attributes {
             let value = Some(value.clone()).filter(|value| !value.is_empty());
             let attribute = Attribute { name: name.clone(), value };
-            attribute.validate().map_err(|error| error.to_string())?;
+            attribute.validate().map_err(ConfigError::Attribute)?;
             config.attributes.push(attribute);
         }
         if let Some(group) = &self.group {
             let attribute = Attribute { name: attribute::INSTANCE_GROUP.into(), value: Some(group.clone()) };
-            attribute.validate().map_err(|error| error.to_string())?;
+            attribute.validate().map_err(ConfigError::Attribute)?;
             config.attributes.push(attribute);
         }
         Ok(config)
     }
 
     /// Where introspection is served. Agents that share a machine and were told nothing share its port: the first one has it.
-    fn introspection(&self) -> Result<Option<SocketAddr>, String> {
+    fn introspection(&self) -> Result<Option<SocketAddr>, ConfigError> {
         let text = &self.introspection_addr;
         if text.is_empty() {
             return Ok(None);
         }
-        let address = text
-            .parse()
-            .map_err(|_| format!("introspection_addr = \"{text}\" is not an address and port"))?;
+        let address = text.parse().map_err(|_| ConfigError::Value {
+            key: "introspection_addr",
+            text: text.clone(),
+            expected: "an address and port",
+        })?;
         let is_there = *text != default_introspection_addr() || TcpListener::bind(address).is_ok();
         Ok(Some(address).filter(|_| is_there))
     }
@@ -388,10 +400,8 @@ impl AgentFile {
     }
 }
 
-fn host_name() -> Result<String, String> {
-    nix::unistd::gethostname()
-        .map(|name| name.to_string_lossy().into_owned())
-        .map_err(|error| format!("the machine has no name ({error}): set `name`"))
+fn host_name() -> Result<String, ConfigError> {
+    nix::unistd::gethostname().map(|name| name.to_string_lossy().into_owned()).map_err(ConfigError::HostName)
 }
 
 fn default_introspection_addr() -> String {
@@ -423,7 +433,7 @@ mod tests {
         let text =
             "zone = \"a\"\nmasters = []\ndata_dir = \"/d\"\ninstances = 3\n[simulation]\npull_ms = [5, 9]\n";
         let file: AgentFile = toml::from_str(text).unwrap();
-        assert!(file.agent().unwrap_err().contains("runtime = \"sim\""));
+        assert!(file.agent().unwrap_err().to_string().contains("runtime = \"sim\""));
         let file: AgentFile = toml::from_str(&format!("runtime = \"sim\"\n{text}")).unwrap();
         assert_eq!(file.simulation.as_ref().unwrap().config().pull_ms.max, 9);
         file.agent().unwrap();

@@ -1,9 +1,10 @@
 //! Many simulated instances in one process: fleets for load and for faults, without machines.
 
-use super::{AgentFile, Error};
+use super::AgentFile;
 use crate::descriptors;
+use crate::error::Error;
 use barque_agent::{Agent, AgentConfig, MemoryCheckpoint, StateLocation, Timing};
-use barque_runtime::sim::{SimConfig, SimRuntime};
+use barque_runtime_sim::{SimConfig, SimRuntime};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;

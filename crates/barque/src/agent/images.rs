@@ -1,8 +1,8 @@
 //! Image archives that come over a stream, into the store of the runtime.
 
-use barque_agent::{ImageLoader, LoadedImage};
-use barque_runtime::docker::DockerRuntime;
-use barque_runtime::image::ImageStore;
+use barque_agent::{ImageLoader, LoadedImage, ProviderError};
+use barque_image::ImageStore;
+use barque_runtime_docker::DockerRuntime;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,11 +12,11 @@ pub(super) struct OciImages(pub(super) ImageStore);
 
 #[async_trait::async_trait]
 impl ImageLoader for OciImages {
-    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, String> {
+    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
         let (store, archive) = (self.0.clone(), archive.to_owned());
         // Unpacking is work for the disk and for gzip: not on the threads of the agent.
         let loaded = tokio::task::spawn_blocking(move || store.load_archive(&archive, None)).await;
-        let images = loaded.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        let images = loaded??;
         let image = |image: barque_runtime::ImageInfo| LoadedImage {
             reference: image.reference,
             image_id: image.image_id,
@@ -36,8 +36,8 @@ impl std::fmt::Debug for DockerImages {
 
 #[async_trait::async_trait]
 impl ImageLoader for DockerImages {
-    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, String> {
-        let names = self.0.load_image(archive).await.map_err(|error| error.to_string())?;
+    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
+        let names = self.0.load_image(archive).await?;
         Ok(names.into_iter().map(|reference| LoadedImage { reference, image_id: String::new() }).collect())
     }
 }

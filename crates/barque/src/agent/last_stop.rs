@@ -41,8 +41,8 @@ async fn running(runtime: &dyn Runtime) -> Result<Vec<ObservedContainer>, Runtim
 #[cfg(test)]
 mod tests {
     use super::*;
-    use barque_runtime::sim::{SimConfig, SimRuntime, SimWorld};
     use barque_runtime::{ContainerId, ContainerSpec, NetworkMode, PullBehavior, SandboxSpec, TaskKey};
+    use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld};
 
     /// A machine with one running container, whose command is one of the simulation's words.
     async fn machine(command: &[&str]) -> SimRuntime {

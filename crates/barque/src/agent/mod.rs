@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod config;
+mod error;
 mod fleet;
 mod identity;
 mod images;
@@ -18,15 +19,16 @@ mod timeouts;
 pub(crate) use config::{AgentFile, RuntimeChoice};
 pub(crate) use identity::file as identity_file;
 
+use crate::error::Error;
 use crate::program::{Update, trial};
-use crate::{footprint, logging, shutdown};
+use crate::{logging, shutdown};
 use barque_agent::{Agent, AgentConfig, ImageLoader, Program};
 use barque_model::Attribute;
 use barque_model::attribute::AGENT_UPDATE;
 use barque_runtime::Runtime;
-use barque_runtime::docker::DockerRuntime;
-use barque_runtime::oci::{OciConfig, OciRuntime, probe};
-use barque_runtime::sim::{SimConfig, SimRuntime};
+use barque_runtime_docker::DockerRuntime;
+use barque_runtime_oci::{OciConfig, OciRuntime, probe};
+use barque_runtime_sim::{SimConfig, SimRuntime};
 use clap::Args;
 use images::{DockerImages, OciImages};
 use program::{Installed, PART};
@@ -67,7 +69,6 @@ pub(crate) fn by_its_file(command: &mut Command) {
     command.env(ECS_CONFIG_VARIABLE, "/dev/null").env_remove("ECS_CLUSTER").env_remove("ECS_DATADIR");
 }
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
 type Driver = (Arc<dyn Runtime>, Option<Arc<dyn ImageLoader>>);
 
 /// Runs an agent until it is told to stop. Containers run on, unless the file says otherwise.
@@ -93,7 +94,7 @@ pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
     let (program, updates) = Installed::new(options.config.as_deref())?;
     let path = program.path().to_owned();
     let role = live(&options, &config, Arc::new(program), updates);
-    match runtime.block_on(footprint::after_start(role))? {
+    match runtime.block_on(role)? {
         None => Ok(()),
         Some(update) => Err(format!("the update failed: {}", PART.become_new(&path, &update)).into()),
     }
@@ -135,7 +136,7 @@ async fn live(
         match trial::run(PART, &update, &stop).await {
             Ok(()) => return Ok(Some(update)),
             Err(why) => {
-                tracing::error!(why, "the new program is no good as agent: going on with the old one");
+                tracing::error!(%why, "the new program is no good as agent: going on with the old one");
                 last_update = Some(format!("FAILED {} {why}", update.id));
             }
         }
@@ -227,7 +228,7 @@ async fn driver(config: &AgentFile) -> Result<Driver, Error> {
         RuntimeChoice::Auto => match probe() {
             Ok(_) => oci(config).await,
             Err(why) => {
-                tracing::info!(why, "the oci runtime does not work here; trying a Docker Engine");
+                tracing::info!(%why, "the oci runtime does not work here; trying a Docker Engine");
                 docker(config).await.map_err(|no_engine| format!("oci: {why}; docker: {no_engine}").into())
             }
         },

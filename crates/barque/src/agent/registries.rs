@@ -1,8 +1,9 @@
 //! `[registries]` of an agent's file.
 
+use super::error::ConfigError;
 use barque_agent::RegistryUsers;
+use barque_image::RegistrySettings;
 use barque_runtime::RegistryCredentials;
-use barque_runtime::image::RegistrySettings;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,7 @@ impl fmt::Debug for RegistryTable {
 pub(super) fn users(
     tables: &BTreeMap<String, RegistryTable>,
     of_docker: Option<(&str, &str)>,
-) -> Result<RegistryUsers, String> {
+) -> Result<RegistryUsers, ConfigError> {
     let mut users = RegistryUsers::default();
     for (registry, table) in tables {
         match (&table.user, &table.password) {
@@ -50,12 +51,12 @@ pub(super) fn users(
                     .insert(registry, RegistryCredentials { user: user.clone(), password: password.clone() });
             }
             (Some(_), None) | (None, Some(_)) => {
-                return Err(format!("registries.\"{registry}\": user and password go together"));
+                return Err(ConfigError::PartialCredentials(registry.clone()));
             }
         }
     }
     if let Some((form, data)) = of_docker {
-        users.extend(RegistryUsers::read(form, data).map_err(|why| format!("engine_auth_data: {why}"))?);
+        users.extend(RegistryUsers::read(form, data)?);
     }
     Ok(users)
 }
@@ -66,7 +67,7 @@ pub(super) fn users(
 /// A sentence that names a file without certificates.
 pub(super) fn settings(
     tables: &BTreeMap<String, RegistryTable>,
-) -> Result<BTreeMap<String, RegistrySettings>, String> {
+) -> Result<BTreeMap<String, RegistrySettings>, ConfigError> {
     let mut all = BTreeMap::new();
     for (registry, table) in tables {
         let authorities = table.certificate_authority.as_deref().map(certificates).transpose()?;
@@ -76,22 +77,20 @@ pub(super) fn settings(
             continue;
         }
         if registry.contains('/') {
-            return Err(format!(
-                "registries.\"{registry}\": only user and password may be those of a part of a registry"
-            ));
+            return Err(ConfigError::RepositorySettings(registry.clone()));
         }
         all.insert(registry.clone(), settings);
     }
     Ok(all)
 }
 
-fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, String> {
-    let wrong = |why: &dyn fmt::Display| format!("{}: {why}", path.display());
-    let found = CertificateDer::pem_file_iter(path).map_err(|error| wrong(&error))?;
+fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
+    let wrong = |source| ConfigError::Certificates { path: path.to_owned(), source };
+    let found = CertificateDer::pem_file_iter(path).map_err(wrong)?;
     let found =
         found.map(|certificate| certificate.map(|known| known.to_vec())).collect::<Result<Vec<_>, _>>();
-    let found = found.map_err(|error| wrong(&error))?;
-    if found.is_empty() { Err(wrong(&"there is no certificate in it")) } else { Ok(found) }
+    let found = found.map_err(wrong)?;
+    if found.is_empty() { Err(ConfigError::NoCertificates(path.to_owned())) } else { Ok(found) }
 }
 
 #[cfg(test)]
@@ -117,17 +116,18 @@ mod tests {
 
     #[test]
     fn what_cannot_be_is_said() {
-        let half = users(&tables("[\"r.example\"]\nuser = \"ann\"\n"), None).unwrap_err();
-        assert!(half.contains("go together"), "{half}");
-        let nonsense = users(&tables(""), Some(("docker", "nonsense"))).unwrap_err();
-        assert!(nonsense.contains("no JSON object"), "{nonsense}");
-        let part = settings(&tables("[\"r.example/team\"]\nplain_http = true\n")).unwrap_err();
+        let half = users(&tables("[\"r.example\"]\nuser = \"ann\"\n"), None).unwrap_err().to_string();
+        assert!(half.contains("must be set together"), "{half}");
+        let nonsense = users(&tables(""), Some(("docker", "nonsense"))).unwrap_err().to_string();
+        assert!(nonsense.contains("expected a JSON object"), "{nonsense}");
+        let part = settings(&tables("[\"r.example/team\"]\nplain_http = true\n")).unwrap_err().to_string();
         assert!(part.contains("part of a registry"), "{part}");
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ca.pem");
         std::fs::write(&path, "nothing\n").unwrap();
-        let file =
-            settings(&tables(&format!("[\"r.example\"]\ncertificate_authority = {path:?}\n"))).unwrap_err();
-        assert!(file.contains("there is no certificate in it"), "{file}");
+        let file = settings(&tables(&format!("[\"r.example\"]\ncertificate_authority = {path:?}\n")))
+            .unwrap_err()
+            .to_string();
+        assert!(file.contains("contains no PEM certificate"), "{file}");
     }
 }

@@ -1,6 +1,6 @@
 //! How simulated machines behave.
 
-use barque_runtime::sim::{SimConfig, Span};
+use barque_runtime_sim::{SimConfig, Span};
 use serde::{Deserialize, Serialize};
 
 /// The part `[simulation]` of an agent's file. Everything is drawn from the seed: the same seed, the same fleet.

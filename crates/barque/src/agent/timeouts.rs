@@ -1,9 +1,10 @@
 //! `[timeouts]` of an agent's file.
 
+use super::error::ConfigError;
 use super::span::{Span, at_least};
 use barque_agent::AgentConfig;
-use barque_runtime::docker::Deadlines;
-use barque_runtime::image::PullOptions;
+use barque_image::PullOptions;
+use barque_runtime_docker::Deadlines;
 use serde::{Deserialize, Serialize};
 
 /// How long things may take that others do: containers, registries. What is not set is as with ECS's agent.
@@ -35,7 +36,7 @@ impl TimeoutTable {
     ///
     /// # Errors
     /// A sentence that says which time cannot be, as with all of them.
-    pub(super) fn of_agent(&self, to: &mut AgentConfig) -> Result<(), String> {
+    pub(super) fn of_agent(&self, to: &mut AgentConfig) -> Result<(), ConfigError> {
         to.stop_timeout = at_least(1, "timeouts.stop", self.stop, to.stop_timeout)?;
         to.create_timeout = at_least(1, "timeouts.create", self.create, to.create_timeout)?;
         to.start_timeout = at_least(1, "timeouts.start", self.start, to.start_timeout)?;
@@ -43,14 +44,14 @@ impl TimeoutTable {
         Ok(())
     }
 
-    pub(super) fn of_pulls(&self, to: &mut PullOptions) -> Result<(), String> {
+    pub(super) fn of_pulls(&self, to: &mut PullOptions) -> Result<(), ConfigError> {
         to.deadline = at_least(1, "timeouts.pull", self.pull, to.deadline)?;
         to.inactivity = at_least(1, "timeouts.pull_inactivity", self.pull_inactivity, to.inactivity)?;
         to.manifest_deadline = at_least(1, "timeouts.manifest", self.manifest, to.manifest_deadline)?;
         Ok(())
     }
 
-    pub(super) fn of_engine(&self, to: &mut Deadlines) -> Result<(), String> {
+    pub(super) fn of_engine(&self, to: &mut Deadlines) -> Result<(), ConfigError> {
         to.create = at_least(1, "timeouts.create", self.create, to.create)?;
         to.start = at_least(1, "timeouts.start", self.start, to.start)?;
         to.pull = at_least(1, "timeouts.pull", self.pull, to.pull)?;

@@ -1,8 +1,9 @@
 //! Which runtime works here.
 
-use super::{Error, RuntimeName};
-use barque_runtime::docker::{DockerConfig, DockerRuntime};
-use barque_runtime::oci;
+use super::options::RuntimeName;
+use crate::error::Error;
+use barque_runtime_docker::{DockerConfig, DockerRuntime};
+use barque_runtime_oci::Support;
 
 /// Chooses a runtime; answers with the reason in words.
 pub(super) async fn choose(wanted: RuntimeName) -> Result<(RuntimeName, String), Error> {
@@ -10,7 +11,7 @@ pub(super) async fn choose(wanted: RuntimeName) -> Result<(RuntimeName, String),
         RuntimeName::Sim => {
             Ok((RuntimeName::Sim, "asked for: containers are simulated, none really runs".into()))
         }
-        RuntimeName::Oci => match oci::probe() {
+        RuntimeName::Oci => match barque_runtime_oci::probe() {
             Ok(support) => Ok((RuntimeName::Oci, format!("asked for: {}", said(&support)))),
             Err(why) => Err(format!("the oci runtime does not work here: {why}").into()),
         },
@@ -23,7 +24,7 @@ pub(super) async fn choose(wanted: RuntimeName) -> Result<(RuntimeName, String),
 }
 
 async fn best() -> (RuntimeName, String) {
-    let no_oci = match oci::probe() {
+    let no_oci = match barque_runtime_oci::probe() {
         Ok(support) => return (RuntimeName::Oci, format!("it needs no daemon: {}", said(&support))),
         Err(why) => why,
     };
@@ -39,13 +40,13 @@ async fn best() -> (RuntimeName, String) {
 }
 
 /// What it is built on here, and what it does without.
-fn said(support: &oci::Support) -> String {
+fn said(support: &Support) -> String {
     let parts: Vec<&str> =
         [support.summary.as_str()].into_iter().chain(support.warnings.iter().map(String::as_str)).collect();
     parts.join(";\n  ")
 }
 
-async fn engine() -> Result<String, String> {
+async fn engine() -> Result<String, Error> {
     let probe = DockerRuntime::probe(&DockerConfig::of_environment()?).await?;
     Ok(format!("Docker Engine {} answers", probe.engine_version))
 }

@@ -1,7 +1,7 @@
 //! The machine as its `/proc` and `/sys` tell: kernel, control groups, who keeps the clock, who has a port.
 
 use super::finding::Finding;
-use barque_runtime::oci::ControlGroups;
+use barque_host::cgroup::ControlGroups;
 use std::fs;
 use std::path::{Path, PathBuf};
 

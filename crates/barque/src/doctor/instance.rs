@@ -89,7 +89,7 @@ async fn machine(host: &Host, config: &AgentFile) -> Vec<Finding> {
 
 /// Containers that outlived the deletion of the data directory.
 fn orphans(config: &AgentFile) -> Option<Finding> {
-    let tasks = barque_runtime::oci::orphaned_tasks(&config.data_dir.join("oci"));
+    let tasks = barque_runtime_oci::orphaned_tasks(&config.data_dir.join("oci"));
     let found = format!(
         "tasks still run whose directory in {} is gone: {}",
         config.data_dir.display(),

@@ -2,15 +2,16 @@
 
 use super::finding::Finding;
 use crate::agent::{AgentFile, RuntimeChoice};
-use barque_runtime::docker::DockerRuntime;
-use barque_runtime::oci::{self, FirewallStatus};
+use barque_host::network::{self, FirewallStatus};
+use barque_runtime_docker::DockerRuntime;
+use barque_runtime_oci::Support;
 use std::collections::BTreeSet;
 use std::io;
 
 /// What the agent would take, by the same trials.
 pub(super) enum Chosen {
     /// Its own.
-    Oci(oci::Support),
+    Oci(Support),
     /// A Docker Engine, for this reason.
     Docker(String),
     /// Simulated containers.
@@ -24,15 +25,15 @@ pub(super) async fn choose(config: &AgentFile) -> Chosen {
     let no_oci = match config.runtime {
         RuntimeChoice::Sim => return Chosen::Sim,
         RuntimeChoice::Docker => None,
-        RuntimeChoice::Oci | RuntimeChoice::Auto => match oci::probe() {
+        RuntimeChoice::Oci | RuntimeChoice::Auto => match barque_runtime_oci::probe() {
             Ok(support) => return Chosen::Oci(support),
             Err(why) if config.runtime == RuntimeChoice::Oci => return Chosen::None(format!("oci: {why}")),
             Err(why) => Some(format!("oci does not work here: {why}")),
         },
     };
     let engine = match config.engine() {
-        Ok(engine) => DockerRuntime::probe(&engine).await,
-        Err(why) => Err(why),
+        Ok(engine) => DockerRuntime::probe(&engine).await.map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
     };
     match (engine, no_oci) {
         (Ok(engine), None) => Chosen::Docker(format!("Docker Engine {}", engine.engine_version)),
@@ -69,8 +70,8 @@ pub(super) fn containers(chosen: &Chosen, is_explained: bool) -> Vec<Finding> {
 /// Whether the kernel supports the rules that containers need, and whether the host's firewall has them. Changes nothing.
 pub(super) fn nftables() -> Finding {
     let about = "nftables";
-    match oci::masquerades() {
-        Ok(()) => firewall(oci::check_firewall(&oci::BridgeConfig::default())),
+    match network::masquerades() {
+        Ok(()) => firewall(network::check_firewall(&network::BridgeConfig::default())),
         Err(why) => {
             let found = format!("{why}: containers cannot reach the world beyond this machine");
             let advice = "load what is missing: modprobe -a nf_tables nft_chain_nat nft_masq";
@@ -103,7 +104,7 @@ fn firewall(status: io::Result<FirewallStatus>) -> Finding {
 /// own.
 pub(super) fn security_groups() -> Finding {
     let about = "security groups";
-    match oci::guards() {
+    match network::guards() {
         Ok(()) => Finding::ok(about, "the kernel takes their rules"),
         Err(why) => {
             let found = format!("{why}: no task in network mode awsvpc is placed here");

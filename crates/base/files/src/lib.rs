@@ -14,7 +14,7 @@
 //! - An archive that broke off is never taken for a whole one.
 //! - Whatever an archive says about a file before it comes, only so much of it gets into memory.
 //!
-//! **Not here**: layers of images, which hide files of others (`barque-runtime`); hard links, which are packed as files of their own;
+//! **Not here**: layers of images, which hide files of others (`barque-image`); hard links, which are packed as files of their own;
 //! extended attributes; sockets, which no archive knows.
 //!
 //! Map: [`path`] what is where, [`pack`](mod@pack) and [`unpack`](mod@unpack) the two ways, [`archive`] what travels between them,
@@ -25,6 +25,7 @@ pub mod durable;
 mod entries;
 mod error;
 mod kernel;
+mod options;
 pub mod pack;
 pub mod path;
 pub mod unpack;
@@ -32,42 +33,7 @@ pub mod unpack;
 pub use archive::{Archive, Piece};
 pub use entries::{WORDS_BYTES_MAX, entries};
 pub use error::FilesError;
+pub use options::{BYTES_MAX, Owners, Top};
 pub use pack::pack;
 pub use path::{FileKind, FileStat, open_in_root, parts_inside, stat};
 pub use unpack::{number, unpack};
-
-use std::ffi::OsString;
-
-/// Bytes of the files in one archive at the most. More is no copy that somebody waits for, but a file without an end.
-pub const BYTES_MAX: u64 = 64 << 30;
-
-/// What becomes of the first name on the way, which all others in an archive begin with: it is that of the file or the directory that
-/// was asked for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Top {
-    /// It stays. To unpack, there may be any number of first names.
-    Kept,
-    /// It is this one.
-    Called(OsString),
-    /// It goes: what is below the directory comes into another one.
-    Dropped,
-}
-
-/// Whose files are afterwards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Owners {
-    /// As they are, as far as who unpacks may give files away; with the bits of a mode that lend rights.
-    Kept,
-    /// Whoever unpacks them. What lends the owner's rights to others does not go with them.
-    Dropped,
-}
-
-impl Owners {
-    /// The bits of a mode that go with a file.
-    const fn mode_bits(self) -> u32 {
-        match self {
-            Self::Kept => 0o7777,
-            Self::Dropped => 0o777,
-        }
-    }
-}

@@ -5,23 +5,24 @@
 
 mod runc;
 
-use crate::Wanted;
 use crate::load::median;
 use crate::measure::Measure;
-use crate::peers::{Missing, PATIENCE, beside_this, run};
-use barque_runtime::docker::{DockerConfig, DockerRuntime};
-use barque_runtime::image::{ImageFile, ImageRecipe, ImageStore};
-use barque_runtime::oci::{OciConfig, OciRuntime};
-use barque_runtime::{ContainerId, ContainerSpec, NetworkMode, Runtime, SandboxSpec, TaskKey, sleeper};
+use crate::options::Wanted;
+use crate::peers::{beside_this, run};
+use crate::subprocess::said;
+use anyhow::{Context, bail};
+use barque_image::{ImageFile, ImageRecipe, ImageStore};
+use barque_runtime::{ContainerId, ContainerSpec, NetworkMode, Runtime, SandboxSpec, TaskKey};
+use barque_runtime_docker::sleeper;
+use barque_runtime_docker::{DockerConfig, DockerRuntime};
+use barque_runtime_oci::{OciConfig, OciRuntime};
 use runc::Runc;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tempfile::TempDir;
-use tokio::process::Command;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Containers that are being started at once.
 const AT_ONCE: usize = 4;
@@ -47,17 +48,17 @@ struct Sample {
 }
 
 /// Starts a second and how long each takes, for each starter that is here.
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let (rounds, count) = if wanted.quick { (1, 12) } else { (3, 40) };
     run(async {
-        let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
+        let directory = tempfile::tempdir()?;
         let starters = starters(wanted.program.clone(), &directory).await?;
         let mut samples: Vec<Vec<Sample>> = starters.iter().map(|_| Vec::new()).collect();
         for round in 0..rounds {
             for turn in 0..starters.len() {
                 let at = (turn + round) % starters.len();
                 let (name, starter) = &starters[at];
-                let sample = start_all(starter, count).await.map_err(|error| format!("{name}: {error}"))?;
+                let sample = start_all(starter, count).await.with_context(|| name.to_owned())?;
                 samples[at].push(sample);
             }
         }
@@ -71,45 +72,45 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
 type Named = (&'static str, Arc<Starter>);
 
 /// All that are here. What is missing is said, and left out.
-async fn starters(program: Option<PathBuf>, directory: &TempDir) -> Result<Vec<Named>, Missing> {
-    let sleeper = sleeper_program()?;
-    let oci = oci(program.map_or_else(beside_this, Ok)?, directory.path(), &sleeper).await?;
+async fn starters(program: Option<PathBuf>, directory: &TempDir) -> anyhow::Result<Vec<Named>> {
+    let sleeper = sleeper::EXECUTABLE;
+    let oci = oci(program.map_or_else(beside_this, Ok)?, directory.path(), sleeper).await?;
     let mut starters = vec![("oci", oci)];
-    match docker(directory.path(), &sleeper).await {
+    match docker(directory.path(), sleeper).await {
         Ok(engine) => starters.extend([("docker", engine), ("docker run", Starter::DockerRun)]),
-        Err(why) => eprintln!("start: without Docker: {why}"),
+        Err(why) => eprintln!("start: without Docker: {why:#}"),
     }
-    match Runc::prepare(directory.path(), &sleeper).await {
+    match Runc::prepare(directory.path(), sleeper).await {
         Ok(runc) => starters.push(("runc", Starter::Runc(runc))),
-        Err(why) => eprintln!("start: without runc: {why}"),
+        Err(why) => eprintln!("start: without runc: {why:#}"),
     }
     Ok(starters.into_iter().map(|(name, starter)| (name, Arc::new(starter))).collect())
 }
 
-async fn oci(program: PathBuf, directory: &Path, sleeper: &[u8]) -> Result<Starter, Missing> {
+async fn oci(program: PathBuf, directory: &Path, sleeper: &[u8]) -> anyhow::Result<Starter> {
     if !nix::unistd::geteuid().is_root() {
-        return Err("starts are compared as root: others have no control groups, and no runc".to_owned());
+        bail!("starts are compared as root: others have no control groups, and no runc");
     }
     let config = OciConfig::new(directory.join("oci"), vec![program.into(), "oci-shim".into()]);
-    let runtime = OciRuntime::open(config).await.map_err(|error| error.to_string())?;
-    runtime.images().build(IMAGE, &recipe(sleeper)).map_err(|error| error.to_string())?;
+    let runtime = OciRuntime::open(config).await?;
+    runtime.images().build(IMAGE, &recipe(sleeper))?;
     Ok(Starter::Runtime(Arc::new(runtime)))
 }
 
-async fn docker(directory: &Path, sleeper: &[u8]) -> Result<Starter, Missing> {
+async fn docker(directory: &Path, sleeper: &[u8]) -> anyhow::Result<Starter> {
     let mut config = DockerConfig::of_environment()?;
     config.owner = directory.display().to_string();
     (config.log_dir, config.image_dir) = (directory.join("logs"), directory.join("images"));
     DockerRuntime::probe(&config).await?;
-    let runtime = DockerRuntime::connect(config).await.map_err(|error| error.to_string())?;
+    let runtime = DockerRuntime::connect(config).await?;
     let mut header = tar::Header::new_gnu();
     header.set_mode(0o755);
     header.set_size(sleeper.len() as u64);
     let mut archive = tar::Builder::new(Vec::new());
     let appended = archive.append_data(&mut header, sleeper::PATH.trim_start_matches('/'), sleeper);
-    let archive = appended.and_then(|()| archive.into_inner()).map_err(|error| error.to_string())?;
+    let archive = appended.and_then(|()| archive.into_inner())?;
     let changes = [format!("CMD [\"{}\"]", sleeper::PATH)];
-    runtime.import_image(IMAGE, archive.into(), &changes).await.map_err(|error| error.to_string())?;
+    runtime.import_image(IMAGE, archive.into(), &changes).await?;
     Ok(Starter::Runtime(Arc::new(runtime)))
 }
 
@@ -119,34 +120,30 @@ fn recipe(sleeper: &[u8]) -> ImageRecipe {
 }
 
 /// Puts the image where the agents of `barque dev` with the runtime `oci` look for it.
-pub(crate) fn prepare(data_dir: &Path) -> Result<(), Missing> {
-    let recipe = recipe(&sleeper_program()?);
+pub(crate) fn prepare(data_dir: &Path) -> anyhow::Result<()> {
+    let recipe = recipe(sleeper::EXECUTABLE);
     let images = ImageStore::open(data_dir.join("images"));
-    images.and_then(|images| images.build(IMAGE, &recipe)).map(drop).map_err(|error| error.to_string())
+    images.and_then(|images| images.build(IMAGE, &recipe)).map(drop).map_err(anyhow::Error::from)
 }
 
 /// Gives the image to the Engine, unless it has it.
-pub(crate) async fn import() -> Result<(), Missing> {
+pub(crate) async fn import() -> anyhow::Result<()> {
     if said("docker", &["image", "inspect", IMAGE]).await.is_ok() {
         return Ok(());
     }
-    let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
-    docker(directory.path(), &sleeper_program()?).await.map(drop)
+    let directory = tempfile::tempdir()?;
+    docker(directory.path(), sleeper::EXECUTABLE).await.map(drop)
 }
 
 /// Takes the image from the Engine again.
 pub(crate) async fn forget_image() {
     if let Err(error) = said("docker", &["image", "rm", IMAGE]).await {
-        eprintln!("the Engine keeps an image: {error}");
+        eprintln!("the Engine keeps an image: {error:#}");
     }
 }
 
-fn sleeper_program() -> Result<Vec<u8>, Missing> {
-    sleeper::program().ok_or_else(|| "there is no program to start on processors of this kind".to_owned())
-}
-
 /// Starts so many containers and removes them again, which is not counted.
-async fn start_all(starter: &Arc<Starter>, count: usize) -> Result<Sample, Missing> {
+async fn start_all(starter: &Arc<Starter>, count: usize) -> anyhow::Result<Sample> {
     let next = Arc::new(AtomicUsize::new(0));
     let begun = Instant::now();
     let mut workers = JoinSet::new();
@@ -160,12 +157,12 @@ async fn start_all(starter: &Arc<Starter>, count: usize) -> Result<Sample, Missi
                 starter.start(&name).await?;
                 started.push((name, begun.elapsed().as_secs_f64() * 1000.0));
             }
-            Ok::<_, Missing>(started)
+            anyhow::Ok(started)
         });
     }
     let mut started = Vec::new();
     while let Some(worked) = workers.join_next().await {
-        started.extend(worked.map_err(|error| error.to_string())??);
+        started.extend(worked??);
     }
     let took = begun.elapsed();
     for (name, _) in &started {
@@ -177,7 +174,7 @@ async fn start_all(starter: &Arc<Starter>, count: usize) -> Result<Sample, Missi
 }
 
 impl Starter {
-    async fn start(&self, name: &str) -> Result<(), Missing> {
+    async fn start(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::Runtime(runtime) => {
                 let task = TaskKey(name.to_owned());
@@ -196,7 +193,7 @@ impl Starter {
                     runtime.create_container(&container).await?;
                     runtime.start_container(&id).await
                 };
-                start.await.map(drop).map_err(|error| error.to_string())
+                start.await.map(drop).map_err(anyhow::Error::from)
             }
             Self::DockerRun => {
                 said("docker", &["run", "--detach", "--network", "none", "--name", name, IMAGE]).await
@@ -205,29 +202,16 @@ impl Starter {
         }
     }
 
-    async fn remove(&self, name: &str) -> Result<(), Missing> {
+    async fn remove(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::Runtime(runtime) => {
                 let removed = runtime.remove_sandbox(&TaskKey(name.to_owned())).await;
-                removed.map_err(|error| error.to_string())
+                removed.map_err(anyhow::Error::from)
             }
             Self::DockerRun => said("docker", &["rm", "--force", name]).await,
             Self::Runc(runc) => runc.remove(name).await,
         }
     }
-}
-
-/// Runs a program to its end; what it says counts only if it fails.
-pub(crate) async fn said(program: &str, arguments: &[&str]) -> Result<(), Missing> {
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let output = timeout(PATIENCE, command.kill_on_drop(true).output()).await;
-    let output = output.map_err(|_| format!("{program} has not ended within {PATIENCE:?}"))?;
-    let output = output.map_err(|error| format!("cannot run {program}: {error}"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(format!("{program}: {}", String::from_utf8_lossy(&output.stderr).trim()))
 }
 
 fn compared(starters: &[Named], samples: &[Vec<Sample>]) -> Vec<Measure> {

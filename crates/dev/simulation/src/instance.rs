@@ -6,7 +6,7 @@ use std::sync::Arc;
 use barque_agent::{Agent, AgentConfig, Host, MemoryCheckpoint, StateLocation};
 use barque_identity::Security;
 use barque_model::Resources;
-use barque_runtime::sim::{SimConfig, SimRuntime, SimWorld};
+use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 

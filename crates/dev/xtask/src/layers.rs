@@ -1,5 +1,7 @@
 //! Who may import whom: the layers of `crates/README.md`, and the crates that alone may know a foreign library.
 
+use std::collections::BTreeSet;
+
 use cargo_metadata::{DependencyKind, MetadataCommand};
 
 use crate::Finding;
@@ -8,15 +10,17 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every crate of the workspace with its layer. An import goes downwards.
-pub const LAYERS: [(&str, u8); 38] = [
+pub const LAYERS: [(&str, u8); 47] = [
     ("barque-model", 0),
     ("barque-query", 0),
+    ("barque-rng", 0),
     ("barque-state", 1),
     ("barque-placement", 1),
     ("barque-task-engine", 1),
     ("barque-reconcile", 2),
     ("barque-buggify", 3),
     ("barque-proto", 3),
+    ("barque-model-codec", 3),
     ("barque-codec", 3),
     ("barque-shapegen", 3),
     ("barque-identity", 3),
@@ -31,6 +35,11 @@ pub const LAYERS: [(&str, u8); 38] = [
     ("barque-replica", 5),
     ("barque-backup", 5),
     ("barque-runtime", 5),
+    ("barque-host", 5),
+    ("barque-image", 5),
+    ("barque-runtime-oci", 5),
+    ("barque-runtime-docker", 5),
+    ("barque-runtime-sim", 5),
     ("barque-log-driver", 5),
     ("barque-streams", 5),
     ("barque-controller", 6),
@@ -43,11 +52,20 @@ pub const LAYERS: [(&str, u8); 38] = [
     ("barque", 8),
     ("barque-bench", 9),
     ("xtask", 9),
+    ("barque-seed-runner", 9),
     ("barque-testkit", 9),
     ("barque-simulation", 9),
     ("chaos-tests", 9),
     ("barque-fuzz", 9),
+    ("barque-runtime-conformance", 9),
 ];
+
+/// The directories of `crates/`, in dependency order. A crate imports only from its own group and from earlier groups.
+const GROUPS: [&str; 8] = ["core", "base", "raft", "master", "instance", "api", "barque", "dev"];
+
+/// Pairs of crates in which the first must not depend on the second, directly or transitively, except in tests.
+const FORBIDDEN_DEPENDENCIES: [(&str, &str); 2] =
+    [("barque-agent", "barque-state"), ("barque-cli", "barque-state")];
 
 /// The highest layer that is pure: `no_std`, no clock, no I/O.
 pub const PURE_LAYER_MAX: u8 = 2;
@@ -68,9 +86,9 @@ const OWNED: [(&str, &[&str], &str); 7] = [
         "keep records in barque-records, state in memory or in the log through barque-replica",
     ),
     ("iam-rs", &["barque-policy"], "ask barque-policy"),
-    ("bollard", &["barque-runtime"], "use the trait of barque-runtime"),
-    ("libcontainer", &["barque-runtime"], "use the trait of barque-runtime"),
-    ("oci-client", &["barque-runtime"], "use the image store of barque-runtime"),
+    ("bollard", &["barque-runtime-docker"], "use the trait of barque-runtime"),
+    ("libcontainer", &["barque-runtime-oci"], "use the trait of barque-runtime"),
+    ("oci-client", &["barque-image"], "use the image store of barque-image"),
 ];
 
 /// A crate of the workspace and what it imports.
@@ -78,6 +96,8 @@ const OWNED: [(&str, &[&str], &str); 7] = [
 pub struct Crate {
     /// The package's name.
     pub name: String,
+    /// The directory of `crates/` that contains it. A crate outside `crates/` belongs to `dev`.
+    pub group: String,
     /// Its direct imports, of ours and foreign ones.
     pub imports: Vec<Import>,
 }
@@ -98,11 +118,17 @@ pub fn workspace_crates() -> Result<Vec<Crate>, cargo_metadata::Error> {
         name: dependency.name.clone(),
         is_for_tests: dependency.kind == DependencyKind::Development,
     };
+    let crates_dir = metadata.workspace_root.join("crates");
+    let group = |package: &cargo_metadata::Package| {
+        let path = package.manifest_path.strip_prefix(&crates_dir).ok();
+        path.and_then(|path| path.iter().next()).unwrap_or("dev").to_owned()
+    };
     Ok(metadata
         .packages
         .iter()
         .map(|package| Crate {
             name: package.name.to_string(),
+            group: group(package),
             imports: package.dependencies.iter().map(import).collect(),
         })
         .collect())
@@ -124,20 +150,64 @@ pub fn check(crates: &[Crate]) -> Vec<Finding> {
         .collect();
     for each in crates {
         let Some(layer) = layer_of(&each.name) else {
-            let message = "has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md";
+            let message =
+                "has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md";
             findings.push(Finding::new(&each.name, 0, message));
             continue;
         };
+        if !GROUPS.contains(&each.group.as_str()) {
+            let message =
+                format!("is in the unknown group {}: move it to one of {}", each.group, GROUPS.join(", "));
+            findings.push(Finding::new(&each.name, 0, message));
+        }
         for import in &each.imports {
-            let fault = if is_ours(&import.name) {
-                check_ours(layer, import)
+            let fault = if let Some(imported) = crates.iter().find(|other| other.name == import.name) {
+                check_ours(layer, import).or_else(|| check_groups(each, imported))
             } else {
                 check_foreign(&each.name, layer, import)
             };
             findings.extend(fault.map(|message| Finding::new(&each.name, 0, message)));
         }
     }
+    for (from, to) in FORBIDDEN_DEPENDENCIES {
+        if let Some(path) = dependency_path(crates, from, to, &mut BTreeSet::new()) {
+            let message = format!("must not depend on {to} ({path}): move the shared types to barque-model");
+            findings.push(Finding::new(from, 0, message));
+        }
+    }
     findings
+}
+
+/// Returns a chain of non-test dependencies, formatted as `from -> ... -> to`, if one exists.
+fn dependency_path<'a>(
+    crates: &'a [Crate],
+    from: &'a str,
+    to: &str,
+    visited: &mut BTreeSet<&'a str>,
+) -> Option<String> {
+    if from == to {
+        return Some(to.to_owned());
+    }
+    if !visited.insert(from) {
+        return None;
+    }
+    let imports = &crates.iter().find(|each| each.name == from)?.imports;
+    let rest = imports
+        .iter()
+        .filter(|import| !import.is_for_tests)
+        .find_map(|import| dependency_path(crates, &import.name, to, visited))?;
+    Some(format!("{from} -> {rest}"))
+}
+
+fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
+    let position = |each: &Crate| GROUPS.iter().position(|group| *group == each.group);
+    // `check_ours` has already restricted the workspace hack to tests and to the top layer.
+    (imported.name != WORKSPACE_HACK && position(imported)? > position(importer)?).then(|| {
+        format!(
+            "group {} imports {} of the later group {}: move the shared code to an earlier group",
+            importer.group, imported.name, imported.group
+        )
+    })
 }
 
 fn check_ours(layer: u8, import: &Import) -> Option<String> {

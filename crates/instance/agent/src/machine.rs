@@ -102,7 +102,7 @@ fn instance_type() -> Option<String> {
 mod tests {
     use super::*;
     use crate::{MemoryCheckpoint, StateLocation};
-    use barque_runtime::sim::{SimConfig, SimRuntime};
+    use barque_runtime_sim::{SimConfig, SimRuntime};
 
     #[test]
     fn memory_is_read_from_meminfo() {

@@ -1,12 +1,29 @@
 //! Who this machine is to registries: for all tasks, or for those whose definitions name a secret.
 
-use crate::secret::Secrets;
+use crate::secret::{SecretError, Secrets};
+use barque_image::reference::normalize;
 use barque_model::ContainerDefinition;
-use barque_runtime::image::reference::normalize;
 use barque_runtime::{RegistryCredentials, RuntimeError, RuntimeErrorKind};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+
+/// Registry credentials in Docker's format are invalid. The messages never quote the data, which contains passwords.
+#[derive(Debug, thiserror::Error)]
+pub enum RegistryAuthError {
+    /// The format is not supported.
+    #[error("unknown type \"{0}\"; expected docker or dockercfg")]
+    UnknownType(String),
+    /// The data is not a JSON object.
+    #[error("expected a JSON object keyed by registry")]
+    NotAnObject,
+    /// An entry has the wrong structure.
+    #[error("a registry entry is not in Docker's format")]
+    InvalidEntry,
+    /// The entry of this registry is incomplete.
+    #[error("the entry for {0} has no user name and password")]
+    MissingCredentials(String),
+}
 
 /// Names that Docker's registry has in configurations. Images have the first.
 const DOCKER_HUB: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docker.io"];
@@ -21,25 +38,27 @@ impl RegistryUsers {
     ///
     /// # Errors
     /// What is wrong with them, without what they say.
-    pub fn read(kind: &str, data: &str) -> Result<Self, String> {
+    pub fn read(kind: &str, data: &str) -> Result<Self, RegistryAuthError> {
         let of_entry: fn(&Entry) -> Option<RegistryCredentials> = match kind {
             "docker" => Entry::plain,
             "dockercfg" => Entry::encoded,
-            _ => return Err(format!("\"{kind}\" is neither docker nor dockercfg")),
+            _ => return Err(RegistryAuthError::UnknownType(kind.to_owned())),
         };
         let whole: BTreeMap<String, serde_json::Value> =
-            serde_json::from_str(data).map_err(|_| "this is no JSON object of registries".to_owned())?;
+            serde_json::from_str(data).map_err(|_| RegistryAuthError::NotAnObject)?;
         let entries = match whole.get("auths") {
             Some(inner) => inner.clone(),
             None => serde_json::Value::from_iter(whole),
         };
-        let entries: BTreeMap<String, Entry> = serde_json::from_value(entries)
-            .map_err(|_| "a registry's entry is not as Docker writes it".to_owned())?;
+        let entries: BTreeMap<String, Entry> =
+            serde_json::from_value(entries).map_err(|_| RegistryAuthError::InvalidEntry)?;
         let mut users = Self::default();
         for (registry, entry) in &entries {
             let credentials = of_entry(entry);
-            users
-                .insert(registry, credentials.ok_or_else(|| format!("{registry} has no user and password"))?);
+            users.insert(
+                registry,
+                credentials.ok_or_else(|| RegistryAuthError::MissingCredentials(registry.clone()))?,
+            );
         }
         Ok(users)
     }
@@ -85,7 +104,8 @@ impl RegistryUsers {
             named.map(|container| container.repository_credentials.as_str()).find(|name| !name.is_empty());
         let Some(secret) = secret else { return Ok(self.of_image(image).cloned()) };
         let credentials = secrets.registry_credentials(secret);
-        let cannot = |why| RuntimeError::new(RuntimeErrorKind::CannotPullContainer, why);
+        let cannot =
+            |error: SecretError| RuntimeError::new(RuntimeErrorKind::CannotPullContainer, error.to_string());
         credentials.map(Some).map_err(cannot)
     }
 }
@@ -152,7 +172,7 @@ mod tests {
             Ok(users) => users
                 .of_image("r.example/web")
                 .map_or_else(String::new, |it| format!("{}:{}", it.user, it.password)),
-            Err(why) => why,
+            Err(error) => error.to_string(),
         };
         assert_eq!(said, expected, "{data}");
     }
@@ -163,9 +183,13 @@ mod tests {
         check("dockercfg", r#"{"https://r.example/v1/":{"auth":"YW5uOmE6Yg==","email":"e"}}"#, "ann:a:b");
         check("dockercfg", r#"{"auths":{"r.example":{"auth":"YW5uOmE6Yg=="}},"credsStore":"x"}"#, "ann:a:b");
         check("docker", "{}", "");
-        check("docker", r#"{"r.example":{}}"#, "r.example has no user and password");
-        check("dockercfg", r#"{"r.example":{"auth":"YW5u"}}"#, "r.example has no user and password");
-        check("dockercfg", "nonsense", "this is no JSON object of registries");
-        check("", "{}", "\"\" is neither docker nor dockercfg");
+        check("docker", r#"{"r.example":{}}"#, "the entry for r.example has no user name and password");
+        check(
+            "dockercfg",
+            r#"{"r.example":{"auth":"YW5u"}}"#,
+            "the entry for r.example has no user name and password",
+        );
+        check("dockercfg", "nonsense", "expected a JSON object keyed by registry");
+        check("", "{}", "unknown type \"\"; expected docker or dockercfg");
     }
 }

@@ -1,8 +1,8 @@
 //! `runc` by itself, as an Engine uses it: a bundle that all containers have together.
 
-use super::said;
-use crate::peers::Missing;
-use barque_runtime::sleeper;
+use crate::subprocess::said;
+use anyhow::{Context, anyhow};
+use barque_runtime_docker::sleeper;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -18,38 +18,38 @@ pub(super) struct Runc {
 
 impl Runc {
     /// Makes the bundle from what `runc` proposes.
-    pub(super) async fn prepare(directory: &Path, program: &[u8]) -> Result<Self, Missing> {
+    pub(super) async fn prepare(directory: &Path, program: &[u8]) -> anyhow::Result<Self> {
         let (bundle, state) = (directory.join("bundle"), directory.join("runc"));
         let file = bundle.join("rootfs").join(sleeper::PATH.trim_start_matches('/'));
         let written = fs::create_dir_all(bundle.join("rootfs"))
             .and_then(|()| fs::write(&file, program))
             .and_then(|()| fs::set_permissions(&file, fs::Permissions::from_mode(0o755)));
-        written.map_err(|error| error.to_string())?;
+        written?;
         said("runc", &["spec", "--bundle", &bundle.display().to_string()]).await?;
         let path = bundle.join("config.json");
-        let text = fs::read(&path).map_err(|error| error.to_string())?;
-        let mut config: Value = serde_json::from_slice(&text).map_err(|error| error.to_string())?;
+        let text = fs::read(&path)?;
+        let mut config: Value = serde_json::from_slice(&text)?;
         config["process"]["terminal"] = json!(false);
         config["process"]["args"] = json!([sleeper::PATH]);
-        fs::write(&path, config.to_string()).map_err(|error| error.to_string())?;
+        fs::write(&path, config.to_string())?;
         Ok(Self { bundle, state })
     }
 
-    pub(super) async fn start(&self, name: &str) -> Result<(), Missing> {
+    pub(super) async fn start(&self, name: &str) -> anyhow::Result<()> {
         let log = self.state.with_extension("log");
         let mut command = Command::new("runc");
         command.arg("--root").arg(&self.state).arg("--log").arg(&log);
         command.args(["run", "--detach", "--bundle"]).arg(&self.bundle).arg(name);
         // The container has them too: who read them to their end would wait for its own.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let status = command.status().await.map_err(|error| format!("cannot run runc: {error}"))?;
+        let status = command.status().await.context("cannot run runc")?;
         if status.success() {
             return Ok(());
         }
-        Err(format!("runc: {}", fs::read_to_string(&log).unwrap_or_default().trim()))
+        Err(anyhow!("runc: {}", fs::read_to_string(&log).unwrap_or_default().trim()))
     }
 
-    pub(super) async fn remove(&self, name: &str) -> Result<(), Missing> {
+    pub(super) async fn remove(&self, name: &str) -> anyhow::Result<()> {
         said("runc", &["--root", &self.state.display().to_string(), "delete", "--force", name]).await
     }
 }

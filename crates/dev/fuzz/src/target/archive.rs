@@ -2,7 +2,7 @@
 
 use barque_files::archive::{Archive, PIECE_BYTES};
 use barque_files::{Owners, Top, unpack};
-use barque_runtime::image::{ImageStore, reference};
+use barque_image::{ImageStore, reference};
 use bytes::Bytes;
 use std::fs;
 use std::os::fd::OwnedFd;

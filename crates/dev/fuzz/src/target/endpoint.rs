@@ -6,7 +6,7 @@ use axum::Router;
 use barque_agent::RoleCredentials;
 use barque_agent::simulation::ClosedDoors;
 use barque_model::{Task, TaskDefinition, TaskId};
-use barque_runtime::sim::{SimConfig, SimRuntime};
+use barque_runtime_sim::{SimConfig, SimRuntime};
 use std::sync::{Arc, LazyLock};
 use tokio::runtime::Runtime;
 

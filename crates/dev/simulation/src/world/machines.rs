@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use barque_agent::MemoryCheckpoint;
-use barque_runtime::sim::SimWorld;
+use barque_runtime_sim::SimWorld;
 use parking_lot::Mutex;
 
 use super::{Event, World};
@@ -13,8 +13,8 @@ use crate::instance::{self, Instance};
 use crate::master::{self, Ending, Master};
 use crate::network::name;
 use crate::operator::Change;
-use crate::random::mix;
 use crate::system;
+use barque_rng::mix;
 
 /// Who supervises a process starts it again after this time.
 const RESTART_MS: u64 = 1000;

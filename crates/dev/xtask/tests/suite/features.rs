@@ -7,6 +7,8 @@ use std::process::Command;
 fn feature_sets(selection: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--offline", "--color", "never", "--prefix", "none", "--format", "{p} [{f}]"])
+        // Without a target, cargo merges the host and target copies of a package and omits the dependencies of one.
+        .args(["--target", "host-tuple"])
         .args(selection.split(' '))
         .current_dir(xtask::root())
         .output()
@@ -25,7 +27,7 @@ fn development_builds_share_their_dependencies() {
         "--package xtask --edges no-dev",
         "--package barque-model",
         "--package barque-consensus",
-        "--package barque-runtime",
+        "--package barque-runtime-conformance",
         "--package barque-gateway",
         "--package chaos-tests",
     ];

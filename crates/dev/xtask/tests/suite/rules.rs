@@ -3,7 +3,7 @@
 use expect_test::{Expect, expect};
 use std::time::{Duration, Instant};
 use xtask::layers::{self, Crate, Import};
-use xtask::tidy::{RULES, SourceFile, check_files, deploy, files, size, tests_named, words};
+use xtask::tidy::{RULES, SourceFile, check_files, deploy, errors, files, size, tests_named, words};
 use xtask::{Finding, panics, readme, steps};
 
 fn table(findings: &[Finding]) -> String {
@@ -52,6 +52,35 @@ fn a_file_has_a_bounded_number_of_lines() {
 }
 
 #[test]
+fn string_errors_are_rejected_outside_tests() {
+    let lines = |path: &str, text: &str| -> Vec<usize> {
+        errors::check(&SourceFile::new(path, text)).iter().map(|finding| finding.line).collect()
+    };
+    let path = "crates/instance/agent/src/x.rs";
+    for rejected in [
+        "fn f() -> Result<(), String> {}",
+        "fn f() -> Result<(u8, [u8; 2]), &'static str> {}",
+        "fn f() -> Result<\n    BTreeMap<u8, u8>,\n    String,\n> {}",
+        "fn f() -> Result<Result<u8, String>, Error> {}",
+        "type Outcome = Result<fn() -> u8, String>;",
+        "type Err = String;",
+        "type Error = String;",
+    ] {
+        assert_eq!(lines(path, &format!("//! Header.\n{rejected}\n")), [2], "{rejected}");
+        assert!(lines("crates/instance/agent/tests/x.rs", rejected).is_empty(), "{rejected}");
+    }
+    for accepted in [
+        "fn f() -> Result<String, Error> {}",
+        "fn f() -> io::Result<(u8, String)> {}",
+        "fn f() -> Result<BTreeMap<u8, String>, Error> {}",
+        "// Result<(), String>",
+        "#[cfg(test)]\nmod tests {\n    fn f() -> Result<(), String> {}\n}\n",
+    ] {
+        assert!(lines(path, accepted).is_empty(), "{accepted}");
+    }
+}
+
+#[test]
 fn a_crate_explains_itself() {
     check(
         "crates/instance/agent/src/lib.rs",
@@ -75,7 +104,8 @@ fn nothing_is_left_unfinished() {
     for mark in [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")] {
         let file = SourceFile::new("crates/instance/agent/src/x.rs", &format!("// {mark}: later\n"));
         assert_eq!(words::check_unfinished(&file).len(), 1, "{mark}");
-        let file = SourceFile::new("crates/instance/agent/src/x.rs", &format!("let {mark}X = \"a{mark}\";\n"));
+        let file =
+            SourceFile::new("crates/instance/agent/src/x.rs", &format!("let {mark}X = \"a{mark}\";\n"));
         assert_eq!(words::check_unfinished(&file), [], "{mark}");
     }
 }
@@ -127,7 +157,11 @@ fn a_lint_is_allowed_for_a_reason() {
         crates/instance/agent/src/x.rs:1: allows a lint without a reason: write `#[expect(LINT, reason = "..")]`
     "#]],
     );
-    check("crates/instance/agent/src/x.rs", "#![allow(\n    dead_code,\n    reason = \"why\"\n)]\n", expect![""]);
+    check(
+        "crates/instance/agent/src/x.rs",
+        "#![allow(\n    dead_code,\n    reason = \"why\"\n)]\n",
+        expect![""],
+    );
     check("crates/instance/agent/src/x.rs", "#[expect(dead_code, reason = \"why\")]\n", expect![""]);
 }
 
@@ -306,11 +340,15 @@ fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
     };
     let mut crates: Vec<Crate> = edges
         .iter()
-        .map(|(name, imports)| Crate { name: (*name).into(), imports: imports.iter().map(import).collect() })
+        .map(|(name, imports)| Crate {
+            name: (*name).into(),
+            group: "base".into(),
+            imports: imports.iter().map(import).collect(),
+        })
         .collect();
     for (name, _) in layers::LAYERS {
         if !crates.iter().any(|each| each.name == name) {
-            crates.push(Crate { name: name.into(), imports: Vec::new() });
+            crates.push(Crate { name: name.into(), group: "base".into(), imports: Vec::new() });
         }
     }
     crates
@@ -342,12 +380,51 @@ fn imports_go_downwards() {
         barque-gateway: imports barque-control beside it in layer 7: what both need belongs below; what joins them, in barque
         barque-gateway: imports openraft, which only barque-storage and barque-consensus may: propose and read through barque-consensus
         barque-gateway: imports sled, which only barque-records may: keep records in barque-records, state in memory or in the log through barque-replica
-        barque-agent: imports bollard, which only barque-runtime may: use the trait of barque-runtime
-        barque-agent: imports libcontainer, which only barque-runtime may: use the trait of barque-runtime
-        barque-agent: imports oci-client, which only barque-runtime may: use the image store of barque-runtime
+        barque-agent: imports bollard, which only barque-runtime-docker may: use the trait of barque-runtime
+        barque-agent: imports libcontainer, which only barque-runtime-oci may: use the trait of barque-runtime
+        barque-agent: imports oci-client, which only barque-image may: use the image store of barque-image
         barque-agent: imports raft-engine, which only barque-storage may: use the log of barque-storage
         barque-stray: has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md
     "#]].assert_eq(&table(&layers::check(&bad)));
+}
+
+#[test]
+fn a_group_imports_only_earlier_groups() {
+    let check_in_groups = |agent_group: &str, replica_group: &str| {
+        let mut crates = workspace(&[("barque-agent", &["barque-replica", "workspace-hack?"])]);
+        for (name, group) in
+            [("barque-agent", agent_group), ("barque-replica", replica_group), ("workspace-hack", "dev")]
+        {
+            crates.iter_mut().filter(|each| each.name == name).for_each(|each| each.group = group.into());
+        }
+        table(&layers::check(&crates))
+    };
+    assert_eq!(check_in_groups("instance", "master"), "");
+    assert_eq!(check_in_groups("master", "master"), "");
+    expect![[r#"
+        barque-agent: group master imports barque-replica of the later group instance: move the shared code to an earlier group
+    "#]]
+    .assert_eq(&check_in_groups("master", "instance"));
+    expect![[r#"
+        barque-agent: is in the unknown group other: move it to one of core, base, raft, master, instance, api, barque, dev
+    "#]]
+    .assert_eq(&check_in_groups("other", "master"));
+}
+
+#[test]
+fn agent_and_cli_do_not_depend_on_state() {
+    let good = workspace(&[("barque-agent", &["barque-codec?"]), ("barque-codec", &["barque-state"])]);
+    assert_eq!(layers::check(&good), []);
+    let bad = workspace(&[
+        ("barque-agent", &["barque-model", "barque-codec"]),
+        ("barque-codec", &["barque-state"]),
+        ("barque-cli", &["barque-state"]),
+    ]);
+    expect![[r#"
+        barque-agent: must not depend on barque-state (barque-agent -> barque-codec -> barque-state): move the shared types to barque-model
+        barque-cli: must not depend on barque-state (barque-cli -> barque-state): move the shared types to barque-model
+    "#]]
+    .assert_eq(&table(&layers::check(&bad)));
 }
 
 #[test]

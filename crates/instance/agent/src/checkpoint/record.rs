@@ -1,13 +1,14 @@
 //! What is remembered, as messages and back.
 
 use crate::firelens;
-use barque_codec::{DecodeError, FromProto, ToProto};
+use barque_image::reference;
 use barque_model::task::NetworkBinding;
 use barque_model::{
-    ContainerDefinition, HealthStatus, InstanceId, StopCode, Task, TaskDefinition, TaskStatus, Timestamp,
+    ContainerDefinition, HealthStatus, InstanceId, StopCode, Task, TaskDefinition, TaskStatus,
 };
+use barque_model_codec::convert::{time_from_proto, time_to_proto, word};
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::agent::v1 as wire;
-use barque_runtime::image::reference;
 use barque_task_engine::{ContainerProgress, Phase, Progress, StopCause};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -42,11 +43,14 @@ pub(crate) struct TaskMemory {
 }
 
 impl Identity {
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let record = wire::IdentityRecord::decode(bytes).map_err(|error| error.to_string())?;
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let record = wire::IdentityRecord::decode(bytes)?;
         let instance = match record.instance.as_str() {
             "" => None,
-            text => Some(text.parse().map_err(|error: barque_model::Invalid| error.to_string())?),
+            text => Some(text.parse().map_err(|error: barque_model::Invalid| DecodeError::Corrupt {
+                field: "instance",
+                why: error.to_string(),
+            })?),
         };
         Ok(Self {
             instance,
@@ -79,13 +83,12 @@ impl Identity {
 }
 
 impl TaskMemory {
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let record = wire::TaskRecord::decode(bytes).map_err(|error| error.to_string())?;
-        let assignment = record.assignment.ok_or("it has no assignment")?;
-        let (task, definition) = assigned(&assignment).map_err(|error| error.to_string())?;
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let record = wire::TaskRecord::decode(bytes)?;
+        let assignment = record.assignment.ok_or(DecodeError::Missing { field: "assignment" })?;
+        let (task, definition) = assigned(&assignment)?;
         let image_digests = Arc::new(assignment.image_digests);
-        let progress =
-            progress_from(record.progress.unwrap_or_default()).map_err(|error| error.to_string())?;
+        let progress = progress_from(record.progress.unwrap_or_default())?;
         let (generation, end_is_committed) = (assignment.generation, record.end_is_committed);
         let (task, definition) = (Arc::new(task), Arc::new(definition));
         Ok(Self { generation, task, definition, image_digests, progress, end_is_committed })
@@ -154,11 +157,11 @@ fn progress_to(progress: &Progress) -> wire::TaskProgress {
         has_sandbox: progress.has_sandbox,
         is_removed: progress.is_removed,
         clean_up_now: progress.clean_up_now,
-        pull_started_at_ms: ms(progress.pull_started_at),
-        pull_stopped_at_ms: ms(progress.pull_stopped_at),
-        started_at_ms: ms(progress.started_at),
-        execution_stopped_at_ms: ms(progress.execution_stopped_at),
-        stopped_at_ms: ms(progress.stopped_at),
+        pull_started_at_ms: time_to_proto(progress.pull_started_at),
+        pull_stopped_at_ms: time_to_proto(progress.pull_stopped_at),
+        started_at_ms: time_to_proto(progress.started_at),
+        execution_stopped_at_ms: time_to_proto(progress.execution_stopped_at),
+        stopped_at_ms: time_to_proto(progress.stopped_at),
         containers: progress.containers.iter().map(container_to).collect(),
     }
 }
@@ -177,11 +180,11 @@ fn progress_from(record: wire::TaskProgress) -> Result<Progress, DecodeError> {
         has_sandbox: record.has_sandbox,
         is_removed: record.is_removed,
         clean_up_now: record.clean_up_now,
-        pull_started_at: time(record.pull_started_at_ms),
-        pull_stopped_at: time(record.pull_stopped_at_ms),
-        started_at: time(record.started_at_ms),
-        execution_stopped_at: time(record.execution_stopped_at_ms),
-        stopped_at: time(record.stopped_at_ms),
+        pull_started_at: time_from_proto(record.pull_started_at_ms),
+        pull_stopped_at: time_from_proto(record.pull_stopped_at_ms),
+        started_at: time_from_proto(record.started_at_ms),
+        execution_stopped_at: time_from_proto(record.execution_stopped_at_ms),
+        stopped_at: time_from_proto(record.stopped_at_ms),
         containers: record.containers.into_iter().map(container_from).collect::<Result<_, _>>()?,
     })
 }
@@ -195,18 +198,18 @@ fn container_to(progress: &ContainerProgress) -> wire::ContainerProgress {
         reason: progress.reason.clone(),
         health: progress.health.as_str().to_owned(),
         bindings: progress.bindings.to_proto(),
-        started_at_ms: ms(progress.started_at),
-        finished_at_ms: ms(progress.finished_at),
+        started_at_ms: time_to_proto(progress.started_at),
+        finished_at_ms: time_to_proto(progress.finished_at),
         may_run: progress.may_run,
-        term_at_ms: ms(progress.term_at),
-        kill_at_ms: ms(progress.kill_at),
+        term_at_ms: time_to_proto(progress.term_at),
+        kill_at_ms: time_to_proto(progress.kill_at),
         kills: progress.kills,
-        checked_at_ms: ms(progress.checked_at),
+        checked_at_ms: time_to_proto(progress.checked_at),
         failed_checks: progress.failed_checks,
         restarts: progress.restarts,
         restarts_in_row: progress.restarts_in_row,
-        health_since_ms: ms(progress.health_since),
-        created_at_ms: ms(progress.created_at),
+        health_since_ms: time_to_proto(progress.health_since),
+        created_at_ms: time_to_proto(progress.created_at),
         is_from_registry: progress.is_from_registry,
     }
 }
@@ -220,18 +223,18 @@ fn container_from(record: wire::ContainerProgress) -> Result<ContainerProgress, 
         reason: record.reason,
         health: word(&record.health, "health", HealthStatus::parse)?,
         bindings: Vec::<NetworkBinding>::from_proto(record.bindings)?,
-        started_at: time(record.started_at_ms),
-        finished_at: time(record.finished_at_ms),
+        started_at: time_from_proto(record.started_at_ms),
+        finished_at: time_from_proto(record.finished_at_ms),
         may_run: record.may_run,
-        term_at: time(record.term_at_ms),
-        kill_at: time(record.kill_at_ms),
+        term_at: time_from_proto(record.term_at_ms),
+        kill_at: time_from_proto(record.kill_at_ms),
         kills: record.kills,
-        checked_at: time(record.checked_at_ms),
+        checked_at: time_from_proto(record.checked_at_ms),
         failed_checks: record.failed_checks,
         restarts: record.restarts,
         restarts_in_row: record.restarts_in_row,
-        health_since: time(record.health_since_ms),
-        created_at: time(record.created_at_ms),
+        health_since: time_from_proto(record.health_since_ms),
+        created_at: time_from_proto(record.created_at_ms),
         is_from_registry: record.is_from_registry,
     })
 }
@@ -251,16 +254,4 @@ fn parse_phase(text: &str) -> Option<Phase> {
     [Phase::Waiting, Phase::Pulled, Phase::Created, Phase::Restarting, Phase::Running, Phase::Ended]
         .into_iter()
         .find(|phase| phase_name(*phase) == text)
-}
-
-fn word<T>(text: &str, field: &'static str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, DecodeError> {
-    parse(text).ok_or_else(|| DecodeError::UnknownWord { field, word: text.to_owned() })
-}
-
-fn ms(time: Option<Timestamp>) -> u64 {
-    time.map_or(0, |time| time.0)
-}
-
-fn time(ms: u64) -> Option<Timestamp> {
-    (ms != 0).then_some(Timestamp(ms))
 }

@@ -1,7 +1,7 @@
 //! Which images may go, and in which order. Pure.
 
+use barque_image::reference::normalize;
 use barque_runtime::KeptImage;
-use barque_runtime::image::reference::normalize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

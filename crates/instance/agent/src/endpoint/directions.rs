@@ -4,10 +4,11 @@ use super::path_id::PathSecret;
 use crate::checkpoint::{Checkpoint, TaskMemory};
 use crate::engine::container_id;
 use crate::error::AgentError;
+use barque_host::door::{MachineDoor, leads_port_80};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{LaunchType, Scope};
 use barque_proto::agent::v1::DoorRecord;
-use barque_runtime::{DOOR, MachineDoor, leads_port_80};
+use barque_runtime::DOOR;
 use std::collections::BTreeMap;
 
 /// Where the agent answers, and what containers are called there. Both must stay as they are for as long as containers run.
@@ -52,7 +53,7 @@ impl Directions {
         if has_host_tasks {
             let opened = MachineDoor::open(port).await;
             let why = "containers in the machine's network cannot reach their agent";
-            door = opened.inspect_err(|error| tracing::warn!(error, why)).ok();
+            door = opened.inspect_err(|error| tracing::warn!(%error, why)).ok();
         }
         let record = DoorRecord {
             secret: secret.as_bytes().to_vec().into(),

@@ -1,19 +1,19 @@
 //! Opens and closes the doors: each is served until its container has ended, that of the machine as long as the agent runs.
 
-use super::visitor::{OpenDoor, Owner, view};
-use super::{Endpoint, router};
+use super::routes::router;
+use super::state::{Endpoint, OpenDoor, Owner, view};
 use crate::clock::wall_ms;
 use crate::engine::Views;
 use crate::error::AgentError;
 use crate::names;
 use axum::Router;
-use barque_runtime::{ContainerId, Door, MachineDoor, RuntimeEvent};
+use barque_host::door::MachineDoor;
+use barque_runtime::{ContainerId, Door, RuntimeEvent};
 use futures::future::join_all;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -21,24 +21,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How often doors are looked at that nobody may come through any more: one that stays a little longer harms nobody.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
-
-/// The doors of single containers, for others of their task that ask where they are.
-#[derive(Default)]
-pub(crate) struct OpenDoors(Mutex<BTreeMap<ContainerId, Weak<OpenDoor>>>);
-
-impl OpenDoors {
-    /// That of a container, while it is served.
-    pub(super) fn find(&self, container: &ContainerId) -> Option<Arc<OpenDoor>> {
-        self.0.lock().get(container)?.upgrade()
-    }
-
-    fn note(&self, door: &Arc<OpenDoor>) {
-        let Owner::Container(container) = &door.owner else { return };
-        let mut doors = self.0.lock();
-        doors.retain(|_, door| door.strong_count() > 0);
-        doors.insert(container.clone(), Arc::downgrade(door));
-    }
-}
 
 /// A door that is served.
 struct Served {

@@ -7,11 +7,12 @@
 use super::document::Network;
 use crate::checkpoint::TaskMemory;
 use crate::engine::each_port;
-use crate::introspection::{docker_name, scope};
-use crate::session::SessionView;
+use crate::naming::{docker_name, scope};
+use crate::session_view::SessionView;
+use barque_host::door::addresses_of;
 use barque_model::task::NetworkBinding;
 use barque_model::task_definition::NetworkMode;
-use barque_runtime::{ContainerSpec, Mount, MountSource, TaskKey, addresses_of};
+use barque_runtime::{ContainerSpec, Mount, MountSource, TaskKey};
 use barque_task_engine::Started;
 use parking_lot::Mutex;
 use serde::Serialize;

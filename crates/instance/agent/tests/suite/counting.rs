@@ -1,12 +1,12 @@
 //! A runtime that counts what it is asked to start: its own idempotence would hide a second start.
 
 use barque_files::{Archive, FileStat, FilesError};
-use barque_runtime::sim::SimRuntime;
 use barque_runtime::{
     ContainerId, ContainerSpec, ContainerStats, Disk, Door, ExecSession, ExecSpec, ImageInfo, KeptImage,
     LogLine, LogQuery, ObservedContainer, PortStream, PullBehavior, RegistryCredentials, Runtime,
     RuntimeError, RuntimeEvent, SandboxSpec, StartedContainer, TaskKey,
 };
+use barque_runtime_sim::SimRuntime;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,7 +3,6 @@
 use crate::counting::{Counting, Counts, Environments, Pulls};
 use crate::master::{Control, Master};
 use barque_agent::{Agent, AgentConfig, AgentError, MemoryCheckpoint, StateLocation, Timing};
-use barque_codec::ToProto;
 use barque_model::task::TaskTimes;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
@@ -11,9 +10,10 @@ use barque_model::{
     Task, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus, TaskId, TaskOverride, TaskStatus,
     Timestamp,
 };
+use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Assignment;
 use barque_runtime::TaskKey;
-use barque_runtime::sim::{SimConfig, SimRuntime, SimWorld, Span};
+use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld, Span};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
