@@ -5,6 +5,8 @@ use crate::wait::PATIENCE;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use procfs::net::TcpState;
+use procfs::process::{FDTarget, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -189,8 +191,23 @@ fn remove_control_groups(dir: &Path) {
 }
 
 fn pids() -> impl Iterator<Item = i32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_string_lossy().parse().ok())
+    procfs::process::all_processes().into_iter().flatten().flatten().map(|process| process.pid)
+}
+
+fn open(pid: i32) -> Option<procfs::process::Process> {
+    procfs::process::Process::new(pid).ok()
+}
+
+fn status(pid: i32) -> Option<Status> {
+    open(pid)?.status().ok()
+}
+
+/// Returns the inodes of the sockets that a process has open.
+pub(crate) fn socket_inodes(pid: i32) -> BTreeSet<u64> {
+    let descriptors = open(pid).and_then(|process| process.fd().ok()).into_iter().flatten().flatten();
+    descriptors
+        .filter_map(|fd| if let FDTarget::Socket(inode) = fd.target { Some(inode) } else { None })
+        .collect()
 }
 
 fn parents() -> BTreeMap<i32, i32> {
@@ -199,10 +216,8 @@ fn parents() -> BTreeMap<i32, i32> {
 
 /// State, parent and start of a process.
 fn stat(pid: i32) -> Option<(char, i32, u64)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold anything.
-    let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-    Some((fields.first()?.chars().next()?, fields.get(1)?.parse().ok()?, fields.get(19)?.parse().ok()?))
+    let stat = open(pid)?.stat().ok()?;
+    Some((stat.state, stat.ppid, stat.starttime))
 }
 
 /// The words of a process's command line.
@@ -221,16 +236,19 @@ pub fn is_shim(pid: i32) -> bool {
 /// The task whose shim this process is.
 fn shim_task(pid: i32) -> Option<String> {
     let words = command_line(pid);
+    if words.iter().any(|word| word == "--zygote") {
+        // A forked shim has the command line of its zygote, but logs to a file in its task directory.
+        let log = fs::read_link(format!("/proc/{pid}/fd/2")).ok()?;
+        let is_shim_log = log.file_name()?.to_string_lossy().starts_with("shim.log");
+        return Some(log.parent().filter(|_| is_shim_log)?.file_name()?.to_string_lossy().into_owned());
+    }
     let flag = words.iter().position(|word| word == "--task-dir")?;
     Some(Path::new(words.get(flag + 1)?).file_name()?.to_string_lossy().into_owned())
 }
 
 /// Whether it is process 1 of a process namespace below ours.
 fn is_first_in_container(pid: i32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
-    let ids: Vec<&str> = line.split_whitespace().collect();
-    ids.len() > 1 && ids.last() == Some(&"1")
+    status(pid).and_then(|status| status.nspid).is_some_and(|ids| matches!(ids[..], [_, .., 1]))
 }
 
 /// An established TCP connection over IPv4 of a process.
@@ -254,28 +272,17 @@ pub fn port_of(address: &str) -> u16 {
 /// The established connections of a process.
 #[must_use]
 pub fn connections(pid: u32) -> BTreeSet<Connection> {
-    let own: BTreeSet<u64> = fs::read_dir(format!("/proc/{pid}/fd"))
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| fs::read_link(entry.path()).ok())
-        .filter_map(|target| target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok())
-        .collect();
-    let table = fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap_or_default();
-    let connection = |line: &str| -> Option<Connection> {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let established = *fields.get(3)? == "01";
-        let remote_port = u16::from_str_radix(fields.get(2)?.split_once(':')?.1, 16).ok()?;
-        let inode = fields.get(9)?.parse().ok()?;
-        (established && own.contains(&inode)).then_some(Connection { remote_port, inode })
-    };
-    table.lines().skip(1).filter_map(connection).collect()
+    let own = socket_inodes(pid.cast_signed());
+    let table = open(pid.cast_signed()).and_then(|process| process.tcp().ok()).unwrap_or_default();
+    let established =
+        table.iter().filter(|entry| entry.state == TcpState::Established && own.contains(&entry.inode));
+    established
+        .map(|entry| Connection { remote_port: entry.remote_address.port(), inode: entry.inode })
+        .collect()
 }
 
 /// Memory that a process holds, in KiB.
 #[must_use]
 pub fn resident_kib(pid: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or_default();
-    line.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
+    status(pid.cast_signed()).and_then(|status| status.vmrss).unwrap_or_default()
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::CgroupError;
 use rustix::process::{Pid, Signal};
 
 mod limits;
@@ -27,13 +28,12 @@ pub enum Setup {
 
 impl Setup {
     /// What is mounted here and ours to write.
-    pub fn detect() -> Result<Self, String> {
+    pub fn detect() -> Result<Self, CgroupError> {
         if crate::privileges::is_rootless() {
             return Ok(Self::Absent);
         }
-        let mounts =
-            fs::read_to_string("/proc/self/mounts").map_err(|err| format!("/proc is unusable: {err}"))?;
-        Self::parse(&mounts).ok_or_else(|| "no control groups are mounted at /sys/fs/cgroup".to_owned())
+        let mounts = fs::read_to_string("/proc/self/mounts").map_err(CgroupError::ReadMounts)?;
+        Self::parse(&mounts).ok_or(CgroupError::NotMounted)
     }
 
     fn parse(mounts: &str) -> Option<Self> {
@@ -142,7 +142,7 @@ impl ControlGroups {
 ///
 /// # Errors
 /// Of the kernel, naming the file.
-pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), String> {
+pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), CgroupError> {
     if let Setup::V2 = setup {
         enable_controllers(group)?;
     }
@@ -169,12 +169,10 @@ pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), Str
         if !setup.has(controller) {
             continue;
         }
-        let dir = setup
-            .dir(controller, group)
-            .ok_or_else(|| format!("this machine has no control group controller {controller}"))?;
-        fs::create_dir_all(&dir).map_err(|err| format!("cannot make {}: {err}", dir.display()))?;
+        let dir = setup.dir(controller, group).ok_or(CgroupError::MissingController(controller))?;
+        fs::create_dir_all(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
         let path = dir.join(file);
-        fs::write(&path, value).map_err(|err| format!("cannot write {}: {err}", path.display()))?;
+        fs::write(&path, value).map_err(|source| CgroupError::Write { path, source })?;
     }
     Ok(())
 }
@@ -197,7 +195,7 @@ pub fn weight(shares: u64) -> u64 {
 }
 
 /// In version 2, a controller works in a group only if every group above hands it down.
-fn enable_controllers(group: &str) -> Result<(), String> {
+fn enable_controllers(group: &str) -> Result<(), CgroupError> {
     let mut dir = PathBuf::from(UNIFIED);
     for part in group.split('/').filter(|part| !part.is_empty()) {
         let (path, handed_down) = (dir.join("cgroup.subtree_control"), dir.join("cgroup.controllers"));
@@ -207,11 +205,10 @@ fn enable_controllers(group: &str) -> Result<(), String> {
         let wanted = ["cpu", "memory", "pids"].into_iter().filter(is_here).map(|name| format!("+{name}"));
         let wanted: Vec<String> = wanted.collect();
         if !wanted.is_empty() {
-            fs::write(&path, wanted.join(" "))
-                .map_err(|err| format!("cannot write {}: {err}", path.display()))?;
+            fs::write(&path, wanted.join(" ")).map_err(|source| CgroupError::Write { path, source })?;
         }
         dir.push(part);
-        fs::create_dir_all(&dir).map_err(|err| format!("cannot make {}: {err}", dir.display()))?;
+        fs::create_dir_all(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
     }
     Ok(())
 }

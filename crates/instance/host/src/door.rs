@@ -11,7 +11,7 @@
 //! Questions for names have to go to port 53. A task that serves there itself is not given a way for them.
 
 mod machine;
-pub(crate) mod port_80;
+mod port_80;
 
 pub use machine::MachineDoor;
 pub use port_80::is_led as leads_port_80;
@@ -26,7 +26,10 @@ use rtnetlink::Handle;
 use tokio::net::TcpSocket;
 use tokio::sync::mpsc;
 
-use crate::netns::{LOOPBACK, addresses, exists_is_fine, index, inside, is_ours, netlink, network_of};
+use crate::NetworkError;
+use crate::netns::{
+    LOOPBACK, addresses, existing_index, exists_is_fine, inside, is_ours, netlink, network_of,
+};
 
 /// Doors that may wait for whoever serves them.
 const DOORS_MAX: usize = 1024;
@@ -89,13 +92,13 @@ impl Doors {
 type Opened = (Vec<TcpListener>, Vec<Ipv4Addr>, Option<NameSockets>);
 
 /// `None` if another container has opened it for all that share their network.
-async fn listen(ways: Ways) -> Result<Option<Opened>, String> {
+async fn listen(ways: Ways) -> Result<Option<Opened>, NetworkError> {
     let handle = netlink()?;
     let own = own_addresses(&handle).await?;
     take_address(&handle).await?;
     let listener = match listen_at(DOOR.port()) {
         Err(err) if ways.is_shared && err.kind() == ErrorKind::AddrInUse => return Ok(None),
-        listening => listening.map_err(|err| format!("cannot listen on {DOOR}: {err}"))?,
+        listening => listening.map_err(|source| NetworkError::Listen { address: DOOR, source })?,
     };
     let names = ways.has_names.then(listen_for_names).transpose().unwrap_or_else(|error| {
         tracing::warn!(%error, "a container finds no services by name");
@@ -109,17 +112,17 @@ pub async fn addresses_of(pid: u32) -> Vec<Ipv4Addr> {
     inside(pid, || async { own_addresses(&netlink()?).await }).await.unwrap_or_default()
 }
 
-async fn own_addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, String> {
+async fn own_addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, NetworkError> {
     let mut own = addresses(handle).await?;
     own.retain(|address| !address.is_loopback() && address != DOOR.ip());
     Ok(own)
 }
 
 /// Gives the network of this thread the door's address.
-async fn take_address(handle: &Handle) -> Result<(), String> {
-    let loopback = index(handle, LOOPBACK).await?.ok_or("there is no loopback")?;
+async fn take_address(handle: &Handle) -> Result<(), NetworkError> {
+    let loopback = existing_index(handle, LOOPBACK).await?;
     exists_is_fine(handle.address().add(loopback, IpAddr::V4(*DOOR.ip()), 32).execute().await)
-        .map_err(|err| format!("cannot add {}: {err}", DOOR.ip()))
+        .map_err(NetworkError::netlink(format!("add address {}", DOOR.ip())))
 }
 
 /// Listens at the door's address, in the network of this thread, for whoever is in it: Linux would also let neighbours in who send

@@ -11,6 +11,7 @@
 
 pub mod cgroup;
 pub mod door;
+mod error;
 pub mod host_ports;
 pub mod netns;
 pub mod network;
@@ -18,3 +19,5 @@ pub mod port;
 pub mod privileges;
 pub mod staging;
 pub mod stats;
+
+pub use error::{CgroupError, NetworkError, StageError};

@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 
+use crate::NetworkError;
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::packet_route::address::AddressAttribute;
@@ -20,12 +21,15 @@ pub(crate) const LOOPBACK: &str = "lo";
 ///
 /// # Errors
 /// In words: those of `work`, or that the process is gone.
-pub(crate) async fn inside<T, F>(pid: u32, work: impl FnOnce() -> F + Send + 'static) -> Result<T, String>
+pub(crate) async fn inside<T, F>(
+    pid: u32,
+    work: impl FnOnce() -> F + Send + 'static,
+) -> Result<T, NetworkError>
 where
     T: Send + 'static,
-    F: Future<Output = Result<T, String>>,
+    F: Future<Output = Result<T, NetworkError>>,
 {
-    let namespace = network_of(pid).map_err(|err| format!("the container's process is gone: {err}"))?;
+    let namespace = network_of(pid).map_err(|source| NetworkError::OpenNamespace { pid, source })?;
     within(namespace, work).await
 }
 
@@ -41,22 +45,23 @@ pub fn network_of(process: impl Display) -> io::Result<File> {
 pub(crate) async fn within<T, F>(
     namespace: File,
     work: impl FnOnce() -> F + Send + 'static,
-) -> Result<T, String>
+) -> Result<T, NetworkError>
 where
     T: Send + 'static,
-    F: Future<Output = Result<T, String>>,
+    F: Future<Output = Result<T, NetworkError>>,
 {
-    let enter = move || -> Result<T, String> {
-        setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)
-            .map_err(|err| format!("cannot enter a network namespace: {err}"))?;
+    let enter = move || -> Result<T, NetworkError> {
+        setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET).map_err(NetworkError::EnterNamespace)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(|err| err.to_string())?.block_on(work())
+        runtime.map_err(NetworkError::Thread)?.block_on(work())
     };
     let joined = tokio::task::spawn_blocking(move || {
         let thread = std::thread::Builder::new().name("netns".to_owned()).spawn(enter);
-        thread.map_err(|err| err.to_string())?.join().unwrap_or_else(|_| Err("a thread panicked".to_owned()))
+        let joined =
+            thread.and_then(|thread| thread.join().map_err(|_| io::Error::other("a thread panicked")));
+        joined.map_err(NetworkError::Thread)?
     });
-    joined.await.unwrap_or_else(|err| Err(err.to_string()))
+    joined.await?
 }
 
 /// Runs `work` in a network namespace that nobody is in, and that ends with it.
@@ -75,39 +80,39 @@ pub fn is_ours(namespace: &File) -> io::Result<bool> {
 }
 
 /// A netlink connection in the namespace of this thread. Its driver ends when the handle is dropped.
-pub fn netlink() -> Result<Handle, String> {
-    let (connection, handle, _) = new_connection().map_err(|err| format!("no netlink: {err}"))?;
+pub(crate) fn netlink() -> Result<Handle, NetworkError> {
+    let (connection, handle, _) = new_connection().map_err(NetworkError::OpenNetlink)?;
     // The driver ends by itself with the last handle.
     drop(tokio::spawn(connection));
     Ok(handle)
 }
 
 /// Index of an interface, if there is one of this name.
-pub(crate) async fn index(handle: &Handle, name: &str) -> Result<Option<u32>, String> {
+pub(crate) async fn index(handle: &Handle, name: &str) -> Result<Option<u32>, NetworkError> {
     match handle.link().get().match_name(name.to_owned()).execute().try_next().await {
         Ok(link) => Ok(link.map(|link| link.header.index)),
         Err(Error::NetlinkError(err)) if err.raw_code() == -rustix::io::Errno::NODEV.raw_os_error() => {
             Ok(None)
         }
-        Err(err) => Err(format!("cannot look up {name}: {err}")),
+        Err(err) => Err(NetworkError::netlink(format!("look up interface {name}"))(err)),
     }
 }
 
+/// Returns the index of an interface that must exist.
+pub(crate) async fn existing_index(handle: &Handle, name: &str) -> Result<u32, NetworkError> {
+    index(handle, name).await?.ok_or_else(|| NetworkError::MissingInterface(name.to_owned()))
+}
+
 /// Changes an interface.
-pub(crate) async fn set(handle: &Handle, link: LinkMessageBuilder<LinkUnspec>) -> Result<(), String> {
-    handle
-        .link()
-        .set(link.build())
-        .execute()
-        .await
-        .map_err(|err| format!("cannot set up an interface: {err}"))
+pub(crate) async fn set(handle: &Handle, link: LinkMessageBuilder<LinkUnspec>) -> Result<(), NetworkError> {
+    handle.link().set(link.build()).execute().await.map_err(NetworkError::netlink("configure an interface"))
 }
 
 /// Every IPv4 address in the namespace of this thread.
-pub(crate) async fn addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, String> {
+pub(crate) async fn addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, NetworkError> {
     let mut found = Vec::new();
     let mut messages = handle.address().get().execute();
-    while let Some(message) = messages.try_next().await.map_err(|err| err.to_string())? {
+    while let Some(message) = messages.try_next().await.map_err(NetworkError::netlink("list addresses"))? {
         found.extend(message.attributes.iter().filter_map(|attribute| {
             let AddressAttribute::Address(IpAddr::V4(ip)) = attribute else { return None };
             Some(*ip)

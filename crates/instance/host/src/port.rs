@@ -5,10 +5,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use barque_runtime::DOOR;
 use tokio::net::TcpStream;
 
 use crate::netns::{addresses, netlink, within};
-use barque_runtime::DOOR;
 
 /// How long a port may take to accept a connection: nothing is far away there.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

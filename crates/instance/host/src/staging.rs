@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Component, Path, PathBuf};
 
+use crate::StageError;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use rustix::fs::{self as rfs, AtFlags, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
@@ -16,20 +17,20 @@ use rustix::io::Errno;
 ///
 /// # Errors
 /// In words. A link anywhere in `path` is one.
-pub fn stage(path: &Path, place: &Path, make: bool) -> Result<(), String> {
-    let shown = path.display();
+pub fn stage(path: &Path, place: &Path, make: bool) -> Result<(), StageError> {
+    let failed = |source: io::Error| StageError::Mount { path: path.to_owned(), source };
     let source = open(path, make).map_err(|err| match err {
-        Errno::LOOP => format!("cannot mount {shown}: there is a symbolic link in it now"),
-        other => format!("cannot mount {shown}: {other}"),
+        Errno::LOOP => StageError::SymbolicLink(path.to_owned()),
+        other => failed(other.into()),
     })?;
     let made = is_directory(&source)
         .map_err(io::Error::from)
         .and_then(|is_directory| if is_directory { fs::create_dir_all(place) } else { make_file(place) });
-    made.map_err(|err| format!("cannot make {}: {err}", place.display()))?;
+    made.map_err(|source| StageError::CreateMountPoint { path: place.to_owned(), source })?;
     let source = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
     mount(Some(&source), place, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)
-        .map_err(|err| format!("cannot mount {shown}: {err}"))?;
-    follow(place).map_err(|err| format!("cannot mount {shown}: {err}"))
+        .map_err(|err| failed(err.into()))?;
+    follow(place).map_err(|err| failed(err.into()))
 }
 
 /// Takes away what [`stage`] has mounted, and the place itself.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use barque_runtime::{ContainerStats, NetworkStats};
+use procfs::FromRead;
+use procfs::net::{DeviceStatus, InterfaceDeviceStatus};
 
 use crate::cgroup::Setup;
 
@@ -15,7 +17,7 @@ const NS_PER_TICK: u64 = 10_000_000;
 /// What the container uses whose first process is `pid`. `None` if it has ended.
 pub fn of_process(setup: &Setup, pid: u32) -> Option<ContainerStats> {
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-    let interfaces = fs::read_to_string(format!("/proc/{pid}/net/dev")).ok()?;
+    let interfaces = InterfaceDeviceStatus::from_file(format!("/proc/{pid}/net/dev")).ok()?;
     let read = |controller: &str, file: &str| -> Option<String> {
         let group = group_of(&groups, setup, controller)?;
         fs::read_to_string(setup.dir(controller, group)?.join(file)).ok()
@@ -28,7 +30,7 @@ pub fn of_process(setup: &Setup, pid: u32) -> Option<ContainerStats> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     stats.online_cpus = u32::try_from(cpus).unwrap_or(u32::MAX);
     stats.system_cpu_ns = fs::read_to_string("/proc/stat").map_or(0, |text| machine_cpu_ns(&text));
-    stats.networks = networks(&interfaces);
+    stats.networks = networks(interfaces);
     Some(stats)
 }
 
@@ -97,41 +99,23 @@ fn machine_cpu_ns(text: &str) -> u64 {
 }
 
 /// From `/proc/PID/net/dev`.
-fn networks(text: &str) -> BTreeMap<String, NetworkStats> {
-    let interface = |line: &str| {
-        let (name, counts) = line.split_once(':')?;
-        let counts: Vec<u64> = counts.split_whitespace().filter_map(|count| count.parse().ok()).collect();
-        let [
-            rx_bytes,
-            rx_packets,
-            rx_errors,
-            rx_dropped,
-            _,
-            _,
-            _,
-            _,
-            tx_bytes,
-            tx_packets,
-            tx_errors,
-            tx_dropped,
-            ..,
-        ] = counts[..]
-        else {
-            return None;
-        };
-        let stats = NetworkStats {
-            rx_bytes,
-            rx_packets,
-            rx_errors,
-            rx_dropped,
-            tx_bytes,
-            tx_packets,
-            tx_errors,
-            tx_dropped,
-        };
-        Some((name.trim().to_owned(), stats)).filter(|(name, _)| name != "lo")
+fn networks(interfaces: InterfaceDeviceStatus) -> BTreeMap<String, NetworkStats> {
+    let convert = |device: DeviceStatus| NetworkStats {
+        rx_bytes: device.recv_bytes,
+        rx_packets: device.recv_packets,
+        rx_errors: device.recv_errs,
+        rx_dropped: device.recv_drop,
+        tx_bytes: device.sent_bytes,
+        tx_packets: device.sent_packets,
+        tx_errors: device.sent_errs,
+        tx_dropped: device.sent_drop,
     };
-    text.lines().filter_map(interface).collect()
+    interfaces
+        .0
+        .into_iter()
+        .filter(|(name, _)| name != "lo")
+        .map(|(name, device)| (name, convert(device)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -153,6 +137,7 @@ mod tests {
             tx_errors: 1,
             ..NetworkStats::default()
         };
+        let interfaces = InterfaceDeviceStatus::from_read(interfaces.as_bytes()).unwrap();
         assert_eq!(networks(interfaces), BTreeMap::from([("eth0".to_owned(), eth0)]));
         assert_eq!(machine_cpu_ns("cpu  1 2 3 4 0 0 0 0 100 100\ncpu0 1 2 3 4\n"), 10 * NS_PER_TICK);
     }

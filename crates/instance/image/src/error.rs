@@ -11,7 +11,11 @@ use thiserror::Error;
 pub enum ImageError {
     /// Not an image reference.
     #[error("\"{reference}\" is not an image reference: {reason}")]
-    Reference { reference: String, reason: String },
+    Reference {
+        reference: String,
+        #[source]
+        reason: ReferenceError,
+    },
     /// There is no such image here and nobody was asked.
     #[error(
         "no image \"{0}\" on this machine; load it with `barque image load FILE` or pull it from a registry"
@@ -38,6 +42,29 @@ pub enum ImageError {
     /// The disk.
     #[error("{what} {}: {source}", path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
+}
+
+/// The part of an image reference that violates Docker's grammar.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum ReferenceError {
+    #[error("the registry is not a valid host name")]
+    Registry,
+    #[error("the registry's port is not a number up to 65535")]
+    Port,
+    #[error("the repository name is missing")]
+    NoRepository,
+    #[error("the repository name is longer than 255 characters")]
+    RepositoryLength,
+    #[error("the repository name must be lowercase")]
+    UpperCase,
+    #[error("the repository name must consist of a-z and 0-9, with single separators (. _ - /) between them")]
+    RepositorySyntax,
+    #[error("the tag must be 1 to 128 letters, digits, _ . or -, and must not start with . or -")]
+    Tag,
+    #[error("the digest must start with sha256:, sha384: or sha512:")]
+    DigestAlgorithm,
+    #[error("the digest is incomplete or not hexadecimal")]
+    DigestSyntax,
 }
 
 impl ImageError {

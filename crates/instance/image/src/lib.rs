@@ -35,7 +35,7 @@ mod store;
 
 pub use build::{ImageFile, ImageRecipe};
 pub use config::{ImageConfig, ProcessDefaults, RootFs};
-pub use error::ImageError;
+pub use error::{ImageError, ReferenceError};
 pub use pull::PullOptions;
 pub use registry::{Proxies, Registries, RegistrySettings};
 pub use store::{ImageStore, StoredImage};

@@ -2,7 +2,7 @@
 
 use oci_client::Reference;
 
-use super::ImageError;
+use super::error::{ImageError, ReferenceError};
 
 /// Where images without a registry are.
 const DOCKER_HUB: &str = "docker.io";
@@ -34,13 +34,10 @@ pub fn with_digest(reference: &str, digest: &str) -> String {
 /// The grammar is that of Docker (`distribution/reference`). The client has a parser for it too, whose regular expression takes
 /// megabytes in each process that has used it once.
 pub(crate) fn parse(reference: &str) -> Result<Reference, ImageError> {
-    split(reference).map_err(|reason| ImageError::Reference {
-        reference: reference.to_owned(),
-        reason: reason.to_owned(),
-    })
+    split(reference).map_err(|reason| ImageError::Reference { reference: reference.to_owned(), reason })
 }
 
-fn split(reference: &str) -> Result<Reference, &'static str> {
+fn split(reference: &str) -> Result<Reference, ReferenceError> {
     let (name, digest) = match reference.split_once('@') {
         Some((name, digest)) => (name, Some(digest)),
         None => (reference, None),
@@ -69,7 +66,7 @@ fn split(reference: &str) -> Result<Reference, &'static str> {
     })
 }
 
-fn check_registry(registry: &str) -> Result<(), &'static str> {
+fn check_registry(registry: &str) -> Result<(), ReferenceError> {
     let host = host(registry);
     let port = registry.rsplit_once(':').filter(|_| !registry.ends_with(']')).map(|(_, port)| port);
     let is_label = |label: &str| {
@@ -78,23 +75,23 @@ fn check_registry(registry: &str) -> Result<(), &'static str> {
     };
     let is_address = registry.starts_with('[') && host.parse::<std::net::Ipv6Addr>().is_ok();
     if !is_address && !host.split('.').all(is_label) {
-        return Err("its registry is no host name");
+        return Err(ReferenceError::Registry);
     }
     if port.is_some_and(|port| port.parse::<u16>().is_err()) {
-        return Err("the port of its registry is no number up to 65535");
+        return Err(ReferenceError::Port);
     }
     Ok(())
 }
 
-fn check_repository(path: &str) -> Result<(), &'static str> {
+fn check_repository(path: &str) -> Result<(), ReferenceError> {
     if path.is_empty() {
-        return Err("it names no repository");
+        return Err(ReferenceError::NoRepository);
     }
     if path.len() > REPOSITORY_LENGTH_MAX {
-        return Err("its repository has more than 255 characters");
+        return Err(ReferenceError::RepositoryLength);
     }
     if path.contains(|letter: char| letter.is_ascii_uppercase()) {
-        return Err("a repository has no upper-case letters");
+        return Err(ReferenceError::UpperCase);
     }
     let is_word = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_component = |component: &str| {
@@ -107,35 +104,31 @@ fn check_repository(path: &str) -> Result<(), &'static str> {
                 matches!(between, b"" | b"." | b"_" | b"__") || between.iter().all(|byte| *byte == b'-')
             })
     };
-    if path.split('/').all(is_component) {
-        Ok(())
-    } else {
-        Err("a repository is made of a-z, 0-9 and single separators between them: . _ - /")
-    }
+    if path.split('/').all(is_component) { Ok(()) } else { Err(ReferenceError::RepositorySyntax) }
 }
 
-fn check_tag(tag: &str) -> Result<(), &'static str> {
+fn check_tag(tag: &str) -> Result<(), ReferenceError> {
     let is_word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     let begins_well = tag.bytes().next().is_some_and(is_word);
     if begins_well && tag.len() <= 128 && tag.bytes().all(|byte| is_word(byte) || matches!(byte, b'.' | b'-'))
     {
         Ok(())
     } else {
-        Err("a tag is 1 to 128 letters, digits, _ . or -, and begins with none of the last two")
+        Err(ReferenceError::Tag)
     }
 }
 
-fn check_digest(digest: &str) -> Result<(), &'static str> {
+fn check_digest(digest: &str) -> Result<(), ReferenceError> {
     let digits = match digest.split_once(':') {
         Some(("sha256", hex)) => (hex, 64),
         Some(("sha384", hex)) => (hex, 96),
         Some(("sha512", hex)) => (hex, 128),
-        _ => return Err("a digest begins with sha256:, sha384: or sha512:"),
+        _ => return Err(ReferenceError::DigestAlgorithm),
     };
     if digits.0.len() == digits.1 && digits.0.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         Ok(())
     } else {
-        Err("its digest is not complete")
+        Err(ReferenceError::DigestSyntax)
     }
 }
 
@@ -225,15 +218,15 @@ mod tests {
                 "-r.example/web",
             ],
             expect![[r#"
-                "" -> error: "" is not an image reference: it names no repository
-                "UPPER" -> error: "UPPER" is not an image reference: a repository has no upper-case letters
-                "a b" -> error: "a b" is not an image reference: a repository is made of a-z, 0-9 and single separators between them: . _ - /
-                "web:" -> error: "web:" is not an image reference: a tag is 1 to 128 letters, digits, _ . or -, and begins with none of the last two
-                "../x" -> error: "../x" is not an image reference: its registry is no host name
-                "web@sha256:12" -> error: "web@sha256:12" is not an image reference: its digest is not complete
-                "web@md5:12" -> error: "web@md5:12" is not an image reference: a digest begins with sha256:, sha384: or sha512:
-                "r.example:99999/web" -> error: "r.example:99999/web" is not an image reference: the port of its registry is no number up to 65535
-                "-r.example/web" -> error: "-r.example/web" is not an image reference: its registry is no host name
+                "" -> error: "" is not an image reference: the repository name is missing
+                "UPPER" -> error: "UPPER" is not an image reference: the repository name must be lowercase
+                "a b" -> error: "a b" is not an image reference: the repository name must consist of a-z and 0-9, with single separators (. _ - /) between them
+                "web:" -> error: "web:" is not an image reference: the tag must be 1 to 128 letters, digits, _ . or -, and must not start with . or -
+                "../x" -> error: "../x" is not an image reference: the registry is not a valid host name
+                "web@sha256:12" -> error: "web@sha256:12" is not an image reference: the digest is incomplete or not hexadecimal
+                "web@md5:12" -> error: "web@md5:12" is not an image reference: the digest must start with sha256:, sha384: or sha512:
+                "r.example:99999/web" -> error: "r.example:99999/web" is not an image reference: the registry's port is not a number up to 65535
+                "-r.example/web" -> error: "-r.example/web" is not an image reference: the registry is not a valid host name
             "#]],
         );
     }

@@ -171,7 +171,7 @@ impl ImageStore {
     ///
     /// # Errors
     /// [`ImageError::NotFound`] if a layer is gone; [`ImageError::Io`] if it cannot be written.
-    pub(crate) fn lease(&self, id: &str, owner: &Path, image: &StoredImage) -> Result<(), ImageError> {
+    pub fn lease(&self, id: &str, owner: &Path, image: &StoredImage) -> Result<(), ImageError> {
         let lock = self.lock_file()?;
         lock.lock_shared().map_err(ImageError::io("cannot lock", &self.root))?;
         if image.layers.iter().any(|layer| !self.layers_dir().join(layer).is_dir()) {
@@ -182,7 +182,7 @@ impl ImageStore {
     }
 
     /// Ends a lease. One that is not there is no error.
-    pub(crate) fn release(&self, id: &str) {
+    pub fn release(&self, id: &str) {
         let _ = fs::remove_file(self.root.join("leases").join(format!("{id}.json")));
     }
 

@@ -5,6 +5,7 @@ use barque_runtime::{ResourceLimits, RuntimeError, RuntimeErrorKind, SandboxSpec
 use bollard::models::SystemInfoCgroupDriverEnum;
 
 use super::engine::Engine;
+use super::error::TaskCgroupError;
 use super::slice;
 
 /// Who makes the control groups of tasks.
@@ -20,13 +21,13 @@ pub(super) enum Bounds {
 impl Bounds {
     pub(super) async fn find(engine: &Engine) -> Self {
         let found = match engine.cgroup_driver() {
-            _ if !engine.is_within_reach().await => Err("the Docker Engine is out of reach".to_owned()),
-            Some(SystemInfoCgroupDriverEnum::CGROUPFS) => Setup::detect().map(Self::Ours),
+            _ if !engine.is_within_reach().await => Err(TaskCgroupError::Inaccessible),
+            Some(SystemInfoCgroupDriverEnum::CGROUPFS) => Setup::detect().map(Self::Ours).map_err(Into::into),
             Some(SystemInfoCgroupDriverEnum::SYSTEMD) => slice::are_made().await.map(|()| Self::Slices),
-            _ => Err("the Docker Engine uses no control groups".to_owned()),
+            _ => Err(TaskCgroupError::NoDriver),
         };
         found.unwrap_or_else(|why| {
-            tracing::warn!(why, "limits of a whole task bound each of its containers, not all together");
+            tracing::warn!(%why, "limits of a whole task bound each of its containers, not all together");
             Self::Absent
         })
     }
@@ -44,9 +45,10 @@ impl Bounds {
             Self::Ours(setup) => {
                 let (setup, group) = (setup.clone(), name(&sandbox.task));
                 let limited = tokio::task::spawn_blocking(move || {
-                    cgroup::limit_task(&setup, &group, &limits).map(|()| group)
+                    cgroup::limit_task(&setup, &group, &limits)?;
+                    Ok(group)
                 });
-                limited.await.unwrap_or_else(|error| Err(error.to_string()))
+                limited.await.unwrap_or_else(|error| Err(error.into()))
             }
         };
         provided.map(Some).map_err(|why| {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use barque_host::network::BridgeConfig;
 
+use super::error::ProbeError;
+
 /// How to reach a Docker Engine, and as whom.
 #[derive(Debug, Clone)]
 pub struct DockerConfig {
@@ -47,13 +49,12 @@ impl DockerConfig {
     ///
     /// # Errors
     /// In words: it is on another machine.
-    pub fn of_environment() -> Result<Self, String> {
+    pub fn of_environment() -> Result<Self, ProbeError> {
         let host = std::env::var("DOCKER_HOST").unwrap_or_default();
         let mut config = Self::default();
         if !host.is_empty() {
             let socket = host.strip_prefix("unix://").filter(|path| path.starts_with('/'));
-            let elsewhere =
-                || format!("DOCKER_HOST: \"{host}\" is no socket of this machine, such as unix:///path");
+            let elsewhere = || ProbeError::UnsupportedHost(host.clone());
             config.socket = socket.ok_or_else(elsewhere)?.into();
         }
         Ok(config)

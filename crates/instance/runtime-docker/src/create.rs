@@ -37,7 +37,7 @@ pub(super) fn body(
         return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
     }
     if spec.limits.swap_mib.is_some() && host_config.memory.is_none() {
-        let message = "swap can be bounded only where memory is: the container needs a hard limit";
+        let message = "a swap limit requires a hard memory limit on the container";
         return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
     }
     Ok(ContainerCreateBody {

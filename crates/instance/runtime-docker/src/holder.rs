@@ -9,6 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use barque_host::NetworkError;
 use barque_host::network::{Attachment, BridgeConfig, TaskNetworks};
 use barque_runtime::{
     ContainerState, NetworkMode, RuntimeError, RuntimeErrorKind, SandboxSpec, SecurityGroups, Sharing,
@@ -90,7 +91,10 @@ impl Holders {
             let elsewhere = "the Docker Engine is out of this agent's reach";
             let networks = self.networks.as_ref().ok_or_else(|| refused(elsewhere))?;
             let pid = observe::started(&found).pid;
-            networks.connect(&sandbox.task, attachment, pid).await.map_err(|why| refused(&why))?;
+            networks
+                .connect(&sandbox.task, attachment, pid)
+                .await
+                .map_err(|why| refused(&why.to_string()))?;
         }
         Ok(Some(found))
     }
@@ -133,8 +137,8 @@ impl Holders {
     }
 }
 
-fn unavailable(why: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Unavailable, why)
+fn unavailable(error: NetworkError) -> RuntimeError {
+    RuntimeError::new(RuntimeErrorKind::Unavailable, error.to_string())
 }
 
 fn attachment(sandbox: &SandboxSpec) -> Option<Attachment> {
@@ -156,11 +160,10 @@ async fn create(engine: &Engine, sandbox: &SandboxSpec, name: &str) -> Result<()
 
 /// The image of all holders, made when there is none.
 async fn image(engine: &Engine) -> Result<String, RuntimeError> {
-    let unknown = || RuntimeError::new(KIND, "containers cannot share anything on processors of this kind");
-    let program = sleeper::program().ok_or_else(unknown)?;
-    let name = format!("barque.local/holder:{}", &hex::encode(Sha256::digest(&program))[..12]);
+    let name = format!("barque.local/holder:{}", &hex::encode(Sha256::digest(sleeper::EXECUTABLE))[..12]);
     if images::find(engine, &name).await?.is_none() {
-        let archive = archive(&program).map_err(|error| RuntimeError::new(KIND, error.to_string()))?;
+        let archive =
+            archive(sleeper::EXECUTABLE).map_err(|error| RuntimeError::new(KIND, error.to_string()))?;
         let changes = [format!("ENTRYPOINT [\"{}\"]", sleeper::PATH)];
         images::import(engine, &name, Bytes::from(archive), &changes).await?;
     }

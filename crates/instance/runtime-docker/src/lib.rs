@@ -24,6 +24,7 @@ mod bounds;
 mod config;
 mod create;
 mod engine;
+mod error;
 mod events;
 mod exec;
 mod failure;
@@ -41,6 +42,7 @@ mod observe;
 mod oom;
 mod plugins;
 mod ports;
+pub mod sleeper;
 mod slice;
 mod volumes;
 
@@ -57,8 +59,8 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use config::{Deadlines, DockerConfig};
+pub use error::ProbeError;
 
-use crate::sleeper;
 use barque_host::cgroup::Setup;
 use barque_host::privileges::is_rootless;
 use barque_host::stats;
@@ -117,13 +119,13 @@ impl DockerRuntime {
     }
 
     /// Looks whether an Engine answers; the reason for people if not.
-    pub async fn probe(config: &DockerConfig) -> Result<DockerProbe, String> {
+    pub async fn probe(config: &DockerConfig) -> Result<DockerProbe, ProbeError> {
         if !config.socket.exists() {
-            return Err(format!("there is no Docker socket at {}", config.socket.display()));
+            return Err(ProbeError::MissingSocket(config.socket.clone()));
         }
-        let engine = Engine::connect(config.clone()).await.map_err(|error| error.message)?;
+        let engine = Engine::connect(config.clone()).await?;
         let version = within(config.deadlines.inspect, "connected", engine.client.version()).await;
-        let version = version.map_err(|error| error.message)?.map_err(|error| error.to_string())?;
+        let version = version?.map_err(|error| ProbeError::Version(error.into()))?;
         let api = engine.client.client_version();
         Ok(DockerProbe {
             engine_version: version.version.unwrap_or_default(),
@@ -242,14 +244,14 @@ impl Runtime for DockerRuntime {
         let newest = self.engine.client.client_version().minor_version;
         let mut all = ability::everywhere(API_MINOR_MIN..=newest);
         all.push(ability::SHARED_NAMESPACES.to_owned());
+        all.push(ability::barque("task-namespaces"));
         all.push(ability::barque("volume-options"));
         all.extend(self.engine.abilities());
         let (has_networks, is_filtering) = self.holders.abilities();
-        let has_program = sleeper::program().is_some();
+
         let further = [
             (self.gives_every_capability, ability::PRIVILEGED.to_owned()),
-            (has_program, ability::barque("task-namespaces")),
-            (has_program && has_networks, ability::TASK_INTERFACE.to_owned()),
+            (has_networks, ability::TASK_INTERFACE.to_owned()),
             (is_filtering, ability::barque("security-groups")),
         ];
         all.extend(further.into_iter().filter(|(is_here, _)| *is_here).map(|(_, name)| name));
@@ -311,7 +313,7 @@ impl Runtime for DockerRuntime {
         let paths = self.mounts.stage(engine, &mut container).await?;
         volumes::make(engine, &sandbox, &container).await?;
         if sandbox.network_mode == NetworkMode::Bridge && !container.disable_networking {
-            ports::choose(engine, &mut container)?;
+            ports::choose(&engine.claims, engine.config.dynamic_ports, &mut container)?;
         }
         let mut body = create::body(&engine.config.owner, &sandbox, &container)?;
         naming::tell_paths(body.labels.get_or_insert_default(), &paths);
@@ -419,8 +421,8 @@ impl Runtime for DockerRuntime {
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
         let container = self.engine.inspect(id).await?;
-        let setup =
-            Setup::detect().map_err(|message| RuntimeError::new(RuntimeErrorKind::Unavailable, message))?;
+        let setup = Setup::detect()
+            .map_err(|error| RuntimeError::new(RuntimeErrorKind::Unavailable, error.to_string()))?;
         stats::of_process(&setup, observe::started(&container).pid).ok_or_else(|| engine::not_found(id))
     }
 

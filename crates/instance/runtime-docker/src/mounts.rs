@@ -16,6 +16,7 @@ use barque_runtime::{
 use bollard::models::ContainerInspectResponse;
 
 use super::engine::{Engine, Whose};
+use super::error::MountError;
 use super::{naming, observe, volumes};
 
 /// A directory with one for each task, and in it one for each container; and one for volumes that outlive tasks.
@@ -31,10 +32,10 @@ impl Mounts {
         let found = if engine.sees_our_mounts().await {
             blocking(move || try_out(&directory)).await
         } else {
-            Err("it has mounts of its own".to_owned())
+            Err(MountError::OtherNamespace)
         };
         let directory = found
-            .inspect_err(|why| tracing::info!(why, "a Docker Engine follows links in paths of the machine"))
+            .inspect_err(|why| tracing::info!(%why, "a Docker Engine follows links in paths of the machine"))
             .ok();
         let mounts = Self { directory };
         if let Some(directory) = &mounts.directory {
@@ -48,7 +49,7 @@ impl Mounts {
         for container in engine.inspect_all(Whose::All).await? {
             let Some(id) = observe::observed(&container).map(|container| container.id) else { continue };
             if let Err(why) = self.mount(&id, paths_of(&container)).await {
-                tracing::warn!(container = %id, why, "a path of the machine is not what it was");
+                tracing::warn!(container = %id, %why, "a path of the machine is not what it was");
             }
         }
         let mut bound = volumes::bound(engine).await?;
@@ -56,7 +57,7 @@ impl Mounts {
         bound.retain(|(_, place)| place.starts_with(directory));
         for (path, place) in bound {
             if let Err(why) = blocking(move || mount_once(&path, &place)).await {
-                tracing::warn!(why, "the path of a volume is not what it was");
+                tracing::warn!(%why, "the path of a volume is not what it was");
             }
         }
         Ok(())
@@ -104,7 +105,9 @@ impl Mounts {
             let mut there = places(&own, &id, &known).filter(|(path, _)| path.exists());
             there.try_for_each(|(path, place)| mount_once(path, &place))
         });
-        mounted.await.map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why))?;
+        mounted
+            .await
+            .map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why.to_string()))?;
         Ok(paths)
     }
 
@@ -124,10 +127,12 @@ impl Mounts {
         volume.bind(&place);
         // One of this name may have been removed.
         let mounted = blocking(move || mount_anew(&path, &place));
-        mounted.await.map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why))
+        mounted
+            .await
+            .map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why.to_string()))
     }
 
-    async fn mount(&self, id: &ContainerId, paths: Vec<PathBuf>) -> Result<(), String> {
+    async fn mount(&self, id: &ContainerId, paths: Vec<PathBuf>) -> Result<(), MountError> {
         let Some(directory) = self.directory.clone().filter(|_| !paths.is_empty()) else { return Ok(()) };
         let id = id.clone();
         blocking(move || {
@@ -145,7 +150,8 @@ impl Mounts {
         container: &ContainerInspectResponse,
     ) -> Result<(), RuntimeError> {
         let Some(directory) = &self.directory else { return Ok(()) };
-        let failed = |why: String| RuntimeError::new(RuntimeErrorKind::CannotStartContainer, why);
+        let failed =
+            |why: MountError| RuntimeError::new(RuntimeErrorKind::CannotStartContainer, why.to_string());
         let (own, of) = (directory.clone(), id.clone());
         let paths = paths_of(container);
         let renewed = blocking(move || {
@@ -181,12 +187,12 @@ impl Mounts {
             let removed = entries(&directory).and_then(|mut all| all.try_for_each(each));
             match removed.and_then(|()| fs::remove_dir(&directory)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    Err(format!("cannot remove what is mounted in {}: {error}", directory.display()))
+                    Err(MountError::Unmount { path: directory, source: error })
                 }
                 Ok(()) | Err(_) => Ok(()),
             }
         });
-        removed.await.map_err(|why| RuntimeError::new(RuntimeErrorKind::Unavailable, why))
+        removed.await.map_err(|why| RuntimeError::new(RuntimeErrorKind::Unavailable, why.to_string()))
     }
 }
 
@@ -213,18 +219,18 @@ fn place_of_volume(directory: &Path, name: &str) -> PathBuf {
     directory.join("volumes").join(name)
 }
 
-fn mount_once(path: &Path, place: &Path) -> Result<(), String> {
-    if staging::is_mounted(place) { Ok(()) } else { staging::stage(path, place, true) }
+fn mount_once(path: &Path, place: &Path) -> Result<(), MountError> {
+    if staging::is_mounted(place) { Ok(()) } else { Ok(staging::stage(path, place, true)?) }
 }
 
-fn mount_anew(path: &Path, place: &Path) -> Result<(), String> {
-    staging::unstage(place).map_err(|error| format!("cannot unmount {}: {error}", place.display()))?;
-    staging::stage(path, place, true)
+fn mount_anew(path: &Path, place: &Path) -> Result<(), MountError> {
+    staging::unstage(place).map_err(|source| MountError::Unmount { path: place.to_owned(), source })?;
+    Ok(staging::stage(path, place, true)?)
 }
 
 /// Whether we may mount at all. Answers with the directory as it really is.
-fn try_out(directory: &Path) -> Result<PathBuf, String> {
-    let failed = |error: io::Error| error.to_string();
+fn try_out(directory: &Path) -> Result<PathBuf, MountError> {
+    let failed = |source: io::Error| MountError::Directory { path: directory.to_owned(), source };
     fs::create_dir_all(directory).map_err(failed)?;
     let directory = directory.canonicalize().map_err(failed)?;
     // Several agents may begin at once.
@@ -240,7 +246,7 @@ fn entries(directory: &Path) -> io::Result<impl Iterator<Item = PathBuf> + use<>
 }
 
 async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.to_string()))
+    work: impl FnOnce() -> Result<T, MountError> + Send + 'static,
+) -> Result<T, MountError> {
+    tokio::task::spawn_blocking(work).await?
 }

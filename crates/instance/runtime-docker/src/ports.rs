@@ -9,8 +9,6 @@ use barque_runtime::{
 };
 use parking_lot::Mutex;
 
-use super::engine::Engine;
-
 /// Ports of containers that the Engine has made and not started: it takes them only then.
 #[derive(Debug, Default)]
 pub(super) struct Claims(Mutex<BTreeMap<ContainerId, Vec<PortMapping>>>);
@@ -26,11 +24,14 @@ impl Claims {
 }
 
 /// Gives a port of the host to each mapping for which the Engine would find none.
-pub(super) fn choose(engine: &Engine, spec: &mut ContainerSpec) -> Result<(), RuntimeError> {
-    let range = engine.config.dynamic_ports;
+pub(super) fn choose(
+    claims: &Claims,
+    range: Option<(u16, u16)>,
+    spec: &mut ContainerSpec,
+) -> Result<(), RuntimeError> {
     let is_ours = |port: &&mut PortMapping| port.host_port == 0 && (port.port_count > 1 || range.is_some());
     let (first, last) = range.unwrap_or_else(dynamic_range);
-    let mut claims = engine.claims.0.lock();
+    let mut claims = claims.0.lock();
     let mut chosen: Vec<PortMapping> = Vec::new();
     for port in spec.port_mappings.iter_mut().filter(is_ours) {
         let is_claimed = |number: u16| {

@@ -5,19 +5,21 @@ use barque_host::cgroup::{self, CPU_PERIOD_US, Limits};
 use barque_runtime::TaskKey;
 use tokio::process::Command;
 
+use super::error::TaskCgroupError;
+
 const MANAGER: [&str; 3] =
     ["org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"];
 /// What `StartTransientUnit` takes: a name, what becomes of jobs in its way, properties, and other units.
 const UNIT_SIGNATURE: &str = "ssa(sv)a(sa(sv))";
 
 /// Whether systemd answers here.
-pub(super) async fn are_made() -> Result<(), String> {
+pub(super) async fn are_made() -> Result<(), TaskCgroupError> {
     let [service, object, interface] = MANAGER;
     run("busctl", ["get-property", service, object, interface, "Version"].map(str::to_owned)).await
 }
 
 /// Makes the slice of a task with its limits, if it is not there. Its name, for the containers.
-pub(super) async fn provide(task: &TaskKey, limits: &Limits) -> Result<String, String> {
+pub(super) async fn provide(task: &TaskKey, limits: &Limits) -> Result<String, TaskCgroupError> {
     let name = name(task);
     if is_active(&name).await {
         return Ok(name);
@@ -35,7 +37,7 @@ pub(super) async fn remove(task: &TaskKey) {
     if is_active(&name).await
         && let Err(why) = run("systemctl", ["stop".to_owned(), name]).await
     {
-        tracing::warn!(task = task.0, why, "the slice of an ended task stays: it is empty, and costs little");
+        tracing::warn!(task = task.0, %why, "the slice of an ended task stays: it is empty, and costs little");
     }
 }
 
@@ -72,11 +74,18 @@ fn start(name: &str, limits: &Limits) -> Vec<String> {
     call
 }
 
-async fn run(program: &str, arguments: impl IntoIterator<Item = String>) -> Result<(), String> {
+async fn run(
+    program: &'static str,
+    arguments: impl IntoIterator<Item = String>,
+) -> Result<(), TaskCgroupError> {
     let output = Command::new(program).args(arguments).kill_on_drop(true).output().await;
-    let output = output.map_err(|error| format!("cannot run {program}: {error}"))?;
+    let output = output.map_err(|source| TaskCgroupError::Spawn { program, source })?;
     let said = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("{program}: {}", said.trim())) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(TaskCgroupError::Command { program, stderr: said.trim().to_owned() })
+    }
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub(super) async fn make(
             if is_there(engine, &name).await? {
                 continue;
             }
-            let message = format!("there is no volume {name} on this machine, and autoprovision is off");
+            let message = format!("the volume {name} does not exist on this host, and autoprovision is off");
             return Err(RuntimeError::new(KIND, message));
         }
         let mut labels: HashMap<String, String> = volume.labels.clone().into_iter().collect();

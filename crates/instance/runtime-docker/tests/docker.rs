@@ -294,13 +294,15 @@ async fn an_engine_that_hangs_is_a_timeout() {
 async fn a_missing_engine_is_said_in_words() {
     let directory = tempfile::tempdir().expect("directory");
     let missing = config(&directory.path().join("none.sock"), "none", directory.path());
-    let reason = DockerRuntime::probe(&missing).await.expect_err("there is none");
+    let reason = DockerRuntime::probe(&missing).await.expect_err("there is none").to_string();
     assert!(reason.starts_with("there is no Docker socket at "), "{reason}");
 
     let dead = directory.path().join("dead.sock");
     drop(UnixListener::bind(&dead).expect("bind"));
-    let reason =
-        DockerRuntime::probe(&config(&dead, "dead", directory.path())).await.expect_err("nobody listens");
+    let reason = DockerRuntime::probe(&config(&dead, "dead", directory.path()))
+        .await
+        .expect_err("nobody listens")
+        .to_string();
     assert!(reason.contains("Connection refused"), "{reason}");
 }
 

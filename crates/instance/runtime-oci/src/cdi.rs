@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use barque_runtime::{Device, Gpu};
 use serde::{Deserialize, Serialize};
 
+use super::error::CreateError;
+
 /// Where specifications lie. What the later directory says counts more.
 pub(super) const DIRECTORIES: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];
 /// How the kinds of devices end that are GPUs: `nvidia.com/gpu`.
@@ -98,7 +100,7 @@ pub(super) fn has_gpus(directories: &[PathBuf]) -> bool {
 ///
 /// # Errors
 /// In words: which of them nobody describes, and what to do about that.
-pub(super) fn edits(directories: &[PathBuf], gpus: &[Gpu]) -> Result<Edits, String> {
+pub(super) fn edits(directories: &[PathBuf], gpus: &[Gpu]) -> Result<Edits, CreateError> {
     let mut all = Edits::default();
     if gpus.is_empty() {
         return Ok(all);
@@ -107,14 +109,9 @@ pub(super) fn edits(directories: &[PathBuf], gpus: &[Gpu]) -> Result<Edits, Stri
     let mut used = Vec::new();
     for gpu in gpus {
         let described = specifications.iter().enumerate().find_map(|(at, it)| Some((at, it.device(gpu)?)));
-        let (at, device) = described.ok_or_else(|| {
-            let places: Vec<String> = directories.iter().map(|path| path.display().to_string()).collect();
-            format!(
-                "no CDI specification in {} tells of the GPU {}: for those of NVIDIA, `nvidia-ctk cdi generate \
-                 --output=/etc/cdi/nvidia.yaml` writes one",
-                places.join(" or "),
-                gpu.id
-            )
+        let (at, device) = described.ok_or_else(|| CreateError::UnknownGpu {
+            gpu: gpu.id.clone(),
+            directories: directories.iter().map(|path| path.display().to_string()).collect(),
         })?;
         if !used.contains(&at) {
             used.push(at);
@@ -174,7 +171,7 @@ fn read(directories: &[PathBuf]) -> Vec<Specification> {
                 Some(Ok(specification)) if specification.kind.ends_with(CLASS) => found.push(specification),
                 Some(Ok(_)) | None => {}
                 Some(Err(error)) => {
-                    tracing::warn!(file = %file.display(), error, "a CDI specification is not understood");
+                    tracing::warn!(file = %file.display(), %error, "a CDI specification is not understood");
                 }
             }
         }
@@ -182,15 +179,24 @@ fn read(directories: &[PathBuf]) -> Vec<Specification> {
     found
 }
 
+/// The reason that a specification file is ignored.
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error("failed to read the file: {0}")]
+    Read(#[source] std::io::Error),
+    #[error("failed to parse the file: {0}")]
+    Syntax(#[source] Box<serde_saphyr::Error>),
+}
+
 /// `None` if it is no specification.
-fn parse(file: &Path) -> Option<Result<Specification, String>> {
+fn parse(file: &Path) -> Option<Result<Specification, ParseError>> {
     let kind = file.extension()?.to_str()?;
     if !matches!(kind, "json" | "yaml") {
         return None;
     }
-    let text = fs::read_to_string(file).map_err(|err| err.to_string());
+    let text = fs::read_to_string(file).map_err(ParseError::Read);
     // JSON is YAML as well.
-    Some(text.and_then(|text| serde_saphyr::from_str(&text).map_err(|err| err.to_string())))
+    Some(text.and_then(|text| serde_saphyr::from_str(&text).map_err(|err| ParseError::Syntax(Box::new(err)))))
 }
 
 #[cfg(test)]
@@ -257,7 +263,7 @@ containerEdits:
                 let hooks = edits.hooks.iter().map(|it| format!("{} {}\n", it.hook_name, it.args.join(" ")));
                 devices.chain(mounts).chain(hooks).chain(edits.env).collect()
             }
-            Err(why) => why.replace(&place[0].display().to_string(), "DIR"),
+            Err(why) => why.to_string().replace(&place[0].display().to_string(), "DIR"),
         };
         expect.assert_eq(&text);
     }
@@ -291,7 +297,7 @@ containerEdits:
         check(
             &[("GPU-1", "/dev/nvidia7")],
             expect![
-                "no CDI specification in DIR tells of the GPU GPU-1: for those of NVIDIA, `nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` writes one"
+                "no CDI specification in DIR describes the GPU GPU-1; for NVIDIA GPUs, run `nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml`"
             ],
         );
     }

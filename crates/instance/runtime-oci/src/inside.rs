@@ -15,6 +15,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use rustix::fs::{Mode, OFlags};
 use tokio::net::TcpStream;
 
+use super::error::NotRunning;
 use super::machine::Machine;
 use super::process::ProcessIdentity;
 use super::shim::{DIAL, EXIT_REFUSED};
@@ -90,14 +91,14 @@ async fn connect_without_root(
 
 /// The root directory that the container began with, and all that is mounted below.
 async fn root(machine: &Machine, id: &ContainerId) -> Result<OwnedFd, FilesError> {
-    let first = first_process(machine, id).map_err(FilesError::Refused)?;
+    let first = first_process(machine, id).map_err(|error| FilesError::Refused(error.to_string()))?;
     let pid = first.pid;
     let opened = tokio::task::spawn_blocking(move || {
         // Without root no other namespace can be entered. A process that has changed its root directory shows its own.
         if is_rootless() { open(&format!("/proc/{pid}/root")) } else { root_of_mounts(pid) }
     });
     let root = opened.await.unwrap_or_else(|error| Err(io::Error::other(error)));
-    check(&first, id).map_err(FilesError::Refused)?;
+    check(&first, id).map_err(|error| FilesError::Refused(error.to_string()))?;
     root.map_err(|error| {
         FilesError::Refused(format!("the files of container {} are closed: {error}", id.name))
     })
@@ -122,16 +123,16 @@ fn open(directory: &str) -> io::Result<OwnedFd> {
 }
 
 /// The first process of a running container.
-fn first_process(machine: &Machine, id: &ContainerId) -> Result<ProcessIdentity, String> {
+fn first_process(machine: &Machine, id: &ContainerId) -> Result<ProcessIdentity, NotRunning> {
     let dir = machine.container_dir(id);
     let is_started = machine.container_record(id).is_some() && dir.started().exists();
     let first = layout::read_json::<ProcessIdentity>(&dir.init()).filter(|_| is_started);
-    let first = first.ok_or_else(|| format!("container {} does not run", id.name))?;
+    let first = first.ok_or_else(|| NotRunning { container: id.name.clone() })?;
     check(&first, id)?;
     Ok(first)
 }
 
 /// What was opened by the number of a process was its own if it still runs.
-fn check(first: &ProcessIdentity, id: &ContainerId) -> Result<(), String> {
-    if first.is_alive() { Ok(()) } else { Err(format!("container {} does not run", id.name)) }
+fn check(first: &ProcessIdentity, id: &ContainerId) -> Result<(), NotRunning> {
+    if first.is_alive() { Ok(()) } else { Err(NotRunning { container: id.name.clone() }) }
 }

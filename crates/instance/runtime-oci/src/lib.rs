@@ -39,13 +39,14 @@
 //! out without root. `deploy/ISOLATION.md` describes how containers are confined.
 //!
 //! Map: [`OciConfig`], [`OciRuntime`], [`probe`]; `machine` what the runtime knows; `volumes` and `names` what containers have of each other; `shim` the process, `zygote` who forks it; `protocol` what the two say; `layout` what is on
-//! disk; `network`, `cgroup`, `process` the kernel's side; `prepare` how a request is decided; `cdi` what comes with GPUs; `recovery` containers without a shim, `orphans` shims without a directory; `images` the clean-up; `inside` files and ports of running containers.
+//! disk; `process` the kernel's side; `prepare` how a request is decided; `cdi` what comes with GPUs; `recovery` containers without a shim, `orphans` shims without a directory; `images` the clean-up; `inside` files and ports of running containers.
 
 mod cdi;
 
 mod client;
 mod config;
 mod descriptor;
+mod error;
 mod etc_files;
 mod exec;
 mod images;
@@ -69,8 +70,9 @@ mod zygote;
 
 pub use config::OciConfig;
 
+pub use logfile::Rotation;
 pub use orphans::orphaned_tasks;
-pub use probe::{Support, probe};
+pub use probe::{ProbeError, Support, probe};
 
 pub use runtime::OciRuntime;
 

@@ -26,6 +26,7 @@ use tokio_util::task::TaskTracker;
 
 use super::client::{self, ShimClient};
 use super::config::OciConfig;
+use super::error::ConnectError;
 use super::layout::{
     self, ContainerDir, ContainerRecord, ExitRecord, Network, Port, StartedRecord, TaskDir, TaskRecord,
 };
@@ -274,7 +275,7 @@ impl Machine {
         };
         let hostname = hostname(spec, network, &runtime_id);
         etc_files::write_etc(&dir, network, &hostname, ip).map_err(unavailable)?;
-        let linked = self.linked(spec).map_err(|err| cannot(&err))?;
+        let linked = names::linked(spec, |id| self.container_record(id)).map_err(|err| cannot(&err))?;
         let asks_agent = task.ways(network).has_names && self.doors.are_served();
         names::write(&dir, &spec.names, &linked, asks_agent).map_err(unavailable)?;
         let mut spec = spec.clone();
@@ -310,17 +311,17 @@ impl Machine {
         id: &ContainerId,
         record: &ContainerRecord,
         pid: u32,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConnectError> {
         if record.network != Network::Task {
-            return self.bridge.connect(pid, &record.runtime_id, record.ip).await;
+            return Ok(self.bridge.connect(pid, &record.runtime_id, record.ip).await?);
         }
         let task: Option<TaskRecord> = layout::read_json(&self.task_dir(&id.task).record());
         let (networks, attachment) = self
             .task_networks
             .as_ref()
             .zip(task.and_then(TaskRecord::attachment))
-            .ok_or("nobody chose an address for the task")?;
-        networks.connect(&id.task, attachment, pid).await
+            .ok_or(ConnectError::NoAddress)?;
+        Ok(networks.connect(&id.task, attachment, pid).await?)
     }
 
     /// Ends what a container held outside of its directory.

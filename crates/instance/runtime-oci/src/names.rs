@@ -7,8 +7,8 @@ use std::net::Ipv4Addr;
 
 use barque_runtime::{ContainerId, ContainerSpec, NameSettings, resolv_conf};
 
+use super::error::CreateError;
 use super::layout::{ContainerDir, ContainerRecord};
-use super::machine::Machine;
 
 /// Another container that is found by name.
 #[derive(Debug, Clone)]
@@ -18,23 +18,23 @@ pub(super) struct Linked {
     ip: Ipv4Addr,
 }
 
-impl Machine {
-    /// The containers that one is linked to.
-    ///
-    /// # Errors
-    /// In words: which one has no address.
-    pub(super) fn linked(&self, spec: &ContainerSpec) -> Result<Vec<Linked>, String> {
-        let find = |link: &barque_runtime::Link| {
-            let other = ContainerId { task: spec.id.task.clone(), name: link.container.clone() };
-            let record = self.container_record(&other);
-            let ip = record.as_ref().and_then(|record| record.ip);
-            let (record, ip) = record
-                .zip(ip)
-                .ok_or_else(|| format!("the container {} has no address to link to", link.container))?;
-            Ok(Linked { alias: link.alias.clone(), record, ip })
-        };
-        spec.names.links.iter().map(find).collect()
-    }
+/// The containers that one is linked to.
+///
+/// # Errors
+/// In words: which one has no address.
+pub(super) fn linked(
+    spec: &ContainerSpec,
+    record_of: impl Fn(&ContainerId) -> Option<ContainerRecord>,
+) -> Result<Vec<Linked>, CreateError> {
+    let find = |link: &barque_runtime::Link| {
+        let other = ContainerId { task: spec.id.task.clone(), name: link.container.clone() };
+        let record = record_of(&other);
+        let ip = record.as_ref().and_then(|record| record.ip);
+        let (record, ip) =
+            record.zip(ip).ok_or_else(|| CreateError::LinkWithoutAddress(link.container.clone()))?;
+        Ok(Linked { alias: link.alias.clone(), record, ip })
+    };
+    spec.names.links.iter().map(find).collect()
 }
 
 /// Puts names and servers into a container's `/etc/hosts` and `/etc/resolv.conf`. One that `asks_agent` asks there first, unless

@@ -1,10 +1,11 @@
 //! Finds and ends tasks whose directory is gone.
 //!
 //! Shims and containers outlive the deletion of the agent's data directory. Without their records they cannot be adopted, but each
-//! shim still names its task directory on its command line. That path tells the tasks of this runtime from those of other agents.
+//! shim names its task directory, or the directory of all tasks, on its command line. That path distinguishes the tasks of this
+//! runtime from those of other agents.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -15,8 +16,8 @@ use barque_host::cgroup::{self, Setup};
 use barque_runtime::is_plain_name;
 
 use super::layout::TaskDir;
-use super::process::ProcessIdentity;
-use super::shim::TASK_DIR;
+use super::process::{self, ProcessIdentity};
+use super::shim::{TASK_DIR, ZYGOTE};
 
 /// How long killed processes may take to release their ports.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +52,7 @@ pub(super) fn remove(root: &Path, setup: &Setup, cgroup_parent: &str) {
 fn find(root: &Path) -> BTreeMap<String, BTreeSet<u32>> {
     let tasks = root.join("tasks");
     let mut found: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
-    for pid in pids() {
+    for pid in process::all().map(|stat| stat.pid.cast_unsigned()) {
         if let Some(task) = task_of(pid, &tasks).filter(|task| is_orphan(pid, &TaskDir(tasks.join(task)))) {
             found.entry(task).or_default().insert(pid);
         }
@@ -59,13 +60,28 @@ fn find(root: &Path) -> BTreeMap<String, BTreeSet<u32>> {
     found
 }
 
-/// The task below `tasks` that a process names on its command line.
+/// The task below `tasks` whose shim a process is.
 fn task_of(pid: u32, tasks: &Path) -> Option<String> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let mut words = line.split(|byte| *byte == 0).skip_while(|word| *word != TASK_DIR.as_bytes());
-    let dir = Path::new(OsStr::from_bytes(words.nth(1)?));
+    let argument = |flag: &str| {
+        let word = line.split(|byte| *byte == 0).skip_while(|word| *word != flag.as_bytes()).nth(1)?;
+        Some(Path::new(OsStr::from_bytes(word)))
+    };
+    let dir = match argument(TASK_DIR) {
+        Some(dir) => dir.to_owned(),
+        None => argument(ZYGOTE)?.join(task_of_log(pid)?),
+    };
     let task = dir.file_name()?.to_str().filter(|name| is_plain_name(name))?;
     (dir.parent() == Some(tasks)).then(|| task.to_owned())
+}
+
+/// A forked shim has the command line of its zygote, but its standard error is the log in its task directory. The kernel still
+/// reports that path after the file is deleted, with the suffix ` (deleted)`.
+fn task_of_log(pid: u32) -> Option<OsString> {
+    let log = fs::read_link(format!("/proc/{pid}/fd/2")).ok()?;
+    let task = TaskDir(log.parent()?.to_owned());
+    let is_shim_log = log.as_os_str().as_bytes().starts_with(task.shim_log().as_os_str().as_bytes());
+    task.0.file_name().filter(|_| is_shim_log).map(OsStr::to_owned)
 }
 
 fn is_orphan(pid: u32, task: &TaskDir) -> bool {
@@ -77,7 +93,8 @@ fn is_orphan(pid: u32, task: &TaskDir) -> bool {
     let as_seen_by_shim =
         Path::new(&format!("/proc/{pid}/root")).join(record.strip_prefix("/").unwrap_or(&record));
     is_gone(&record)
-        && status_field(pid, "Uid:") == Some(rustix::process::getuid().as_raw())
+        && process::open(pid).and_then(|process| process.status().ok()).map(|status| status.ruid)
+            == Some(rustix::process::getuid().as_raw())
         && pid_namespace(&pid.to_string()) == pid_namespace("self")
         && is_gone(&as_seen_by_shim)
 }
@@ -85,7 +102,7 @@ fn is_orphan(pid: u32, task: &TaskDir) -> bool {
 /// Without root there are no control groups, so containers are found through their parents.
 fn with_descendants(mut family: BTreeSet<u32>) -> Vec<ProcessIdentity> {
     let parents: Vec<(u32, u32)> =
-        pids().filter_map(|pid| Some((pid, status_field(pid, "PPid:")?))).collect();
+        process::all().map(|stat| (stat.pid.cast_unsigned(), stat.ppid.cast_unsigned())).collect();
     loop {
         let count = family.len();
         for (pid, parent) in &parents {
@@ -97,16 +114,4 @@ fn with_descendants(mut family: BTreeSet<u32>) -> Vec<ProcessIdentity> {
             return family.into_iter().filter_map(ProcessIdentity::of).collect();
         }
     }
-}
-
-fn pids() -> impl Iterator<Item = u32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-}
-
-/// The first number of a line of `/proc/<pid>/status`.
-fn status_field(pid: u32, name: &str) -> Option<u32> {
-    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
-    let status = String::from_utf8_lossy(&status);
-    status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }

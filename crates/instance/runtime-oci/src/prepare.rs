@@ -8,6 +8,7 @@ use barque_runtime::{ContainerSpec, LogSettings, parse_bytes};
 
 use super::cdi::{self, DeviceNode};
 use super::config::OciConfig;
+use super::error::CreateError;
 use super::layout::{ContainerRecord, Network, Port};
 use super::protocol::CreateContainer;
 use crate::logfile::Rotation;
@@ -23,11 +24,11 @@ pub(super) fn container(
     spec: &ContainerSpec,
     record: ContainerRecord,
     hostname: String,
-) -> Result<CreateContainer, String> {
+) -> Result<CreateContainer, CreateError> {
     let defaults = &image.config.config;
     let args = args(spec, defaults);
     if args.first().is_none_or(String::is_empty) {
-        return Err("neither the task definition nor the image names a command".to_owned());
+        return Err(CreateError::NoCommand);
     }
     let first_set = |ours: &str, theirs: &str, otherwise: &str| {
         let set = [ours, theirs].into_iter().find(|text| !text.is_empty());
@@ -78,19 +79,19 @@ pub(super) fn container(
 }
 
 /// Log files as the container wants them: `max-size` and `max-file` of Docker's `json-file`.
-fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, String> {
+fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, CreateError> {
     if !matches!(logs.driver.as_str(), "" | "json-file") {
-        return Err(format!("this runtime has no log driver {}", logs.driver));
+        return Err(CreateError::UnsupportedLogDriver(logs.driver.clone()));
     }
     rotation.keeps_undelivered = logs.waits_for_delivery;
     for (name, value) in &logs.options {
-        let wrong = || format!("\"{value}\" is nothing for the log option {name}");
+        let wrong = || CreateError::InvalidLogOption { name: name.clone(), value: value.clone() };
         match name.as_str() {
             "max-size" => rotation.segment_bytes = parse_bytes(value).ok_or_else(wrong)?,
             "max-file" => {
                 rotation.segments = value.parse().ok().filter(|count| *count > 0).ok_or_else(wrong)?;
             }
-            _ => return Err(format!("this runtime does not know the log option {name}")),
+            _ => return Err(CreateError::UnsupportedLogOption(name.clone())),
         }
     }
     Ok(rotation)

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 
+use barque_host::CgroupError;
 use barque_host::cgroup::Setup;
 use barque_host::network::masquerades;
 use barque_host::privileges::is_rootless;
@@ -24,6 +25,41 @@ pub struct Support {
     pub warnings: Vec<String>,
 }
 
+/// The reason that the `oci` runtime, or one of its features, cannot work on this host.
+#[derive(Debug, thiserror::Error)]
+pub enum ProbeError {
+    /// The host's cgroups are unusable.
+    #[error(transparent)]
+    Cgroup(#[from] CgroupError),
+    /// The probe's test cgroup cannot be removed.
+    #[error("failed to remove the test cgroup: {0}")]
+    RemoveCgroup(#[source] io::Error),
+    /// The probe's thread or process could not start, or panicked.
+    #[error("failed to run the probe: {0}")]
+    Run(#[source] io::Error),
+    /// The binary's `main` does not call `shim_main`.
+    #[error("this binary does not pass `oci-shim` to shim_main")]
+    NoShimCommand,
+    /// The rootless probe failed; `stderr` is its error output.
+    #[error("not running as root, and rootless containers are unavailable: {stderr}")]
+    Rootless { stderr: String },
+    /// `unshare` failed.
+    #[error("failed to create namespaces: {0}")]
+    Namespaces(#[source] Errno),
+    /// `pivot_root` would fail, because `/` is not a mount point.
+    #[error(
+        "the root directory is not a mount point, as in a plain chroot; bind-mount the chroot's directory onto itself \
+         before entering it"
+    )]
+    RootNotMountPoint,
+    /// The process may not change mounts.
+    #[error("failed to change mount propagation: {0}")]
+    Mount(#[source] Errno),
+    /// The kernel cannot mount overlayfs.
+    #[error("failed to mount overlayfs: {0}")]
+    Overlay(#[source] io::Error),
+}
+
 /// Tries what containers need: namespaces, an overlay mount, control groups. Leaves nothing behind.
 ///
 /// Without root it runs this very program with the words `oci-shim --probe`, for only a process of one thread can enter
@@ -31,14 +67,15 @@ pub struct Support {
 ///
 /// # Errors
 /// For people: why it cannot work here.
-pub fn probe() -> Result<Support, String> {
+pub fn probe() -> Result<Support, ProbeError> {
     if is_rootless() {
         return probe_rootless();
     }
     let setup = Setup::detect()?;
     // The thread's namespaces are its own and end with it.
     let tried = std::thread::Builder::new().name("probe".to_owned()).spawn(try_namespaces);
-    tried.map_err(|err| err.to_string())?.join().unwrap_or_else(|_| Err("the trial panicked".to_owned()))?;
+    let joined = tried.and_then(|thread| thread.join().map_err(|_| io::Error::other("a thread panicked")));
+    joined.map_err(ProbeError::Run)??;
     let mut warnings = Vec::new();
     for (controller, consequence) in [
         ("memory", "containers have no memory limit"),
@@ -63,15 +100,15 @@ pub fn probe() -> Result<Support, String> {
 /// Set for the program that is run to try: it must not try again itself.
 const TRYING: &str = "BARQUE_OCI_PROBE";
 
-fn probe_rootless() -> Result<Support, String> {
+fn probe_rootless() -> Result<Support, ProbeError> {
     if std::env::var_os(TRYING).is_some() {
-        return Err("this program does not hand `oci-shim` to shim_main".to_owned());
+        return Err(ProbeError::NoShimCommand);
     }
     let trial = Command::new("/proc/self/exe").args(["oci-shim", PROBE]).env(TRYING, "1").output();
-    let trial = trial.map_err(|err| format!("cannot run this program again: {err}"))?;
+    let trial = trial.map_err(ProbeError::Run)?;
     if !trial.status.success() {
         let reason = String::from_utf8_lossy(&trial.stderr).trim().to_owned();
-        return Err(format!("not as root, and not without: {reason}"));
+        return Err(ProbeError::Rootless { stderr: reason });
     }
     let warnings = [
         "limits on CPU and memory are not enforced: control groups are root's",
@@ -85,25 +122,21 @@ fn probe_rootless() -> Result<Support, String> {
     })
 }
 
-fn try_namespaces() -> Result<(), String> {
+fn try_namespaces() -> Result<(), ProbeError> {
     let flags = CloneFlags::CLONE_FS
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
-    unshare(flags).map_err(|err| format!("this machine does not let us make namespaces: {err}"))?;
+    unshare(flags).map_err(ProbeError::Namespaces)?;
     let is_private =
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_PRIVATE | MsFlags::MS_REC, None::<&str>);
     // Only a mount point can change how mounts spread, and only into one can a container's root be moved.
     if is_private == Err(Errno::EINVAL) {
-        return Err(
-            "the root directory is no mount point, as in a plain chroot: bind-mount the chroot's directory \
-                    onto itself before entering it"
-                .to_owned(),
-        );
+        return Err(ProbeError::RootNotMountPoint);
     }
-    is_private.map_err(|err| format!("this machine does not let us mount: {err}"))?;
-    let failed = |err: io::Error| format!("no overlayfs: {err}");
+    is_private.map_err(ProbeError::Mount)?;
+
     let base = std::env::temp_dir().join(format!("barque-probe-{:016x}", rand::random::<u64>()));
     let [lower, upper, work, merged] = ["lower", "upper", "work", "merged"].map(|name| base.join(name));
     let result =
@@ -121,15 +154,15 @@ fn try_namespaces() -> Result<(), String> {
         });
     let _ = nix::mount::umount2(&base, nix::mount::MntFlags::MNT_DETACH);
     let _ = fs::remove_dir_all(&base);
-    result.map_err(failed)
+    result.map_err(ProbeError::Overlay)
 }
 
-fn try_controller(setup: &Setup, controller: &str) -> Result<(), String> {
+fn try_controller(setup: &Setup, controller: &'static str) -> Result<(), ProbeError> {
     if !setup.has(controller) {
-        return Err(format!("there is no control group controller {controller}"));
+        return Err(CgroupError::MissingController(controller).into());
     }
     let group = format!("/barque-probe-{:016x}", rand::random::<u64>());
-    let dir = setup.dir(controller, &group).ok_or_else(|| format!("no controller {controller}"))?;
-    fs::create_dir(&dir).map_err(|err| format!("cannot make a control group: {err}"))?;
-    fs::remove_dir(&dir).map_err(|err| format!("cannot remove a control group: {err}"))
+    let dir = setup.dir(controller, &group).ok_or(CgroupError::MissingController(controller))?;
+    fs::create_dir(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
+    fs::remove_dir(&dir).map_err(ProbeError::RemoveCgroup)
 }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::LazyLock;
 
+use procfs::process::{Process, Stat};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
@@ -55,50 +56,28 @@ impl ProcessIdentity {
 
 /// The processes whose parent is this one, zombies included.
 pub(crate) fn children() -> Vec<Pid> {
-    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
-    let me = std::process::id().to_string();
-    entries
-        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok())
-        .filter(|pid| {
-            let text = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            fields(&text).and_then(|fields| fields.get(1).copied()) == Some(me.as_str())
-        })
-        .filter_map(Pid::from_raw)
-        .collect()
+    let me = std::process::id().cast_signed();
+    all().filter(|stat| stat.ppid == me).filter_map(|stat| Pid::from_raw(stat.pid)).collect()
+}
+
+/// The status of every process. Processes that exit during the scan are skipped.
+pub(crate) fn all() -> impl Iterator<Item = Stat> {
+    procfs::process::all_processes().into_iter().flatten().filter_map(|process| process.ok()?.stat().ok())
+}
+
+/// Opens the `/proc` directory of a process, if the process exists.
+pub(crate) fn open(pid: u32) -> Option<Process> {
+    Process::new(pid.try_into().ok()?).ok()
 }
 
 /// State letter and start time of `/proc/<pid>/stat`.
 fn stat(pid: u32) -> Option<(char, u64)> {
-    parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
-}
-
-/// Where the command line of this process ends in its memory (`arg_end` in `proc_pid_stat(5)`).
-pub(super) fn end_of_command_line() -> Option<u64> {
-    fields(&fs::read_to_string("/proc/self/stat").ok()?)?.get(46)?.parse().ok()
-}
-
-fn parse_stat(text: &str) -> Option<(char, u64)> {
-    let fields = fields(text)?;
-    Some((fields.first()?.chars().next()?, fields.get(19)?.parse().ok()?))
-}
-
-/// What comes after the name, which is in parentheses and may hold anything, parentheses too.
-fn fields(text: &str) -> Option<Vec<&str>> {
-    Some(text.get(text.rfind(')')? + 1..)?.split_whitespace().collect())
+    open(pid)?.stat().ok().map(|stat| (stat.state, stat.starttime))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_do_not_confuse_the_parser() {
-        let rest = "S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20";
-        for name in ["sh", "a b", "x) Z 1 (y", "))"] {
-            assert_eq!(parse_stat(&format!("42 ({name}) {rest}")), Some(('S', 4711)), "{name}");
-        }
-        assert_eq!(parse_stat("nonsense"), None);
-    }
 
     #[test]
     fn an_id_of_another_time_is_another_process() {

@@ -12,7 +12,7 @@ use barque_files::{Archive, FileStat, FilesError};
 use barque_host::cgroup::{self, Limits, Setup};
 use barque_host::door::Doors;
 use barque_host::network::{Attachment, Bridge, TaskNetworks};
-use barque_host::privileges::is_rootless;
+use barque_host::privileges::{holds_every_capability, is_rootless};
 use barque_host::stats;
 use barque_image::{ImageError, ImageStore};
 use barque_runtime::{
@@ -129,7 +129,7 @@ impl Runtime for OciRuntime {
             all.retain(|name| *name != ability::barque("devices"));
         }
         let further = [
-            (is_root && super::shim::holds_every_capability("self"), ability::PRIVILEGED.to_owned()),
+            (is_root && holds_every_capability("self"), ability::PRIVILEGED.to_owned()),
             (is_root, ability::SHARED_NAMESPACES.to_owned()),
             (is_root, ability::TASK_INTERFACE.to_owned()),
             (

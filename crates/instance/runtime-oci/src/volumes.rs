@@ -7,6 +7,7 @@ use barque_runtime::{
     ContainerId, ContainerSpec, MountSource, Volume, VolumeScope, VolumesFrom, is_plain_name,
 };
 
+use super::error::CreateError;
 use super::layout::{self, Mounted, TaskDir};
 use super::machine::Machine;
 
@@ -23,7 +24,7 @@ impl Machine {
         &self,
         spec: &ContainerSpec,
         declared: impl Iterator<Item = String>,
-    ) -> Result<Vec<Mounted>, String> {
+    ) -> Result<Vec<Mounted>, CreateError> {
         let task = self.task_dir(&spec.id.task);
         let mut volumes: Vec<Mounted> = Vec::new();
         for mount in &spec.mounts {
@@ -50,7 +51,8 @@ impl Machine {
             }
             // No name of a task definition has such a letter.
             let place = task.volume(&format!("~{}~{number}", spec.id.name));
-            fs::create_dir_all(&place).map_err(|err| format!("cannot make a volume: {err}"))?;
+            fs::create_dir_all(&place)
+                .map_err(|source| CreateError::CreateVolume { name: path.clone(), source })?;
             add(&mut volumes, place, &path, false, false);
         }
         for (number, volume) in volumes.iter_mut().enumerate() {
@@ -59,26 +61,24 @@ impl Machine {
         Ok(volumes)
     }
 
-    fn volumes_of(&self, spec: &ContainerSpec, from: &VolumesFrom) -> Result<Vec<Mounted>, String> {
+    fn volumes_of(&self, spec: &ContainerSpec, from: &VolumesFrom) -> Result<Vec<Mounted>, CreateError> {
         let other = ContainerId { task: spec.id.task.clone(), name: from.container.clone() };
         let record = self.container_record(&other);
-        record.map(|record| record.volumes).ok_or_else(|| {
-            format!("the container {}, whose volumes it should have, is not there", from.container)
-        })
+        record
+            .map(|record| record.volumes)
+            .ok_or_else(|| CreateError::MissingSourceContainer(from.container.clone()))
     }
 
     /// Where a volume is, made if that is asked for.
-    fn volume(&self, task: &TaskDir, volume: &Volume) -> Result<PathBuf, String> {
+    fn volume(&self, task: &TaskDir, volume: &Volume) -> Result<PathBuf, CreateError> {
         let name = &volume.name;
         if !is_plain_name(name) {
-            return Err(format!("\"{name}\" is no name of a volume"));
+            return Err(CreateError::InvalidVolumeName(name.clone()));
         }
         if !matches!(volume.driver.as_str(), "" | LOCAL) || !volume.options.is_empty() {
-            return Err(format!(
-                "the volume {name} needs a driver of Docker: this runtime has plain local ones only"
-            ));
+            return Err(CreateError::UnsupportedVolumeDriver(name.clone()));
         }
-        let failed = |err: std::io::Error| format!("cannot make the volume {name}: {err}");
+        let failed = |source| CreateError::CreateVolume { name: name.clone(), source };
         let VolumeScope::Shared { autoprovision } = volume.scope else {
             let place = task.volume(name);
             fs::create_dir_all(&place).map_err(failed)?;
@@ -88,7 +88,7 @@ impl Machine {
         let data = volume_dir.join("data");
         if !data.is_dir() {
             if !autoprovision {
-                return Err(format!("there is no volume {name} on this machine, and autoprovision is off"));
+                return Err(CreateError::MissingVolume(name.clone()));
             }
             fs::create_dir_all(&data).map_err(failed)?;
             layout::write_json(&volume_dir.join("labels.json"), &volume.labels).map_err(failed)?;

@@ -15,9 +15,6 @@ use super::descriptor;
 use super::layout::TaskDir;
 use super::shim::ZYGOTE;
 
-/// The id of a task has 32, and the flag of a shim two more than that of a zygote.
-const NAME_BYTES: usize = 34;
-
 #[derive(Debug, Default)]
 pub(super) struct Zygote {
     requests: Mutex<Option<UnixStream>>,
@@ -67,8 +64,8 @@ impl Zygote {
 
 async fn start(mut program: Command, first: &TaskDir) -> io::Result<UnixStream> {
     let (ours, theirs) = pair()?;
-    let room = first.0.with_file_name("_".repeat(NAME_BYTES));
-    let status = program.arg(ZYGOTE).arg(room).stdin(theirs).stderr(Stdio::null()).status().await?;
+    let tasks = first.0.parent().unwrap_or(&first.0);
+    let status = program.arg(ZYGOTE).arg(tasks).stdin(theirs).stderr(Stdio::null()).status().await?;
     if status.success() { Ok(ours) } else { Err(io::Error::other(status.to_string())) }
 }
 

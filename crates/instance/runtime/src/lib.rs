@@ -11,7 +11,8 @@
 //! - An exit is reported by [`RuntimeEvent::Exited`] at least once, and [`Runtime::list`] always tells the truth.
 //! - No call waits without a bound.
 //!
-//! **Not here**: when to start or stop anything (`barque-task-engine`), what the control plane knows
+//! **Not here**: the implementations (`barque-runtime-oci`, `barque-runtime-docker`, `barque-runtime-sim`), the image store
+//! (`barque-image`), host networking and cgroups (`barque-host`), when to start or stop anything (`barque-task-engine`), what the control plane knows
 //! (`barque-agent`).
 
 pub mod ability;

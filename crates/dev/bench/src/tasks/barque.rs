@@ -1,11 +1,13 @@
 //! `barque dev` as it begins by itself, with one of the two runtimes.
 
-use crate::Wanted;
 use crate::control::{Control, small};
 use crate::engine::{first_process, labelled};
-use crate::peers::{Masters, Missing};
+use crate::options::Wanted;
+use crate::peers::Masters;
 use crate::processes::{children, shims, signal};
-use crate::start::{IMAGE, prepare, said};
+use crate::start::{IMAGE, prepare};
+use crate::subprocess::said;
+use anyhow::Context;
 use barque_proto::control::v1::CreateServiceRequest;
 use barque_proto::types::v1::{ContainerDefinition, DeploymentConfiguration, LinuxParameters};
 use nix::sys::signal::Signal;
@@ -23,7 +25,7 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    pub(super) async fn start(wanted: &Wanted, runtime: &'static str, agents: u32) -> Result<Self, Missing> {
+    pub(super) async fn start(wanted: &Wanted, runtime: &'static str, agents: u32) -> anyhow::Result<Self> {
         let arguments = ["--agents", &agents.to_string(), "--runtime", runtime];
         let masters = Masters::start_with(wanted.program.clone(), &arguments).await?;
         if runtime == "oci" {
@@ -37,7 +39,7 @@ impl Installation {
         Ok(Self { masters, agents, control, runtime })
     }
 
-    pub(super) async fn create(&self, name: &str, count: u32) -> Result<(), Missing> {
+    pub(super) async fn create(&self, name: &str, count: u32) -> anyhow::Result<()> {
         // One after the other, as Swarm does it.
         let deployment = DeploymentConfiguration {
             minimum_healthy_percent: Some(90),
@@ -60,13 +62,18 @@ impl Installation {
         Ok(tasks.filter(|task| task.last_status == "RUNNING").map(|task| task.id).collect())
     }
 
-    pub(super) async fn kill_one(&self, name: &str) -> Result<Instant, Missing> {
+    pub(super) async fn kill_one(&self, name: &str) -> anyhow::Result<Instant> {
         let running = self.running(name).await.map_err(crate::control::said)?;
-        let task = running.first().ok_or("no task runs")?;
+        let task = running.first().context("no task runs")?;
         let pids = if self.runtime == "oci" {
             // The first process of a container is its shim's child.
             let shims = shims(self.masters.directory()).into_iter();
-            shims.filter(|(_, command)| command.contains(task)).flat_map(|(pid, _)| children(pid)).collect()
+            // A shim's standard error is a log file in its task directory.
+            let is_of_task = |pid: &u32| {
+                let log = std::fs::read_link(format!("/proc/{pid}/fd/2"));
+                log.is_ok_and(|log| log.to_string_lossy().contains(task))
+            };
+            shims.map(|(pid, _)| pid).filter(is_of_task).flat_map(children).collect()
         } else {
             first_process(task).await?
         };
@@ -76,7 +83,7 @@ impl Installation {
     }
 
     /// Ends it with its containers. Those of an Engine stay, for who wants to know why they ended: nobody does here.
-    pub(super) async fn stop(self) -> Result<(), Missing> {
+    pub(super) async fn stop(self) -> anyhow::Result<()> {
         let owners = self.masters.directory().join("agents");
         self.masters.stop().await?;
         if self.runtime != "docker" {

@@ -1,11 +1,12 @@
 //! The door of containers that share the machine's network.
 
 use std::io::{self, ErrorKind};
-use std::net::TcpListener;
+use std::net::{SocketAddrV4, TcpListener};
 
 use barque_runtime::DOOR;
 
 use super::{listen_at, port_80, take_address};
+use crate::NetworkError;
 use crate::netns::netlink;
 use crate::network::{FirewallMonitor, RuleGroup};
 
@@ -27,14 +28,16 @@ impl MachineDoor {
     ///
     /// # Errors
     /// In words: this process may not add an address to its network, or not listen there.
-    pub async fn open(port: u16) -> Result<Self, String> {
+    pub async fn open(port: u16) -> Result<Self, NetworkError> {
         take_address(&netlink()?).await?;
         let is_taken = |error: &io::Error| error.kind() == ErrorKind::AddrInUse;
         let listener =
             listen_at(port).or_else(|error| if is_taken(&error) { listen_at(0) } else { Err(error) });
         let bound =
             |listener: TcpListener| -> io::Result<_> { Ok((listener.local_addr()?.port(), listener)) };
-        let (port, listener) = listener.and_then(bound).map_err(|error| format!("cannot listen: {error}"))?;
+        let address = SocketAddrV4::new(*DOOR.ip(), port);
+        let (port, listener) =
+            listener.and_then(bound).map_err(|source| NetworkError::Listen { address, source })?;
         let led = (port == DOOR.port()).then(port_80::listen).flatten();
         let has_port_80 = led.is_some();
         let firewall = has_port_80.then(|| FirewallMonitor::start(|| vec![RuleGroup::EndpointRedirect]));

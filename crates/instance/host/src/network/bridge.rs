@@ -11,8 +11,11 @@ use tokio::sync::OnceCell;
 use super::Leases;
 use super::filter::{Filter, Place};
 use super::firewall::{self, RuleGroup};
+use super::interface::{hardware_address, port_name};
 use super::overlay::{self, Span};
 use super::switch::{self, Switch};
+use crate::NetworkError;
+use crate::netns::existing_index;
 use crate::netns::{self, addresses, exists_is_fine, index, netlink, set};
 use crate::network::BridgeConfig;
 
@@ -60,7 +63,7 @@ impl Bridge {
 
     /// Connects the network namespace of process `pid`: its loopback and, if it has an address, the bridge. `id` (a
     /// runtime id, or that of a task) names the interfaces. What is connected already stays as it is.
-    pub async fn connect(&self, pid: u32, id: &str, ip: Option<Ipv4Addr>) -> Result<(), String> {
+    pub async fn connect(&self, pid: u32, id: &str, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
         let connect = async {
             let Some(ip) = ip else { return self.inside(pid, None).await };
             self.provide().await?;
@@ -79,7 +82,7 @@ impl Bridge {
     }
 
     /// Connects the bridge with the same one of other machines. Without a bridge there is nobody who would need it yet.
-    pub(crate) async fn span(&self, wanted: &Span) -> Result<(), String> {
+    pub(crate) async fn span(&self, wanted: &Span) -> Result<(), NetworkError> {
         let span = async {
             let mut spanned = self.spanned.lock().await;
             let Some((switch, namespace)) = self.switch().and_then(|it| Some((it, it.namespace()?))) else {
@@ -102,25 +105,25 @@ impl Bridge {
     }
 
     /// Sees to it that nothing but what its security groups allow ever reaches a task, which is connected after this.
-    pub(crate) async fn guard(&self, task: &str, place: Place) -> Result<(), String> {
+    pub(crate) async fn guard(&self, task: &str, place: Place) -> Result<(), NetworkError> {
         let Some(filter) = &self.filter else { return Ok(()) };
         filter.await_word(&place).await?;
         let guard = async {
             self.provide().await?;
-            filter.admit(self.switch().ok_or("the network of the tasks is gone")?, task, place).await
+            filter.admit(self.switch().ok_or(NetworkError::MissingSwitch)?, task, place).await
         };
         within_deadline(guard).await
     }
 
     /// Security groups allow something else than before.
-    pub(crate) async fn follow(&self) -> Result<(), String> {
+    pub(crate) async fn follow(&self) -> Result<(), NetworkError> {
         // Without a switch there is nobody yet whom it concerns.
         let Some((filter, switch)) = self.filter.as_ref().zip(self.switch()) else { return Ok(()) };
         within_deadline(filter.follow(switch)).await
     }
 
     /// Takes a task off its bridge. Nothing answers at its address any more.
-    pub async fn disconnect(&self, task: &str) -> Result<(), String> {
+    pub async fn disconnect(&self, task: &str) -> Result<(), NetworkError> {
         // Where it is gone, so is all that was connected with it.
         let Some(switch) = self.switch() else {
             if let Some(filter) = &self.filter {
@@ -140,7 +143,7 @@ impl Bridge {
     }
 
     /// Makes the bridge if it is not there (any more).
-    async fn provide(&self) -> Result<(), String> {
+    async fn provide(&self) -> Result<(), NetworkError> {
         self.ready.get_or_try_init(|| self.make()).await?;
         let is_there = index(&netlink()?, &self.config.name).await?.is_some();
         if is_there && (self.switch.is_none() || self.switch().is_some()) {
@@ -150,7 +153,7 @@ impl Bridge {
         }
     }
 
-    async fn make(&self) -> Result<(), String> {
+    async fn make(&self) -> Result<(), NetworkError> {
         let handle = netlink()?;
         let name = &self.config.name;
         // Of its own, or it would take that of whichever container came last, and lose it with it.
@@ -168,31 +171,29 @@ impl Bridge {
             Some(switch) => switch.make(name, hardware.clone()).await?,
             // Another runtime of this machine may be making it, too.
             None => exists_is_fine(handle.link().add(LinkBridge::new(name).build()).execute().await)
-                .map_err(|err| format!("cannot make the bridge {name}: {err}"))?,
+                .map_err(NetworkError::netlink(format!("create bridge {name}")))?,
         }
-        let bridge = index(&handle, name).await?.ok_or_else(|| format!("the bridge {name} is gone again"))?;
+        let bridge = existing_index(&handle, name).await?;
         let address = IpAddr::V4(self.leases.gateway());
         exists_is_fine(
             handle.address().add(bridge, address, self.config.subnet.prefix_len()).execute().await,
         )
-        .map_err(|err| format!("cannot give the bridge {name} its address: {err}"))?;
+        .map_err(NetworkError::netlink(format!("assign an address to bridge {name}")))?;
         set(&handle, LinkUnspec::new_with_index(bridge).address(hardware).up()).await?;
         Ok(())
     }
 
     /// Refuses a subnet of which this machine already has an address elsewhere.
-    async fn check_subnet(&self, handle: &Handle) -> Result<(), String> {
+    async fn check_subnet(&self, handle: &Handle) -> Result<(), NetworkError> {
         let subnet = self.config.subnet;
         if let Some(ip) = addresses(handle).await?.into_iter().find(|ip| subnet.contains(ip)) {
-            return Err(format!(
-                "this machine has the address {ip} of the bridge's subnet {subnet}; choose another subnet"
-            ));
+            return Err(NetworkError::SubnetConflict { address: ip, subnet });
         }
         Ok(())
     }
 
     /// What is to be done inside the container's network.
-    async fn inside(&self, pid: u32, ip: Option<Ipv4Addr>) -> Result<(), String> {
+    async fn inside(&self, pid: u32, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
         let (gateway, prefix) = (self.leases.gateway(), self.config.subnet.prefix_len());
         // As with ECS it is about tasks with interfaces of their own.
         let blocks_metadata = self.config.blocks_instance_metadata && self.switch.is_some() && ip.is_some();
@@ -204,40 +205,30 @@ impl Bridge {
     }
 }
 
-async fn within_deadline(work: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+async fn within_deadline(work: impl Future<Output = Result<(), NetworkError>>) -> Result<(), NetworkError> {
     let done = tokio::time::timeout(DEADLINE, work).await;
-    done.unwrap_or_else(|_| Err("the kernel did not answer".to_owned()))
+    done.unwrap_or(Err(NetworkError::Timeout(DEADLINE)))
 }
 
-/// Name of the end that is in the bridge; names of interfaces have at most 15 bytes.
-pub(super) fn port_name(id: &str) -> String {
-    format!("bq{}", id.get(..11).unwrap_or(id))
-}
-
-/// Follows from the address, so that whoever remembers where an address was is right about the next one who has it.
-pub(super) fn hardware_address(ip: Ipv4Addr) -> Vec<u8> {
-    [&[0x0a, 0x58][..], &ip.octets()].concat()
-}
-
-async fn has_interface(pid: u32) -> Result<bool, String> {
+async fn has_interface(pid: u32) -> Result<bool, NetworkError> {
     netns::inside(pid, || async { Ok(index(&netlink()?, INTERFACE).await?.is_some()) }).await
 }
 
 /// Removes an interface and with it its other end. One that is gone already is no error.
-async fn remove(handle: &Handle, name: &str) -> Result<(), String> {
+async fn remove(handle: &Handle, name: &str) -> Result<(), NetworkError> {
     let Some(found) = index(handle, name).await? else { return Ok(()) };
     let removed = handle.link().del(found).execute().await;
     match (removed, index(handle, name).await?) {
-        (Err(err), Some(_)) => Err(format!("cannot remove {name}: {err}")),
+        (Err(err), Some(_)) => Err(NetworkError::netlink(format!("remove interface {name}"))(err)),
         (Ok(()) | Err(_), _) => Ok(()),
     }
 }
 
 /// Connects process `pid` with a bridge of this thread's namespace. What is connected stays as it is.
-async fn plug(pid: u32, bridge: &str, outer: &str, of: (Ipv4Addr, u32)) -> Result<(), String> {
+async fn plug(pid: u32, bridge: &str, outer: &str, of: (Ipv4Addr, u32)) -> Result<(), NetworkError> {
     let handle = netlink()?;
-    let gone = || format!("the bridge {bridge} is gone again");
-    let bridge = index(&handle, bridge).await?.ok_or_else(gone)?;
+
+    let bridge = existing_index(&handle, bridge).await?;
     // One that is started again may meet its own end of before: a network ends a moment after its last process.
     if index(&handle, outer).await?.is_some() && !has_interface(pid).await? {
         remove(&handle, outer).await?;
@@ -255,7 +246,7 @@ async fn make_pair(
     pid: u32,
     (outer, bridge): (&str, u32),
     (ip, mtu_bytes): (Ipv4Addr, u32),
-) -> Result<(), String> {
+) -> Result<(), NetworkError> {
     let peer = LinkUnspec::new_with_name(INTERFACE).address(hardware_address(ip)).mtu(mtu_bytes);
     let peer = peer.setns_by_pid(pid).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
@@ -264,33 +255,36 @@ async fn make_pair(
         .controller(bridge)
         .up();
     exists_is_fine(handle.link().add(pair.build()).execute().await)
-        .map_err(|err| format!("cannot make an interface: {err}"))
+        .map_err(NetworkError::netlink("create a veth pair"))
 }
 
 /// Runs in the container's namespace: what is sent to where clouds tell of the machine goes nowhere.
-async fn block_instance_metadata() -> Result<(), String> {
+async fn block_instance_metadata() -> Result<(), NetworkError> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(INSTANCE_METADATA, 32);
     let added = netlink()?.route().add(route.kind(RouteType::BlackHole).build()).execute().await;
-    exists_is_fine(added).map_err(|err| format!("cannot keep the task from {INSTANCE_METADATA}: {err}"))
+    exists_is_fine(added).map_err(NetworkError::netlink(format!("block access to {INSTANCE_METADATA}")))
 }
 
 /// Runs in the container's namespace: loopback up; the interface addressed and up; the way out.
-async fn configure(ip: Option<Ipv4Addr>, gateway: Ipv4Addr, prefix: u8) -> Result<(), String> {
+async fn configure(ip: Option<Ipv4Addr>, gateway: Ipv4Addr, prefix: u8) -> Result<(), NetworkError> {
     let handle = netlink()?;
     if let Some(loopback) = index(&handle, "lo").await? {
         set(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
     }
     let Some(ip) = ip else { return Ok(()) };
-    let own =
-        index(&handle, INTERFACE).await?.ok_or_else(|| "the container's interface is gone".to_owned())?;
+    let own = existing_index(&handle, INTERFACE).await?;
     exists_is_fine(handle.address().add(own, IpAddr::V4(ip), prefix).execute().await)
-        .map_err(|err| format!("cannot give the container its address: {err}"))?;
+        .map_err(NetworkError::netlink("assign the container's address"))?;
     set(&handle, LinkUnspec::new_with_index(own).up()).await?;
     // Known for good, for each machine answers at this address: asking would reach the others too.
     let known =
         handle.neighbours().add(own, IpAddr::V4(gateway)).link_layer_address(&hardware_address(gateway));
-    known.replace().execute().await.map_err(|err| format!("cannot show the container its gateway: {err}"))?;
+    known
+        .replace()
+        .execute()
+        .await
+        .map_err(NetworkError::netlink("add the neighbor entry of the container's gateway"))?;
     let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(gateway).build();
     exists_is_fine(handle.route().add(route).execute().await)
-        .map_err(|err| format!("cannot set the container's route: {err}"))
+        .map_err(NetworkError::netlink("add the container's default route"))
 }

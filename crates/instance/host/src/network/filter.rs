@@ -23,8 +23,9 @@ use barque_runtime::{Protocol, SecurityGroups, Traffic, TrafficPeer, TrafficRule
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, watch};
 
-use super::bridge::port_name;
+use super::interface::port_name;
 use super::switch::Switch;
+use crate::NetworkError;
 use crate::netns::in_new;
 use ruleset::Ruleset;
 
@@ -67,7 +68,7 @@ impl Filter {
 
     /// Waits until somebody has said what security groups allow, if a task is in any. One that comes before that must not meet a
     /// network that is open, nor must those that were there before it.
-    pub(super) async fn await_word(&self, place: &Place) -> Result<(), String> {
+    pub(super) async fn await_word(&self, place: &Place) -> Result<(), NetworkError> {
         let kept = self.kept.lock().await;
         if place.groups.is_empty() && kept.places.values().all(|place| place.groups.is_empty()) {
             return Ok(());
@@ -76,18 +77,18 @@ impl Filter {
         let mut allowed = self.allowed.clone();
         let word = tokio::time::timeout(WORD_TIMEOUT, allowed.wait_for(Option::is_some)).await;
         let is_known = word.is_ok_and(|word| word.is_ok());
-        is_known.then_some(()).ok_or_else(|| "no master has said what its security groups allow".to_owned())
+        is_known.then_some(()).ok_or(NetworkError::SecurityGroupsUnknown)
     }
 
     /// Takes in a task. Its rules are there when this is done, before its port is.
-    pub(super) async fn admit(&self, switch: &Switch, task: &str, place: Place) -> Result<(), String> {
+    pub(super) async fn admit(&self, switch: &Switch, task: &str, place: Place) -> Result<(), NetworkError> {
         let mut kept = self.kept.lock().await;
         kept.places.insert(port_name(task), place);
         self.install(&mut kept, switch).await
     }
 
     /// Forgets a task whose port is gone.
-    pub(super) async fn release(&self, switch: &Switch, task: &str) -> Result<(), String> {
+    pub(super) async fn release(&self, switch: &Switch, task: &str) -> Result<(), NetworkError> {
         let mut kept = self.kept.lock().await;
         // Without knowledge of the others nothing can be said anew; an address without its port does no harm.
         if kept.places.remove(&port_name(task)).is_none() || kept.installed.is_none() {
@@ -102,25 +103,23 @@ impl Filter {
     }
 
     /// Groups allow something else than before.
-    pub(super) async fn follow(&self, switch: &Switch) -> Result<(), String> {
+    pub(super) async fn follow(&self, switch: &Switch) -> Result<(), NetworkError> {
         let mut kept = self.kept.lock().await;
         self.install(&mut kept, switch).await
     }
 
     /// Makes the kernel's rules what they should be.
-    async fn install(&self, kept: &mut Kept, switch: &Switch) -> Result<(), String> {
+    async fn install(&self, kept: &mut Kept, switch: &Switch) -> Result<(), NetworkError> {
         let namespace = switch.namespace().and_then(|file| file.metadata().ok()).map(|file| file.ino());
-        let namespace = namespace.ok_or("the network of the tasks is gone")?;
+        let namespace = namespace.ok_or(NetworkError::MissingSwitch)?;
         let allowed = self.allowed.borrow().clone().unwrap_or_default();
         let wanted = Ruleset::of(&kept.places, &allowed);
         // Unknown again until the kernel has agreed.
         let installed = kept.installed.take().filter(|(place, _)| *place == namespace);
         let mut transaction = Transaction::new(&self.table);
         change::change(&mut transaction, installed.as_ref().map(|(_, ruleset)| ruleset), &wanted);
-        let commit = move || async move { transaction.commit().map_err(|err| err.to_string()) };
-        let refused =
-            |err: String| format!("the kernel does not take the rules of the security groups: {err}");
-        switch.inside(commit).await.map_err(refused)?;
+        let rejected = NetworkError::install_rules("the rules of the security groups");
+        switch.inside(move || async move { transaction.commit().map_err(rejected) }).await?;
         kept.installed = Some((namespace, wanted));
         Ok(())
     }
@@ -130,7 +129,7 @@ impl Filter {
 ///
 /// # Errors
 /// What it lacks.
-pub fn probe() -> Result<(), String> {
+pub fn probe() -> Result<(), NetworkError> {
     if !Path::new(BRIDGE_HOOKS).exists() {
         // Where the kernel has it as a module, nothing else brings it.
         let _ = Command::new("modprobe").arg("br_netfilter").status();
@@ -138,14 +137,14 @@ pub fn probe() -> Result<(), String> {
         let _ = leave_out_bridges(Path::new(BRIDGE_HOOKS));
     }
     if !Path::new(BRIDGE_HOOKS).exists() {
-        return Err("the kernel has no module br_netfilter".to_owned());
+        return Err(NetworkError::MissingBridgeNetfilter);
     }
     let tried = in_new(|| {
         let mut transaction = Transaction::new("barque-probe");
         change::change(&mut transaction, None, &sample());
         transaction.commit()
     });
-    tried.map_err(|err| format!("the kernel does not take rules of nftables: {err}"))
+    tried.map_err(NetworkError::install_rules("nftables test rules"))
 }
 
 /// Lets bridges ask the hooks only if each of them is to.

@@ -20,8 +20,9 @@ use nix::net::if_::if_nametoindex;
 use parking_lot::Mutex;
 
 use super::filter::Transaction;
-use super::{outbound, overlay, tasks};
-use crate::door::port_80;
+use super::{interface, outbound, overlay, redirect};
+use crate::NetworkError;
+
 use crate::netns::LOOPBACK;
 use crate::network::BridgeConfig;
 
@@ -58,20 +59,20 @@ impl RuleGroup {
             Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).is_applied(),
             Self::IpForward => Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0"),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).is_applied(),
-            Self::EndpointRedirect => port_80::replacement().is_applied(),
+            Self::EndpointRedirect => redirect::replacement().is_applied(),
         }
     }
 
     /// Idempotent. Each table is replaced in one transaction.
-    fn install(&self) -> Result<(), String> {
+    fn install(&self) -> Result<(), NetworkError> {
         let installed = match self {
             Self::Accept { bridge } => outbound::accept(bridge),
             Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).commit(),
             Self::IpForward => fs::write(IP_FORWARD, "1"),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).commit(),
-            Self::EndpointRedirect => port_80::replacement().commit(),
+            Self::EndpointRedirect => redirect::replacement().commit(),
         };
-        installed.map_err(|error| format!("failed to install {self}: {error}"))
+        installed.map_err(NetworkError::install_rules(self))
     }
 }
 
@@ -88,35 +89,38 @@ impl fmt::Display for RuleGroup {
 }
 
 fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Transaction {
-    let mut transaction = Transaction::new(&format!("{}-vxlan", tasks::bridge_name(network)));
+    let mut transaction = Transaction::new(&format!("{}-vxlan", interface::bridge_name(network)));
     // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets arrive on.
-    let local_interfaces = [LOOPBACK, bridge, &format!("{}*", tasks::BRIDGE_PREFIX), "docker0"];
+    let local_interfaces = [LOOPBACK, bridge, &format!("{}*", interface::BRIDGE_PREFIX), "docker0"];
     transaction.restrict_vxlan(overlay::vni(network), peers, &local_interfaces);
     transaction
 }
 
 /// Installs the groups in order and stops at the first error.
-pub(super) async fn install(groups: [RuleGroup; 3]) -> Result<(), String> {
+pub(super) async fn install(groups: [RuleGroup; 3]) -> Result<(), NetworkError> {
     change(move || groups.iter().try_for_each(RuleGroup::install)).await
 }
 
 /// Runs a change on a blocking thread, since the kernel may have to load modules for it.
-async fn change(work: impl FnOnce() -> Result<(), String> + Send + 'static) -> Result<(), String> {
+async fn change(
+    work: impl FnOnce() -> Result<(), NetworkError> + Send + 'static,
+) -> Result<(), NetworkError> {
     let changed = tokio::task::spawn_blocking(|| {
         let _changing = CHANGES.lock();
         work()
     });
-    changed.await.unwrap_or_else(|error| Err(error.to_string()))
+    changed.await?
 }
 
 /// The rules that the bridges and task networks of this host need.
 pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
     // Each task network has files in the state directory that are named after its bridge.
     let entries = fs::read_dir(&config.state).into_iter().flatten().flatten();
-    let networks: BTreeSet<Ipv4Net> =
-        entries.filter_map(|entry| tasks::network_of_bridge(entry.path().file_stem()?.to_str()?)).collect();
+    let networks: BTreeSet<Ipv4Net> = entries
+        .filter_map(|entry| interface::network_of_bridge(entry.path().file_stem()?.to_str()?))
+        .collect();
     let mut groups: Vec<_> = networks.iter().filter_map(|network| peers::load(config, *network)).collect();
-    let bridges = networks.iter().map(|network| (tasks::bridge_name(*network), *network));
+    let bridges = networks.iter().map(|network| (interface::bridge_name(*network), *network));
     for (bridge, subnet) in bridges.chain([(config.name.clone(), config.subnet)]) {
         if config.outbound && if_nametoindex(bridge.as_str()).is_ok() {
             groups.extend(RuleGroup::outbound(&bridge, subnet));
@@ -139,7 +143,7 @@ pub struct FirewallStatus {
 /// # Errors
 /// The ruleset cannot be read, for example without `CAP_NET_ADMIN`.
 pub fn check_firewall(config: &BridgeConfig) -> io::Result<FirewallStatus> {
-    let redirect = port_80::is_served().then_some(RuleGroup::EndpointRedirect);
+    let redirect = redirect::is_served().then_some(RuleGroup::EndpointRedirect);
     let mut status = FirewallStatus::default();
     for group in expected(config).into_iter().chain(redirect) {
         let list = if group.is_installed()? { &mut status.installed } else { &mut status.missing };

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
+use crate::NetworkError;
 use ipnet::Ipv4Net;
 use rand::Rng;
 
@@ -29,14 +30,14 @@ impl Leases {
     }
 
     /// Takes a free address for as long as the directory `owner` exists or until it is released.
-    pub fn take(&self, owner: &Path) -> Result<Ipv4Addr, String> {
-        let failed = |err: io::Error| format!("cannot write {}: {err}", self.dir.display());
+    pub fn take(&self, owner: &Path) -> Result<Ipv4Addr, NetworkError> {
+        let failed = NetworkError::write_state(&self.dir);
         fs::create_dir_all(&self.dir).map_err(failed)?;
         let _lock = self.lock().map_err(failed)?;
         let first = u32::from(self.gateway()) + 1;
         let last = u32::from(self.subnet.broadcast()).saturating_sub(1);
         if first > last {
-            return Err(format!("the subnet {} has no room for containers", self.subnet));
+            return Err(NetworkError::SubnetTooSmall(self.subnet));
         }
         let mut rng = rand::rng();
         // At random, so that an address is not given again at once to somebody else.
@@ -47,7 +48,7 @@ impl Leases {
                 return Ok(ip);
             }
         }
-        Err(format!("every address of {} is taken", self.subnet))
+        Err(NetworkError::SubnetExhausted(self.subnet))
     }
 
     /// Gives an address back, if it still is the owner's.
@@ -96,7 +97,7 @@ mod tests {
         sorted.dedup();
         let expect: Vec<Ipv4Addr> = (2..7).map(|n| Ipv4Addr::new(10, 9, 8, n)).collect();
         assert_eq!(sorted, expect, "the gateway {gateway} and the ends of the subnet are nobody's");
-        assert!(leases.take(&owners[0]).unwrap_err().contains("every address"));
+        assert!(matches!(leases.take(&owners[0]), Err(NetworkError::SubnetExhausted(_))));
 
         leases.release(taken[1], &owners[0]);
         leases.take(&owners[0]).unwrap_err();

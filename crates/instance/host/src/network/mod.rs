@@ -16,21 +16,22 @@
 
 mod bridge;
 mod config;
-
 mod filter;
 mod firewall;
+mod interface;
 mod lease;
 mod outbound;
 mod overlay;
+pub(crate) mod redirect;
 #[cfg(test)]
 mod stage;
 mod switch;
 mod tasks;
 
 pub use bridge::Bridge;
-use bridge::hardware_address;
+
 pub use config::BridgeConfig;
-pub(crate) use filter::Transaction;
+
 pub use filter::probe as guards;
 pub(crate) use firewall::RuleGroup;
 pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};

@@ -10,6 +10,7 @@ use std::process::{Command, Output, Stdio};
 use ipnet::Ipv4Net;
 
 use super::filter::{Position, Transaction, has_chain, mentions};
+use crate::NetworkError;
 use crate::netns::in_new;
 
 /// The table of `iptables`, and its chains that decide what is forwarded.
@@ -21,10 +22,10 @@ const DOCKER_USER: &str = "DOCKER-USER";
 ///
 /// # Errors
 /// For people: why not.
-pub fn masquerades() -> Result<(), String> {
+pub fn masquerades() -> Result<(), NetworkError> {
     let subnet = Ipv4Net::new_assert([10, 0, 0, 0].into(), 8);
     in_new(move || masquerade("barque-probe", subnet).commit())
-        .map_err(|err| format!("the kernel does not masquerade: {err}"))
+        .map_err(NetworkError::install_rules("a masquerade test rule"))
 }
 
 /// The transaction that replaces the NAT table of a bridge.

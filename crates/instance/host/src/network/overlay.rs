@@ -18,6 +18,8 @@ use rtnetlink::packet_route::neighbour::{NeighbourFlags, NeighbourMessage};
 use rtnetlink::{Error, Handle, LinkMessageBuilder, LinkUnspec, LinkVxlan};
 
 use super::switch::BRIDGE;
+use crate::NetworkError;
+use crate::netns::existing_index;
 use crate::netns::{exists_is_fine, index, netlink, set};
 
 /// Name of the interface, beside the ports of tasks.
@@ -45,26 +47,26 @@ pub(super) fn vni(network: Ipv4Net) -> u32 {
 }
 
 /// Whether this thread's namespace has the interface.
-pub(super) async fn is_there() -> Result<bool, String> {
+pub(super) async fn is_there() -> Result<bool, NetworkError> {
     Ok(index(&netlink()?, OTHERS).await?.is_some())
 }
 
 /// Makes the interface in the namespace of a switch. It sends from the one of this thread. `id` is the same on all machines.
-pub(super) async fn make(handle: &Handle, switch: &File, id: u32) -> Result<(), String> {
+pub(super) async fn make(handle: &Handle, switch: &File, id: u32) -> Result<(), NetworkError> {
     let link = LinkVxlan::new(OTHERS, id).port(PORT).learning(true).mtu(MTU_BYTES);
     exists_is_fine(handle.link().add(link.setns_by_fd(switch.as_raw_fd()).build()).execute().await)
-        .map_err(|err| format!("cannot make the interface to other machines: {err}"))
+        .map_err(NetworkError::netlink("create the VXLAN interface"))
 }
 
 /// Puts the interface of this thread's namespace into its bridge, lets it reach these machines, and forgets others.
-pub(super) async fn reach(span: &Span, gone: &[Ipv4Addr]) -> Result<(), String> {
+pub(super) async fn reach(span: &Span, gone: &[Ipv4Addr]) -> Result<(), NetworkError> {
     let mut handle = netlink()?;
-    let bridge = index(&handle, BRIDGE).await?.ok_or("the bridge of the tasks is gone")?;
-    let others = index(&handle, OTHERS).await?.ok_or("the interface to other machines is gone again")?;
+    let bridge = existing_index(&handle, BRIDGE).await?;
+    let others = existing_index(&handle, OTHERS).await?;
     let source =
         LinkMessageBuilder::<LinkVxlan>::new(OTHERS).local(span.source.unwrap_or(Ipv4Addr::UNSPECIFIED));
     let changed = handle.link().change(source.build()).execute().await;
-    changed.map_err(|err| format!("failed to set the source address of the VXLAN interface: {err}"))?;
+    changed.map_err(NetworkError::netlink("set the source address of the VXLAN interface"))?;
     set(&handle, LinkUnspec::new_with_index(others).controller(bridge).up()).await?;
     for machine in &span.others {
         add(&mut handle, others, *machine).await?;
@@ -76,15 +78,15 @@ pub(super) async fn reach(span: &Span, gone: &[Ipv4Addr]) -> Result<(), String> 
 }
 
 /// Lets what goes to all go to this machine too.
-async fn add(handle: &mut Handle, overlay: u32, machine: Ipv4Addr) -> Result<(), String> {
+async fn add(handle: &mut Handle, overlay: u32, machine: Ipv4Addr) -> Result<(), NetworkError> {
     let mut request =
         NetlinkMessage::from(RouteNetlinkMessage::NewNeighbour(entry(handle, overlay, machine)));
     request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND;
-    let mut answers = handle.request(request).map_err(|err| err.to_string())?;
+    let failed = |source| NetworkError::Netlink { operation: format!("add VXLAN peer {machine}"), source };
+    let mut answers = handle.request(request).map_err(failed)?;
     while let Some(answer) = answers.next().await {
         if let NetlinkPayload::Error(err) = answer.payload {
-            return exists_is_fine(Err(Error::NetlinkError(err)))
-                .map_err(|err| format!("cannot reach to the machine {machine}: {err}"));
+            return exists_is_fine(Err(Error::NetlinkError(err))).map_err(failed);
         }
     }
     Ok(())

@@ -8,10 +8,16 @@ use nix::mount::{MntFlags, umount2};
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
 use rtnetlink::{LinkMessageBuilder, LinkUnspec, LinkVeth};
 
+use crate::NetworkError;
 use crate::netns::{inside, netlink};
 
 /// Name of an interface that leads from one machine to another, on both.
 pub(super) const WIRE: &str = "wire";
+
+/// Converts the error of a test's own setup step, which runs on a network setup thread.
+pub(super) fn setup_failed(error: impl std::fmt::Display) -> NetworkError {
+    NetworkError::Thread(std::io::Error::other(error.to_string()))
+}
 
 /// Whether the test can run: it needs root, and says so where that is demanded.
 pub(super) fn is_possible() -> bool {
@@ -72,7 +78,7 @@ pub(super) async fn lay_wire(from: u32, to: u32) {
         let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
             .name(WIRE.to_owned())
             .set_info_data(InfoData::Veth(InfoVeth::Peer(peer)));
-        netlink()?.link().add(pair.build()).execute().await.map_err(|err| err.to_string())
+        netlink()?.link().add(pair.build()).execute().await.map_err(setup_failed)
     };
     inside(from, make).await.unwrap();
 }

@@ -16,6 +16,8 @@ use rtnetlink::packet_route::link::{InfoBridge, InfoData, InfoKind, InfoVeth};
 use rtnetlink::packet_route::neighbour::{NeighbourFlags, NeighbourState};
 use rtnetlink::{LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth};
 
+use crate::NetworkError;
+use crate::netns::existing_index;
 use crate::netns::{self, exists_is_fine, index, netlink, set};
 
 /// Name of the bridge, inside.
@@ -46,18 +48,20 @@ impl Switch {
     }
 
     /// Runs `work` inside.
-    pub(super) async fn inside<T, F>(&self, work: impl FnOnce() -> F + Send + 'static) -> Result<T, String>
+    pub(super) async fn inside<T, F>(
+        &self,
+        work: impl FnOnce() -> F + Send + 'static,
+    ) -> Result<T, NetworkError>
     where
         T: Send + 'static,
-        F: Future<Output = Result<T, String>>,
+        F: Future<Output = Result<T, NetworkError>>,
     {
-        let gone = || "the network of the tasks is gone".to_owned();
-        netns::within(self.namespace().ok_or_else(gone)?, work).await
+        netns::within(self.namespace().ok_or(NetworkError::MissingSwitch)?, work).await
     }
 
     /// Makes what is missing of it. The machine's interface `outer` leads to it, with this hardware address.
-    pub(super) async fn make(&self, outer: &str, hardware: Vec<u8>) -> Result<(), String> {
-        let failed = |err: io::Error| format!("cannot make {}: {err}", self.holder.display());
+    pub(super) async fn make(&self, outer: &str, hardware: Vec<u8>) -> Result<(), NetworkError> {
+        let failed = NetworkError::write_state(&self.holder);
         let dir = self.holder.parent().unwrap_or(Path::new("/"));
         let _locked = lock(dir.to_owned()).await.map_err(failed)?;
         let handle = netlink()?;
@@ -66,18 +70,24 @@ impl Switch {
             self.hold_new().await?;
             // It led to another one, which nobody finds any more.
             if let Some(lost) = leads_in {
-                handle.link().del(lost).execute().await.map_err(|err| err.to_string())?;
+                handle
+                    .link()
+                    .del(lost)
+                    .execute()
+                    .await
+                    .map_err(NetworkError::netlink(format!("remove interface {outer}")))?;
             }
         } else if leads_in.is_some() {
             return Ok(());
         }
-        let machine = File::open(OWN).map_err(failed)?;
+        let machine = File::open(OWN)
+            .map_err(|source| NetworkError::OpenNamespace { pid: std::process::id(), source })?;
         let outer = outer.to_owned();
         self.inside(move || async move { wire(&outer, hardware, machine.as_raw_fd()).await }).await
     }
 
     /// Makes a namespace that lives as long as the file does.
-    async fn hold_new(&self) -> Result<(), String> {
+    async fn hold_new(&self) -> Result<(), NetworkError> {
         let holder = self.holder.clone();
         let make = move || -> io::Result<()> {
             // One that holds nothing, or something else than it says.
@@ -90,8 +100,7 @@ impl Switch {
             // The thread ends with the namespace still its own.
             std::thread::spawn(make).join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
         });
-        let made = made.await.map_err(|err| err.to_string())?;
-        made.map_err(|err| format!("cannot make a network namespace: {err}"))
+        made.await?.map_err(NetworkError::CreateNamespace)
     }
 }
 
@@ -108,7 +117,7 @@ async fn lock(dir: PathBuf) -> io::Result<File> {
 }
 
 /// Makes the bridge, and the pair that connects it with the machine, whose namespace is open as `machine`.
-async fn wire(outer: &str, hardware: Vec<u8>, machine: RawFd) -> Result<(), String> {
+async fn wire(outer: &str, hardware: Vec<u8>, machine: RawFd) -> Result<(), NetworkError> {
     let handle = netlink()?;
     if let Some(loopback) = index(&handle, "lo").await? {
         set(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
@@ -116,8 +125,8 @@ async fn wire(outer: &str, hardware: Vec<u8>, machine: RawFd) -> Result<(), Stri
     // Only what passes the hooks of the Internet protocol belongs to a connection.
     let hooks = InfoData::Bridge(vec![InfoBridge::NfCallIpTables(true)]);
     exists_is_fine(handle.link().add(LinkBridge::new(BRIDGE).set_info_data(hooks).build()).execute().await)
-        .map_err(|err| format!("cannot make the bridge of the tasks: {err}"))?;
-    let bridge = index(&handle, BRIDGE).await?.ok_or("the bridge of the tasks is gone again")?;
+        .map_err(NetworkError::netlink("create the bridge of the task network"))?;
+    let bridge = existing_index(&handle, BRIDGE).await?;
     let peer = LinkUnspec::new_with_name(outer).address(hardware.clone()).setns_by_fd(machine).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
         .name(MACHINE.to_owned())
@@ -125,12 +134,15 @@ async fn wire(outer: &str, hardware: Vec<u8>, machine: RawFd) -> Result<(), Stri
         .controller(bridge)
         .up();
     exists_is_fine(handle.link().add(pair.build()).execute().await)
-        .map_err(|err| format!("cannot connect the tasks with their machine: {err}"))?;
-    let port = index(&handle, MACHINE).await?.ok_or("the machine's port is gone again")?;
+        .map_err(NetworkError::netlink("connect the task network to the host"))?;
+    let port = existing_index(&handle, MACHINE).await?;
     // Every machine has this address: what comes from another one must not lead there.
     let known = handle.neighbours().add_bridge(port, &hardware).state(NeighbourState::Noarp);
     let known = known.flags(NeighbourFlags::Controller | NeighbourFlags::Sticky).replace();
-    known.execute().await.map_err(|err| format!("cannot show the tasks their machine: {err}"))
+    known
+        .execute()
+        .await
+        .map_err(NetworkError::netlink("add the host's forwarding entry to the task network"))
 }
 
 #[cfg(test)]

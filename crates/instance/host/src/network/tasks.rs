@@ -16,12 +16,11 @@ use tokio::sync::watch;
 use super::Bridge;
 use super::filter::{self, Filter, Place};
 use super::firewall::{self, FirewallMonitor};
+use super::interface::bridge_name;
 use super::overlay::Span;
+use crate::NetworkError;
 use crate::netns::{addresses, netlink};
 use crate::network::BridgeConfig;
-
-/// Prefix of the host's interfaces to task networks.
-pub(super) const BRIDGE_PREFIX: &str = "bqn";
 
 /// What a task has in its network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,10 +52,9 @@ impl TaskNetworks {
     /// For an owner that has these tasks already. Tries whether the kernel can keep from tasks what their security groups do not allow.
     pub async fn open(owner: PathBuf, config: BridgeConfig, attached: BTreeMap<TaskKey, Attachment>) -> Self {
         let probed = tokio::task::spawn_blocking(filter::probe).await;
-        let probed = probed.unwrap_or_else(|err| Err(err.to_string()));
+        let probed = probed.unwrap_or_else(|err| Err(err.into()));
         if let Err(reason) = &probed {
-            tracing::warn!(
-                reason,
+            tracing::warn!(%reason,
                 "this machine takes no tasks whose security groups keep anything from them"
             );
         }
@@ -80,7 +78,12 @@ impl TaskNetworks {
 
     /// Gives the network of process `pid` the interface of its task. Nothing reaches it but what its security groups allow. What is
     /// connected stays as it is.
-    pub async fn connect(&self, task: &TaskKey, attachment: Attachment, pid: u32) -> Result<(), String> {
+    pub async fn connect(
+        &self,
+        task: &TaskKey,
+        attachment: Attachment,
+        pid: u32,
+    ) -> Result<(), NetworkError> {
         let Attachment { interface, security_groups: groups } = attachment.clone();
         self.attached.lock().insert(task.clone(), attachment);
         let bridge = self.bridge(subnet(&interface)?);
@@ -88,13 +91,13 @@ impl TaskNetworks {
         bridge.connect(pid, &task.0, Some(interface.address)).await?;
         // What is on this machine works without the others.
         if let Err(error) = self.span(&bridge).await {
-            tracing::warn!(error, "tasks cannot reach those of other machines");
+            tracing::warn!(%error, "tasks cannot reach those of other machines");
         }
         Ok(())
     }
 
     /// Takes a task off its network. Nothing answers at its address any more.
-    pub async fn disconnect(&self, task: &TaskKey) -> Result<(), String> {
+    pub async fn disconnect(&self, task: &TaskKey) -> Result<(), NetworkError> {
         let attached = self.attached.lock().get(task).cloned();
         let Some(attached) = attached else { return Ok(()) };
         self.bridge(subnet(&attached.interface)?).disconnect(&task.0).await?;
@@ -103,8 +106,8 @@ impl TaskNetworks {
     }
 
     /// Connects this machine with the others of a network, and accepts its VXLAN packets from no other senders.
-    pub async fn join(&self, network: &TaskNetwork) -> Result<(), String> {
-        let subnet = Ipv4Net::new(network.first, network.prefix).map_err(|err| err.to_string())?;
+    pub async fn join(&self, network: &TaskNetwork) -> Result<(), NetworkError> {
+        let subnet = Ipv4Net::new(network.first, network.prefix)?;
         let own = addresses(&netlink()?).await?;
         let machines: BTreeSet<Ipv4Addr> = network.machines.iter().copied().collect();
         let (local, others): (BTreeSet<Ipv4Addr>, _) = machines.iter().partition(|it| own.contains(it));
@@ -118,14 +121,14 @@ impl TaskNetworks {
                 return Err(error);
             }
             // Such a kernel enforces no security groups either, so there are none to bypass.
-            tracing::warn!(error, "the VXLAN port accepts packets from any sender");
+            tracing::warn!(%error, "the VXLAN port accepts packets from any sender");
         }
         *self.span.lock() = Span { source: local.first().copied(), others };
         self.span(&self.bridge(subnet)).await
     }
 
     /// From now on security groups allow this.
-    pub async fn secure(&self, groups: Arc<SecurityGroups>) -> Result<(), String> {
+    pub async fn secure(&self, groups: Arc<SecurityGroups>) -> Result<(), NetworkError> {
         self.allowed.send_replace(Some(groups));
         // The bridges of tasks that were here before may not be known yet.
         let subnets: BTreeSet<Ipv4Net> =
@@ -141,7 +144,7 @@ impl TaskNetworks {
     }
 
     /// Connects a bridge with other machines.
-    async fn span(&self, bridge: &Bridge) -> Result<(), String> {
+    async fn span(&self, bridge: &Bridge) -> Result<(), NetworkError> {
         let span = self.span.lock().clone();
         bridge.span(&span).await
     }
@@ -170,17 +173,6 @@ impl TaskNetworks {
     }
 }
 
-/// Name of the host's interface to a task network.
-pub(super) fn bridge_name(network: Ipv4Net) -> String {
-    format!("{BRIDGE_PREFIX}{:08x}{:02}", network.network().to_bits(), network.prefix_len())
-}
-
-/// The inverse of [`bridge_name`].
-pub(super) fn network_of_bridge(name: &str) -> Option<Ipv4Net> {
-    let (address, prefix) = name.strip_prefix(BRIDGE_PREFIX)?.split_at_checked(8)?;
-    Ipv4Net::new(Ipv4Addr::from_bits(u32::from_str_radix(address, 16).ok()?), prefix.parse().ok()?).ok()
-}
-
-fn subnet(interface: &Interface) -> Result<Ipv4Net, String> {
-    Ipv4Net::new(interface.network, interface.prefix).map_err(|err| err.to_string())
+fn subnet(interface: &Interface) -> Result<Ipv4Net, NetworkError> {
+    Ok(Ipv4Net::new(interface.network, interface.prefix)?)
 }

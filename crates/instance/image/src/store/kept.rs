@@ -42,7 +42,7 @@ impl ImageStore {
     ///
     /// # Errors
     /// As of [`Self::remove`]; with [`std::io::ErrorKind::WouldBlock`] while layers come in.
-    pub(crate) fn try_remove(&self, name: &str) -> Result<bool, ImageError> {
+    pub fn try_remove(&self, name: &str) -> Result<bool, ImageError> {
         let lock = self.lock_file()?;
         lock.try_lock().map_err(|error| ImageError::io("cannot lock", &self.root)(error.into()))?;
         self.remove_name(name)

@@ -17,11 +17,12 @@
 mod reader;
 mod writer;
 
-pub use reader::{follow, read};
-pub use writer::{LogWriter, Rotation};
+pub(crate) use reader::follow;
+pub(crate) use writer::LogWriter;
+pub use writer::Rotation;
 
 /// Longer lines are split, as Docker does, so that a reader needs only so much memory.
-pub const LINE_BYTES_MAX: usize = 16 << 10;
+pub(crate) const LINE_BYTES_MAX: usize = 16 << 10;
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -49,7 +50,7 @@ fn segment_path(dir: &Path, number: u64) -> PathBuf {
 ///
 /// # Errors
 /// Of the file system.
-pub fn mark_delivered(dir: &Path, LogPosition(number, _): LogPosition) -> io::Result<()> {
+pub(crate) fn mark_delivered(dir: &Path, LogPosition(number, _): LogPosition) -> io::Result<()> {
     if undelivered(dir) == number {
         return Ok(());
     }

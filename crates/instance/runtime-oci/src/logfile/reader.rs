@@ -20,7 +20,8 @@ const DONE_CHECK: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// Of the file system.
-pub fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
+#[cfg(test)]
+pub(super) fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
     let mut cursor = Cursor::after(dir.to_owned(), query.after)?;
     let mut lines = VecDeque::new();
     while let Some(line) = cursor.next()? {
@@ -39,7 +40,7 @@ pub fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
 ///
 /// # Errors
 /// Of the file system.
-pub async fn follow(
+pub(crate) async fn follow(
     dir: &Path,
     query: LogQuery,
     out: &mpsc::Sender<LogLine>,

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use barque_runtime::{LogLine, LogQuery, LogSource};
 use tokio::sync::mpsc;
 
+use super::reader::read;
 use super::*;
 
 const SMALL: Rotation = Rotation { segment_bytes: 100, segments: 3, keeps_undelivered: false };

@@ -28,7 +28,7 @@ impl Default for Rotation {
 
 /// The one writer of a log.
 #[derive(Debug)]
-pub struct LogWriter {
+pub(crate) struct LogWriter {
     dir: PathBuf,
     rotation: Rotation,
     file: File,
@@ -43,7 +43,7 @@ impl LogWriter {
     ///
     /// # Errors
     /// Of the file system.
-    pub fn open(dir: &Path, rotation: Rotation) -> io::Result<Self> {
+    pub(crate) fn open(dir: &Path, rotation: Rotation) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let number = segments(dir).last().copied().unwrap_or(1);
         let file = File::options().create(true).append(true).open(segment_path(dir, number))?;
@@ -55,7 +55,7 @@ impl LogWriter {
     ///
     /// # Errors
     /// Of the file system; the lines it concerns are lost, later ones are tried again.
-    pub fn write(&mut self, source: LogSource, at_ms: u64, mut bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write(&mut self, source: LogSource, at_ms: u64, mut bytes: &[u8]) -> io::Result<()> {
         let mut out = Vec::with_capacity(bytes.len() + 64);
         let mut partial = std::mem::take(&mut self.partial[index(source)]);
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
@@ -78,7 +78,7 @@ impl LogWriter {
     ///
     /// # Errors
     /// Of the file system.
-    pub fn finish(&mut self, source: LogSource, at_ms: u64) -> io::Result<()> {
+    pub(crate) fn finish(&mut self, source: LogSource, at_ms: u64) -> io::Result<()> {
         let partial = std::mem::take(&mut self.partial[index(source)]);
         if partial.is_empty() {
             return Ok(());
@@ -90,7 +90,7 @@ impl LogWriter {
 
     /// Whether it is full of lines that nobody has delivered: then whoever writes should wait. Others make room by themselves.
     #[must_use]
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         if !self.rotation.keeps_undelivered || self.written < self.rotation.segment_bytes {
             return false;
         }

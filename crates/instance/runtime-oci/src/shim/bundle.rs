@@ -14,6 +14,7 @@ use rustix::fs::{Mode, OFlags, ResolveFlags};
 use serde_json::{Value, json};
 
 use super::device::{self, Node};
+use super::error::{ShimError, failed};
 use super::together::Together;
 use super::user::{self, Identity};
 use super::{capabilities, device_gate, limits, mounts};
@@ -51,8 +52,8 @@ pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, rootless: b
 }
 
 /// Looks the user up in the mounted root and makes the working directory, as Docker does.
-pub(super) fn settle(dir: &ContainerDir, spec: &CreateContainer) -> Result<Identity, String> {
-    let root = File::open(dir.rootfs()).map_err(|err| format!("cannot open the root file system: {err}"))?;
+pub(super) fn settle(dir: &ContainerDir, spec: &CreateContainer) -> Result<Identity, ShimError> {
+    let root = File::open(dir.rootfs()).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
     let passwd = read_in_root(&root, "etc/passwd");
     let group = read_in_root(&root, "etc/group");
@@ -76,20 +77,15 @@ fn read_in_root(root: &OwnedFd, path: &str) -> String {
     }
 }
 
-fn make_working_directory(root: &OwnedFd, cwd: &Path) -> Result<(), String> {
+fn make_working_directory(root: &OwnedFd, cwd: &Path) -> Result<(), ShimError> {
     if !cwd.is_absolute() || leads_to_descriptors(cwd) {
-        return Err(format!(
-            "the working directory \"{}\" is not an absolute path inside the container",
-            cwd.display()
-        ));
+        return Err(ShimError::InvalidWorkingDirectory(cwd.to_owned()));
     }
     let mut known = PathBuf::new();
     for component in cwd.components() {
         let Component::Normal(name) = component else { continue };
-        let failed = |err: rustix::io::Errno| {
-            format!("cannot make the working directory \"{}\": {err}", cwd.display())
-        };
-        let parent = open_in_root(root, &known).map_err(failed)?;
+        let failed = failed(format!("create the working directory \"{}\"", cwd.display()));
+        let parent = open_in_root(root, &known).map_err(&failed)?;
         match rustix::fs::mkdirat(&parent, name, Mode::from_raw_mode(0o755)) {
             Ok(()) | Err(rustix::io::Errno::EXIST) => {}
             Err(err) => return Err(failed(err)),
@@ -126,11 +122,11 @@ pub(super) fn config(
     user: &Identity,
     setup: &Setup,
     together: &Together,
-) -> Result<Value, String> {
+) -> Result<Value, ShimError> {
     let is_root = *setup != Setup::Absent;
     let has_gate = device_gate::is_possible(setup);
     if is_root && !has_gate && !spec.linux.devices.is_empty() {
-        return Err("this machine cannot bound what a container does with its devices".to_owned());
+        return Err(ShimError::NoDeviceControl);
     }
     let devices = device::nodes(&spec.linux.devices)?;
     let (made, mounted): (Vec<Node>, Vec<Node>) =
@@ -207,9 +203,9 @@ fn masked_paths() -> Vec<PathBuf> {
 
 /// In a shared PID namespace, each new container begins as a privileged fork of the shim with the host's root directory.
 /// A container with `SYS_PTRACE` could take it over.
-fn keep_from_first_process(capabilities: &[&str]) -> Result<(), String> {
+fn keep_from_first_process(capabilities: &[&str]) -> Result<(), ShimError> {
     if capabilities.contains(&"CAP_SYS_PTRACE") {
-        return Err("SYS_PTRACE and pidMode task do not go together here: leave one of them out".to_owned());
+        return Err(ShimError::PtraceWithSharedPids);
     }
     Ok(())
 }
@@ -224,7 +220,7 @@ pub(super) fn rootless(
     spec: &CreateContainer,
     user: &Identity,
     together: &Together,
-) -> Result<Value, String> {
+) -> Result<Value, ShimError> {
     let mut config = config(dir, spec, user, &Setup::Absent, together)?;
     config["process"]["user"] = json!({ "uid": 0, "gid": 0 });
     if let Some(linux) = config["linux"].as_object_mut() {
@@ -287,7 +283,7 @@ struct Confinement {
 }
 
 impl Confinement {
-    fn of(options: &[String]) -> Result<Self, String> {
+    fn of(options: &[String]) -> Result<Self, ShimError> {
         let mut confinement = Self::default();
         for option in options {
             match option.split_once([':', '=']).unwrap_or((option, "")) {
@@ -296,7 +292,7 @@ impl Confinement {
                 ("apparmor", profile) if !profile.is_empty() => {
                     confinement.profile = Some(profile.to_owned())
                 }
-                _ => return Err(format!("this runtime does not know the security option {option}")),
+                _ => return Err(ShimError::UnsupportedSecurityOption(option.clone())),
             }
         }
         Ok(confinement)
@@ -318,7 +314,7 @@ fn resources<'a>(
     spec: &CreateContainer,
     setup: &Setup,
     devices: Option<impl Iterator<Item = &'a Node>>,
-) -> Result<Value, String> {
+) -> Result<Value, ShimError> {
     let limits = &spec.limits;
     let mut resources = json!({});
     if let Some(devices) = devices {
@@ -345,7 +341,7 @@ fn resources<'a>(
             resources["memory"]["swap"] = json!(limits.memory_bytes + limits.swap_bytes.unwrap_or_default());
         }
     } else if limits.swap_bytes.is_some() {
-        return Err("swap can be bounded only where memory is: the container needs a hard limit".to_owned());
+        return Err(ShimError::SwapWithoutMemoryLimit);
     }
     if limits.memory_reservation_bytes > 0 {
         resources["memory"]["reservation"] = json!(limits.memory_reservation_bytes);
@@ -378,9 +374,12 @@ mod tests {
             let options: Vec<String> = options.iter().map(|option| (*option).to_owned()).collect();
             Confinement::of(&options).map(|it| (it.gains_no_rights, it.profile.unwrap_or_default()))
         };
-        assert_eq!(of(&["no-new-privileges", "apparmor:web"]), Ok((true, "web".to_owned())));
-        assert_eq!(of(&["no-new-privileges=true", "no-new-privileges:false"]), Ok((false, String::new())));
-        assert!(of(&["label:type:x"]).unwrap_err().contains("label:type:x"));
+        assert_eq!(of(&["no-new-privileges", "apparmor:web"]).unwrap(), (true, "web".to_owned()));
+        assert_eq!(
+            of(&["no-new-privileges=true", "no-new-privileges:false"]).unwrap(),
+            (false, String::new())
+        );
+        assert!(of(&["label:type:x"]).unwrap_err().to_string().contains("label:type:x"));
         of(&["no-new-privileges:maybe"]).unwrap_err();
         of(&["apparmor"]).unwrap_err();
     }

@@ -4,6 +4,7 @@ use std::fs;
 
 use barque_host::privileges::{CAPABILITIES, bounding_set};
 
+use super::error::ShimError;
 use crate::protocol::CreateContainer;
 
 /// What a container may do unless it is privileged: Docker's default.
@@ -31,7 +32,7 @@ const ALL: &str = "ALL";
 ///
 /// # Errors
 /// In words: what was added by name is not ours to give.
-pub(super) fn granted(spec: &CreateContainer, device_control: bool) -> Result<Vec<&'static str>, String> {
+pub(super) fn granted(spec: &CreateContainer, device_control: bool) -> Result<Vec<&'static str>, ShimError> {
     let ours = bounding_set("self");
     // Without control over devices (version 2 needs a BPF program for it), whoever can make a device node could
     // open the host's disks.
@@ -51,7 +52,7 @@ pub(super) fn granted(spec: &CreateContainer, device_control: bool) -> Result<Ve
     if missing.is_empty() {
         return Ok(granted);
     }
-    Err(format!("this machine has no capability to give away of {}", missing.join(", ")))
+    Err(ShimError::MissingCapabilities(missing))
 }
 
 enum Wish {

@@ -14,10 +14,12 @@ use libcontainer::container::Container as Lib;
 use libcontainer::container::builder::ContainerBuilder;
 use libcontainer::syscall::syscall::SyscallType;
 use nix::mount::{MntFlags, umount2};
-use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus};
+use rustix::process::Pid;
 use rustix::thread::ThreadNameSpaceType;
 use serde_json::Value;
 
+use super::child::Child;
+use super::error::{ShimError, reason};
 use super::join::{self, Target};
 use super::ports::Row;
 use super::program::Program;
@@ -33,45 +35,6 @@ use crate::signal;
 
 /// Most that is read of a container's output at once, so that one that talks much does not keep the others waiting.
 const READ_BYTES_MAX: usize = 64 << 10;
-
-/// A process of ours and the descriptor that tells its end.
-pub(super) struct Child {
-    pub(super) pid: Pid,
-    pidfd: OwnedFd,
-}
-
-impl Child {
-    pub(super) fn new(pid: Pid) -> io::Result<Self> {
-        Ok(Self { pid, pidfd: rustix::process::pidfd_open(pid, PidfdFlags::empty())? })
-    }
-
-    pub(super) fn fd(&self) -> BorrowedFd<'_> {
-        self.pidfd.as_fd()
-    }
-
-    /// Its exit code if it has ended; 128 + n if signal n ended it.
-    pub(super) fn try_reap(&self) -> Option<i32> {
-        match rustix::process::waitpid(Some(self.pid), WaitOptions::NOHANG) {
-            Ok(Some((_, status))) => Some(exit_code(status)),
-            Ok(None) => None,
-            // Nobody else reaps our children, so this does not happen; a code is needed all the same.
-            Err(_) => Some(-1),
-        }
-    }
-
-    pub(super) fn kill_and_reap(&self) -> i32 {
-        let _ = rustix::process::kill_process(self.pid, Signal::KILL);
-        match rustix::process::waitpid(Some(self.pid), WaitOptions::empty()) {
-            Ok(Some((_, status))) => exit_code(status),
-            Ok(None) | Err(_) => -1,
-        }
-    }
-}
-
-/// 128 + n if signal n ended it.
-pub(super) fn exit_code(status: WaitStatus) -> i32 {
-    status.exit_status().or_else(|| status.terminating_signal().map(|signal| 128 + signal)).unwrap_or(-1)
-}
 
 /// A container as libcontainer has made it, what keeps its standard input open, and where its output comes from.
 type Made = (Lib, Option<OwnedFd>, [Option<OwnedFd>; 2]);
@@ -119,7 +82,7 @@ impl Container {
         bundle::mount_root(&dir, &spec, rootless.is_some())
             .map_err(|err| failed("cannot mount the image", &err))?;
         let configure = || -> Result<(Program, Value, LogWriter), Failure> {
-            let cannot = |err| Failure::new(FailureKind::Create, err);
+            let cannot = |err: ShimError| Failure::new(FailureKind::Create, err);
             let user = bundle::settle(&dir, &spec).map_err(cannot)?;
             volume::fill(&spec.record.volumes, &dir.rootfs()).map_err(cannot)?;
             let config = if rootless.is_some() {
@@ -484,18 +447,4 @@ fn carry(ip: std::net::Ipv4Addr, bound: &[Row], network: Option<&File>) -> io::R
     });
     let targets: Vec<(SocketAddr, &Bound)> = rows.collect();
     proxy::spawn(&targets, network).and_then(Child::new).map(Some)
-}
-
-/// An error with its causes, each said once.
-pub(super) fn reason(err: &dyn std::error::Error) -> String {
-    let mut text = err.to_string();
-    let mut source = err.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !text.contains(&cause_text) {
-            text = format!("{text}: {cause_text}");
-        }
-        source = cause.source();
-    }
-    text
 }

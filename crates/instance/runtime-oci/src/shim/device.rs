@@ -7,6 +7,8 @@ use std::path::Path;
 use barque_runtime::Device;
 use serde_json::{Value, json};
 
+use super::error::{ShimError, failed};
+
 /// What every container has of its own below `/dev`.
 const OF_CONTAINERS: [&str; 12] =
     ["console", "fd", "full", "mqueue", "null", "ptmx", "pts", "random", "shm", "tty", "urandom", "zero"];
@@ -29,16 +31,16 @@ pub(super) struct Node {
 ///
 /// # Errors
 /// In words: what is no device.
-pub(super) fn nodes(devices: &[Device]) -> Result<Vec<Node>, String> {
+pub(super) fn nodes(devices: &[Device]) -> Result<Vec<Node>, ShimError> {
     let mut nodes = Vec::new();
     for device in devices {
         let before = nodes.len();
         // Links lead to devices (`/dev/disk/by-id`), but not to what somebody keeps elsewhere.
         let path = fs::canonicalize(&device.host_path).ok().filter(|path| path.starts_with("/dev"));
-        let path = path.ok_or_else(|| format!("there is no device at {}", device.host_path))?;
+        let path = path.ok_or_else(|| ShimError::MissingDevice(device.host_path.clone()))?;
         collect(&mut nodes, &path, &device.container_path, device)?;
         if nodes.len() == before {
-            return Err(format!("there is no device at {}", device.host_path));
+            return Err(ShimError::MissingDevice(device.host_path.clone()));
         }
     }
     Ok(nodes)
@@ -61,8 +63,8 @@ pub(super) fn others(asked: &[Node]) -> Vec<Node> {
     nodes
 }
 
-fn collect(nodes: &mut Vec<Node>, path: &Path, place: &str, device: &Device) -> Result<(), String> {
-    let failed = |err: std::io::Error| format!("cannot look at the device {}: {err}", path.display());
+fn collect(nodes: &mut Vec<Node>, path: &Path, place: &str, device: &Device) -> Result<(), ShimError> {
+    let failed = &failed(format!("inspect the device {}", path.display()));
     let metadata = fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
         for entry in fs::read_dir(path).map_err(failed)? {

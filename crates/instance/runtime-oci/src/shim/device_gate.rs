@@ -14,6 +14,8 @@ use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::error::{ShimError, failed};
+
 /// A line of `linux.resources.devices` in an OCI configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 struct Rule {
@@ -58,8 +60,9 @@ pub(crate) fn is_possible(setup: &Setup) -> bool {
 ///
 /// # Errors
 /// In words.
-pub(super) fn guard(group: &Path, devices: &Value) -> Result<(), String> {
-    let rules: Option<Vec<Rule>> = Deserialize::deserialize(devices).map_err(|err| err.to_string())?;
+pub(super) fn guard(group: &Path, devices: &Value) -> Result<(), ShimError> {
+    let rules: Option<Vec<Rule>> =
+        Deserialize::deserialize(devices).map_err(failed("parse the device rules"))?;
     let Some(rules) = rules else { return Ok(()) };
     if rules.iter().any(|rule| rule.allow && rule.kind.is_none()) {
         return Ok(());
@@ -72,21 +75,21 @@ pub(super) fn guard(group: &Path, devices: &Value) -> Result<(), String> {
         access: access.to_owned(),
     });
     let allowed: Vec<Rule> = rules.into_iter().filter(|rule| rule.allow).chain(usual).collect();
-    let failed = |err: io::Error| format!("cannot keep the machine's devices from the container: {err}");
-    let program = load(&program(&allowed)).map_err(failed)?;
-    attach(&program, &File::open(group).map_err(failed)?).map_err(failed)
+    load(&program(&allowed))
+        .and_then(|program| attach(&program, &File::open(group)?))
+        .map_err(failed("restrict the container's access to devices"))
 }
 
 /// Revokes access to the host's console (character device 5:1) from a version 1 cgroup, unless `devices` grants it.
 /// A container's own `/dev/console` is a pseudo-terminal.
-pub(super) fn deny_host_console(group: &Path, devices: &Value) -> Result<(), String> {
-    let rules: Vec<Rule> = Deserialize::deserialize(devices).map_err(|err| err.to_string())?;
+pub(super) fn deny_host_console(group: &Path, devices: &Value) -> Result<(), ShimError> {
+    let rules: Vec<Rule> = Deserialize::deserialize(devices).map_err(failed("parse the device rules"))?;
     let is_console = |rule: &Rule| (rule.kind, rule.major, rule.minor) == (Some('c'), Some(5), Some(1));
     if rules.iter().any(|rule| rule.allow && (rule.kind.is_none() || is_console(rule))) {
         return Ok(());
     }
     std::fs::write(group.join("devices.deny"), "c 5:1 rwm")
-        .map_err(|err| format!("failed to deny access to the host's console: {err}"))
+        .map_err(failed("deny access to the host's console"))
 }
 
 /// An instruction of the kernel's machine for such programs, as it lies in memory (`struct bpf_insn`).

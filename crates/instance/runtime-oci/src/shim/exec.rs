@@ -7,7 +7,9 @@ use barque_host::cgroup::Setup;
 use rustix::process::{Pid, Signal};
 use rustix::termios::Winsize;
 
-use super::container::{Child, Container, reason};
+use super::child::Child;
+use super::container::Container;
+use super::error::reason;
 use super::join::Stdio;
 use super::terminal;
 use crate::protocol::{self, Exec, Failure, FailureKind, Kind};

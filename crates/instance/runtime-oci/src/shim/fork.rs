@@ -8,6 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use nix::unistd::ForkResult;
 use rustix::process::{DumpableBehavior, Pid, WaitOptions};
 
+use super::error::{ShimError, failed};
+
 /// Runs `work` in a child process, which ends with its result as exit code.
 ///
 /// Only for processes of one thread: another thread's locks would stay locked in the child for ever. The shim has no
@@ -31,12 +33,12 @@ pub(super) fn fork(work: impl FnOnce() -> i32) -> io::Result<Pid> {
 ///
 /// # Errors
 /// What `work` says; or that there was no child or no word from it.
-pub(super) fn in_child(work: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
-    let (mut said, say) = io::pipe().map_err(|err| err.to_string())?;
+pub(super) fn in_child(work: impl FnOnce() -> Result<(), ShimError>) -> Result<(), ShimError> {
+    let (mut said, say) = io::pipe().map_err(failed("create a pipe"))?;
     let mut say = Some(say);
     let child = fork(|| {
         let result = work();
-        let (code, text) = result.map_or_else(|err| (1, err), |()| (0, String::new()));
+        let (code, text) = result.map_or_else(|err| (1, err.to_string()), |()| (0, String::new()));
         if let Some(say) = &mut say {
             let _ = say.write_all(text.as_bytes());
         }
@@ -44,21 +46,21 @@ pub(super) fn in_child(work: impl FnOnce() -> Result<(), String>) -> Result<(), 
     });
     // Only the child's end is left, so that its word ends with it.
     drop(say);
-    let child = child.map_err(|err| format!("cannot fork: {err}"))?;
+    let child = child.map_err(failed("fork"))?;
     let mut text = String::new();
     let _ = said.read_to_string(&mut text);
     match rustix::process::waitpid(Some(child), WaitOptions::empty()) {
         Ok(Some((_, status))) if status.exit_status() == Some(0) => Ok(()),
-        _ if text.is_empty() => Err("a child process of the shim failed without a word".to_owned()),
-        _ => Err(text),
+        _ if text.is_empty() => Err(ShimError::ChildDied),
+        _ => Err(ShimError::Child(text)),
     }
 }
 
 /// Makes this process non-dumpable until its next `execve`. Otherwise, once it has dropped its capabilities, any process
 /// of the same user could reach the host through its directory in `/proc`.
-pub(super) fn forbid_inspection() -> Result<(), String> {
+pub(super) fn forbid_inspection() -> Result<(), ShimError> {
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
-        .map_err(|err| format!("failed to make the process non-dumpable: {err}"))
+        .map_err(failed("make the process non-dumpable"))
 }
 
 /// Closes every descriptor but the standard three and those to keep.

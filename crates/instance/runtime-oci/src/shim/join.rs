@@ -20,10 +20,11 @@ use rustix::termios::Winsize;
 use rustix::thread::ThreadNameSpaceType;
 use serde_json::Value;
 
-use super::container::Child;
+use super::child::Child;
+use super::error::{ShimError, failed};
 use super::fork;
 use super::init::Role;
-use super::program::{Program, failed};
+use super::program::Program;
 
 /// How long the shim waits for a process to call `execve`. A container can stop the process before it does.
 pub(super) const EXEC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,12 +62,17 @@ pub(super) fn namespaces(config: &Value) -> ThreadNameSpaceType {
 
 impl Target<'_> {
     /// Starts a program as a child of the shim. After an error the caller must reap the children that it does not know.
-    pub(super) fn spawn(&self, args: &[String], env: &[String], stdio: &Stdio<'_>) -> Result<Child, String> {
+    pub(super) fn spawn(
+        &self,
+        args: &[String],
+        env: &[String],
+        stdio: &Stdio<'_>,
+    ) -> Result<Child, ShimError> {
         let (reports, reporter) = UnixStream::pair().map_err(failed("create a socket"))?;
         fork::in_child(|| self.enter(args, env, stdio, &reporter).map(|never| match never {}))?;
         drop(reporter);
         let name = args.first().map_or("", String::as_str);
-        let pid = read_report(reports).map_err(|err| format!("failed to run '{name}': {err}"))?;
+        let pid = read_report(reports).map_err(failed(format!("run '{name}'")))?;
         // A container that traces the new process can forge the report, so it must not name just any process.
         let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         rustix::process::waitid(WaitId::Pid(pid), peek).map_err(failed("find the new process"))?;
@@ -80,7 +86,7 @@ impl Target<'_> {
         env: &[String],
         stdio: &Stdio<'_>,
         reporter: &UnixStream,
-    ) -> Result<Infallible, String> {
+    ) -> Result<Infallible, ShimError> {
         let (syscall, process) = (create_syscall(), &self.program.process);
         let path = format!("/proc/{}/ns/user", self.first_process.pid);
         let user_namespace = self.program.appear_as.map(|_| File::open(path)).transpose();

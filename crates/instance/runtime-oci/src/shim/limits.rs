@@ -5,6 +5,8 @@ use barque_runtime::Ulimit;
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 use serde_json::{Value, json};
 
+use super::error::{ShimError, failed};
+
 /// What can be limited, by the names of the shell.
 const RESOURCES: [(&str, Resource); 15] = [
     ("core", Resource::RLIMIT_CORE),
@@ -28,27 +30,18 @@ const RESOURCES: [(&str, Resource); 15] = [
 ///
 /// # Errors
 /// In words: the kernel would refuse one, for only who has `SYS_RESOURCE` may raise what holds for himself.
-pub(super) fn of(ulimits: &[Ulimit], is_root: bool) -> Result<Vec<Value>, String> {
+pub(super) fn of(ulimits: &[Ulimit], is_root: bool) -> Result<Vec<Value>, ShimError> {
     let may_raise = is_root && privileges::has_system_resource();
     let limit = |ulimit: &Ulimit| {
         let known = RESOURCES.iter().find(|(name, _)| *name == ulimit.name);
-        let (name, resource) = known.ok_or_else(|| format!("there is no limit \"{}\"", ulimit.name))?;
+        let (name, resource) = known.ok_or_else(|| ShimError::UnknownUlimit(ulimit.name.clone()))?;
         let hard = ulimit.hard.unwrap_or(RLIM_INFINITY);
-        let (_, ours) = getrlimit(*resource).map_err(|err| format!("cannot read the limit {name}: {err}"))?;
+        let (_, ours) = getrlimit(*resource).map_err(failed(format!("read the ulimit {name}")))?;
         if hard > ours && !may_raise {
-            return Err(format!(
-                "the limit {name} cannot be raised to {}: that of this machine's agent is {}, and the kernel does \
-                 not let it raise that",
-                readable(hard),
-                readable(ours)
-            ));
+            return Err(ShimError::UlimitTooHigh { name, requested: hard, allowed: ours });
         }
         let soft = ulimit.soft.unwrap_or(RLIM_INFINITY).min(hard);
         Ok(json!({ "type": format!("RLIMIT_{}", name.to_ascii_uppercase()), "soft": soft, "hard": hard }))
     };
     ulimits.iter().map(limit).collect()
-}
-
-fn readable(limit: u64) -> String {
-    if limit == RLIM_INFINITY { "no limit".to_owned() } else { limit.to_string() }
 }

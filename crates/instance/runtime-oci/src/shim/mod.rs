@@ -13,10 +13,12 @@
 
 mod bundle;
 mod capabilities;
+mod child;
 mod container;
 mod device;
 mod device_gate;
 mod dial;
+mod error;
 mod exec;
 mod fork;
 mod init;
@@ -45,7 +47,7 @@ pub(crate) use trial::PROBE;
 pub(crate) use zygote::ZYGOTE;
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{CString, OsString};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
@@ -62,6 +64,7 @@ use nix::sched::{CloneFlags, unshare};
 use super::layout::{self, Network, SOCKET, TaskDir, TaskRecord};
 use super::process::ProcessIdentity;
 use super::recovery;
+use error::ShimError;
 use together::Together;
 use userns::Rootless;
 
@@ -70,7 +73,7 @@ pub(crate) const TASK_DIR: &str = "--task-dir";
 /// What the shim says to whoever started it, when it serves.
 const READY: &[u8] = b"ready";
 
-/// The whole life of a shim; `args` are those after the program's own name for this command: `--task-dir DIR`, or `--zygote ROOM` to fork many, or
+/// The whole life of a shim; `args` are those after the program's own name for this command: `--task-dir DIR`, or `--zygote TASKS_DIR` to fork many, or
 /// `--probe` to try whether one can live here without root, or `--dial` to connect to a port. The program must know this command by the same words when
 /// it is run again: without root, it is.
 ///
@@ -84,15 +87,12 @@ pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         return dial::run(numbers);
     }
     let inside = args.pop_if(|last| last == userns::INSIDE).is_some();
-    let work: Box<dyn Fn() -> Result<(), String>> = match args.as_slice() {
+    let work: Box<dyn Fn() -> Result<(), ShimError>> = match args.as_slice() {
         [flag, dir] if flag == TASK_DIR => {
             let task = TaskDir(PathBuf::from(dir));
-            Box::new(move || daemonize(&task, inside).map_err(|err| err.to_string()))
+            Box::new(move || daemonize(&task, inside).map_err(ShimError::Startup))
         }
-        [flag, room] if flag == ZYGOTE => {
-            let room_bytes = flag.len() + room.len() + 2;
-            Box::new(move || zygote::daemonize(room_bytes).map_err(|err| err.to_string()))
-        }
+        [flag, _tasks] if flag == ZYGOTE => Box::new(|| zygote::daemonize().map_err(ShimError::Startup)),
         [flag] if flag == PROBE => Box::new(trial::run),
         _ => return usage(),
     };
@@ -139,6 +139,7 @@ pub(crate) fn outcome(answer: &[u8]) -> io::Result<()> {
 fn live(task: &TaskDir, inside: bool, mut say: impl Write) -> i32 {
     // Freed from the agent's session and standard streams, so that nothing that ends the agent ends it.
     let _ = rustix::process::setsid();
+    set_process_name(task);
     match begin(task, inside) {
         Ok(server) => {
             let ready = say.write_all(READY).and_then(|()| detach(task));
@@ -149,6 +150,14 @@ fn live(task: &TaskDir, inside: bool, mut say: impl Write) -> i32 {
             let _ = say.write_all(err.to_string().as_bytes());
             1
         }
+    }
+}
+
+/// Names the process `shim-<task ID>` for process listings. The kernel truncates the name to 15 bytes.
+fn set_process_name(task: &TaskDir) {
+    let id = task.0.file_name().unwrap_or_default().to_string_lossy();
+    if let Ok(name) = CString::new(format!("shim-{id}")) {
+        let _ = rustix::thread::set_name(&name);
     }
 }
 
@@ -185,7 +194,7 @@ fn begin(task: &TaskDir, inside: bool) -> io::Result<server::Server> {
     Ok(server::Server::new(together, setup, networks, listener))
 }
 
-fn rootless(record: &TaskRecord) -> Result<Rootless, String> {
+fn rootless(record: &TaskRecord) -> Result<Rootless, ShimError> {
     let network = (record.network == Network::Bridge).then(userns::new_network).transpose()?;
     Ok(Rootless { network })
 }

@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 use barque_host::staging;
 
+use super::error::{ShimError, failed};
+
 /// The kernel's limit on symbolic links in one path.
 const LINKS_MAX: usize = 40;
 
@@ -31,13 +33,12 @@ pub(super) struct Tree {
 
 impl Tree {
     /// The tree of a mounted image. Fails if one of the kernel's directories is something else in the image.
-    pub(super) fn new(rootfs: &Path) -> Result<Self, String> {
-        let rootfs =
-            rootfs.canonicalize().map_err(|err| format!("failed to find the root file system: {err}"))?;
+    pub(super) fn new(rootfs: &Path) -> Result<Self, ShimError> {
+        let rootfs = rootfs.canonicalize().map_err(failed("find the root file system"))?;
         let mut mounts = Vec::new();
         for name in KERNEL_DIRECTORIES {
             if fs::symlink_metadata(rootfs.join(name)).is_ok_and(|found| !found.is_dir()) {
-                return Err(format!("/{name} in the image must be a directory"));
+                return Err(ShimError::NotADirectory(name));
             }
             mounts.push((Path::new("/").join(name), None));
         }
@@ -46,15 +47,17 @@ impl Tree {
     }
 
     /// Adds a mount and returns its destination without symbolic links. Parents must be added before their children.
-    pub(super) fn mount(&mut self, destination: &str, contents: Option<&Path>) -> Result<String, String> {
-        let refuse = |cause: &str| format!("nothing can be mounted at {destination}: {cause}");
+    pub(super) fn mount(&mut self, destination: &str, contents: Option<&Path>) -> Result<String, ShimError> {
         let resolved =
-            self.resolve(destination).ok_or_else(|| refuse("too many levels of symbolic links"))?;
+            self.resolve(destination).ok_or_else(|| ShimError::MountPointLoop(destination.to_owned()))?;
         let text =
-            resolved.to_str().ok_or_else(|| refuse("it leads to a path that is not UTF-8"))?.to_owned();
+            resolved.to_str().ok_or_else(|| ShimError::MountPointNotUtf8(destination.to_owned()))?.to_owned();
         let is_in_proc = text.strip_prefix("/proc/").is_some_and(|file| !REPLACEABLE_IN_PROC.contains(&file));
         if is_in_proc || matches!(text.as_str(), "/" | "/dev" | "/proc") {
-            return Err(refuse(&format!("the container has its own {text}")));
+            return Err(ShimError::MountPointReserved {
+                destination: destination.to_owned(),
+                resolved: text,
+            });
         }
         self.mounts.push((resolved, contents.map(Path::to_owned)));
         Ok(text)

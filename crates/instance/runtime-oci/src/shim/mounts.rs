@@ -13,8 +13,8 @@ use rustix::fs::{Mode, OFlags, ResolveFlags};
 use rustix::mount::MountAttrFlags;
 use serde_json::{Value, json};
 
+use super::error::{ShimError, failed};
 use super::mount_point::Tree;
-use super::program::failed;
 use super::together::Together;
 use crate::layout::ContainerDir;
 use crate::protocol::CreateContainer;
@@ -56,7 +56,7 @@ pub(super) fn all(
     setup: &Setup,
     together: &Together,
     devices: impl Iterator<Item = Value>,
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, ShimError> {
     // Each with the host path of its contents, if those may include symbolic links.
     let mut asked: Vec<(Value, Option<&Path>)> = Vec::new();
     for volume in &spec.record.volumes {
@@ -148,7 +148,7 @@ impl Finish {
     }
 
     /// Applies the changes. The process must be privileged, and have the container's root directory.
-    pub(super) fn apply(&self) -> Result<(), String> {
+    pub(super) fn apply(&self) -> Result<(), ShimError> {
         for (path, change) in &self.0 {
             let operation = format!("finish the mount at {}", path.display());
             let (attr_set, attr_clr, flags) = match change {
@@ -176,13 +176,13 @@ fn place(mount: &Value) -> Option<&str> {
     mount["destination"].as_str()
 }
 
-fn in_memory(tmpfs: &Tmpfs) -> Result<Value, String> {
+fn in_memory(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
     let known = |option: &&String| !NO_OPTIONS_OF_TMPFS.contains(&option.as_str());
     if let Some(option) = tmpfs.options.iter().find(|option| !known(option)) {
-        return Err(format!(
-            "the option {option} means nothing to the file system in memory at {}",
-            tmpfs.container_path
-        ));
+        return Err(ShimError::UnsupportedTmpfsOption {
+            option: option.clone(),
+            path: tmpfs.container_path.clone(),
+        });
     }
     let mut options = vec!["nosuid".to_owned(), "nodev".to_owned(), "noexec".to_owned()];
     options.extend(tmpfs.options.iter().cloned());

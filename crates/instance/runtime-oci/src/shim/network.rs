@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use barque_host::network::{Bridge, BridgeConfig};
 use nix::sched::{CloneFlags, setns};
 
+use super::error::{ShimError, failed};
 use super::fork;
 use super::userns::Rootless;
 use crate::protocol::CreateContainer;
@@ -14,18 +15,18 @@ use crate::protocol::CreateContainer;
 ///
 /// # Errors
 /// In words.
-pub(super) fn connect(rootless: &Rootless, spec: &CreateContainer, pid: u32) -> Result<(), String> {
+pub(super) fn connect(rootless: &Rootless, spec: &CreateContainer, pid: u32) -> Result<(), ShimError> {
     let subnet = spec.subnet.parse().unwrap_or(BridgeConfig::default().subnet);
     // Addresses were taken by the agent, so there is no state here; nor is there a world outside.
     let config = BridgeConfig { subnet, state: PathBuf::new(), outbound: false, ..BridgeConfig::default() };
     fork::in_child(|| {
         if let Some(network) = &rootless.network {
             setns(network.as_fd(), CloneFlags::CLONE_NEWNET)
-                .map_err(|err| format!("cannot enter the task's network: {err}"))?;
+                .map_err(failed("enter the task's network namespace"))?;
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let bridge = Bridge::new(config);
         let connect = bridge.connect(pid, &spec.record.runtime_id, spec.record.ip);
-        runtime.map_err(|err| err.to_string())?.block_on(connect)
+        Ok(runtime.map_err(failed("start an async runtime"))?.block_on(connect)?)
     })
 }

@@ -15,9 +15,9 @@ use nix::sched::{CloneFlags, setns, unshare};
 use rustix::process::{Pid, Signal};
 use serde_json::json;
 
+use super::error::{ShimError, failed};
 use super::fork;
 use super::init::{Init, Role};
-use super::program::failed;
 use super::seccomp::Filter;
 
 /// Starts the process in a new PID namespace. It exits with the shim. `mount_point` is any existing directory.
@@ -27,7 +27,7 @@ pub(super) fn start(init: &Init, mount_point: &Path) -> io::Result<Pid> {
     unshare(CloneFlags::CLONE_NEWPID)?;
     let pause = fork::fork(move || {
         let Err(err) = become_pause(init, mount_point, &reporter);
-        let _ = reporter.write_all(err.as_bytes());
+        let _ = reporter.write_all(err.to_string().as_bytes());
         1
     });
     // Later children start in the shim's own namespace.
@@ -37,7 +37,7 @@ pub(super) fn start(init: &Init, mount_point: &Path) -> io::Result<Pid> {
     if error.is_empty() { pause } else { Err(io::Error::other(error)) }
 }
 
-fn become_pause(init: &Init, mount_point: &Path, reporter: &PipeWriter) -> Result<Infallible, String> {
+fn become_pause(init: &Init, mount_point: &Path, reporter: &PipeWriter) -> Result<Infallible, ShimError> {
     let syscall = create_syscall();
     fork::forbid_inspection()?;
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))

@@ -1,6 +1,6 @@
 //! Ports of the host, bound before a container starts, so that a conflict is an error and not a surprise.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 
 use barque_host::host_ports::{self, Bound};
 
@@ -9,40 +9,53 @@ use crate::layout::Port;
 /// A published port, or several in a row, with what listens on each.
 pub(super) type Row = (Port, Vec<Bound>);
 
+/// A failure to bind a host port. Addresses have the form `0.0.0.0:80/tcp`.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PortError {
+    #[error("port is already allocated: {address} is in use on this host")]
+    InUse { address: String },
+    #[error(
+        "failed to listen on {address}: {source}; without root, ports start at sysctl net.ipv4.ip_unprivileged_port_start"
+    )]
+    Privileged { address: String, source: io::Error },
+    #[error("failed to listen on {address}: {source}")]
+    Listen { address: String, source: io::Error },
+    #[error("no free {protocol} port between {first} and {last} on this host")]
+    Exhausted { protocol: &'static str, first: u16, last: u16 },
+    #[error("{count} contiguous {protocol} ports are unavailable between {first} and {last} on this host")]
+    NoContiguousRange { count: u16, protocol: &'static str, first: u16, last: u16 },
+}
+
 /// Binds every port that is asked for: one that asks for 0 gets a free one between `first` and `last`.
 ///
 /// # Errors
 /// In words: which port, and that it is taken.
-pub(super) fn bind(asked: &[Port], (first, last): (u16, u16)) -> Result<Vec<Row>, String> {
+pub(super) fn bind(asked: &[Port], (first, last): (u16, u16)) -> Result<Vec<Row>, PortError> {
     asked.iter().map(|port| bind_row(port, first, last)).collect()
 }
 
-fn bind_row(asked: &Port, first: u16, last: u16) -> Result<Row, String> {
+fn bind_row(asked: &Port, first: u16, last: u16) -> Result<Row, PortError> {
     let Port { bind_ip, host_port, port_count, udp, .. } = *asked;
     let protocol = if udp { "udp" } else { "tcp" };
     if host_port != 0 {
         let ports = (0..port_count).map(|further| host_port.saturating_add(further));
         let bound = ports.map(|port| host_ports::bind(udp, bind_ip, port).map_err(|err| (port, err)));
-        let bound = bound.collect::<Result<_, _>>().map_err(|(port, err)| {
+        let bound = bound.collect::<Result<_, _>>().map_err(|(port, source)| {
             let address = format!("{bind_ip}:{port}/{protocol}");
-            if err.kind() == ErrorKind::AddrInUse {
-                return format!("port is already allocated: {address} is in use on this machine");
-            }
-            let hint = if err.kind() == ErrorKind::PermissionDenied {
-                "; without root, ports begin at sysctl net.ipv4.ip_unprivileged_port_start"
+            if source.kind() == ErrorKind::AddrInUse {
+                PortError::InUse { address }
+            } else if source.kind() == ErrorKind::PermissionDenied {
+                PortError::Privileged { address, source }
             } else {
-                ""
-            };
-            format!("cannot listen on {address}: {err}{hint}")
+                PortError::Listen { address, source }
+            }
         })?;
         return Ok((*asked, bound));
     }
     let row = host_ports::row(port_count, (first, last), |port| host_ports::bind(udp, bind_ip, port).ok());
-    let (host_port, bound) = row.ok_or_else(|| match port_count {
-        1 => format!("no free {protocol} port between {first} and {last} on this machine"),
-        count => format!(
-            "{count} contiguous {protocol} ports are unavailable between {first} and {last} on this machine"
-        ),
+    let (host_port, bound) = row.ok_or(match port_count {
+        1 => PortError::Exhausted { protocol, first, last },
+        count => PortError::NoContiguousRange { count, protocol, first, last },
     })?;
     Ok((Port { host_port, ..*asked }, bound))
 }
@@ -60,11 +73,8 @@ mod tests {
     fn a_taken_port_is_named() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let number = taken.local_addr().unwrap().port();
-        let err = bind(&[port(number, false)], (1, 1)).unwrap_err();
-        assert_eq!(
-            err,
-            format!("port is already allocated: 127.0.0.1:{number}/tcp is in use on this machine")
-        );
+        let err = bind(&[port(number, false)], (1, 1)).unwrap_err().to_string();
+        assert_eq!(err, format!("port is already allocated: 127.0.0.1:{number}/tcp is in use on this host"));
         bind(&[port(number, true)], (1, 1)).unwrap();
     }
 
@@ -82,7 +92,7 @@ mod tests {
         let mut numbers: Vec<u16> = two.iter().map(|(port, _)| port.host_port).collect();
         numbers.sort_unstable();
         assert_eq!(numbers, [range.0, range.1]);
-        let err = bind(&[port(0, false)], range).unwrap_err();
+        let err = bind(&[port(0, false)], range).unwrap_err().to_string();
         assert!(err.contains("no free tcp port"), "{err}");
     }
 }

@@ -21,7 +21,7 @@ use rustix::fs::{Mode, OFlags, ResolveFlags};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::container::reason;
+use super::error::{ShimError, failed};
 use super::init::{Init, Role};
 use super::mounts::Finish;
 use super::seccomp::Filter;
@@ -48,10 +48,13 @@ pub(super) struct Program {
 
 impl Program {
     /// Takes the program from an OCI configuration, and leaves libcontainer a process that keeps the shim's privileges.
-    pub(super) fn take(config: &mut Value, spec: &CreateContainer, init: Rc<Init>) -> Result<Self, String> {
+    pub(super) fn take(
+        config: &mut Value,
+        spec: &CreateContainer,
+        init: Rc<Init>,
+    ) -> Result<Self, ShimError> {
         let full = config["process"].take();
-        let process =
-            Process::deserialize(&full).map_err(|err| format!("invalid process settings: {err}"))?;
+        let process = Process::deserialize(&full).map_err(failed("parse the process settings"))?;
         let granted = full["capabilities"]["bounding"].as_array().into_iter().flatten();
         let granted: Vec<&str> = granted.filter_map(Value::as_str).collect();
         let filter = (!spec.privileged).then(|| Filter::new(&granted).map(Rc::new)).transpose()?;
@@ -81,11 +84,10 @@ impl Program {
 
     /// Confines this process, which is privileged and in the container's mount namespace. In rootless mode an exec
     /// session passes the `user_namespace` that the first process created to appear as another user.
-    pub(super) fn confine(&self, user_namespace: Option<&File>) -> Result<(), String> {
+    pub(super) fn confine(&self, user_namespace: Option<&File>) -> Result<(), ShimError> {
         let syscall = create_syscall();
-        self.enter_working_directory().map_err(|err| {
-            format!("failed to enter the working directory \"{}\": {err}", self.process.cwd().display())
-        })?;
+        self.enter_working_directory()
+            .map_err(failed(format!("enter the working directory \"{}\"", self.process.cwd().display())))?;
         if let Some(max) = self.processes_max {
             userns::bound_processes(max).map_err(failed("limit the number of processes"))?;
         }
@@ -112,8 +114,7 @@ impl Program {
         if let Some(filter) = &self.filter {
             filter.install().map_err(failed("install the seccomp filter"))?;
         }
-        let capabilities =
-            self.process.capabilities().as_ref().ok_or("the process has no capability sets")?;
+        let capabilities = self.process.capabilities().as_ref().ok_or(ShimError::NoCapabilitySets)?;
         libcontainer::capabilities::drop_privileges(capabilities, syscall.as_ref())
             .map_err(failed("drop capabilities"))
     }
@@ -142,7 +143,7 @@ impl Executor for Program {
     /// whose error reaches the shim.
     fn validate(&self, spec: &Spec) -> Result<(), ExecutorValidationError> {
         let confined = self.mounts.apply().and_then(|()| self.confine(None));
-        confined.map_err(ExecutorValidationError::ArgValidationError)?;
+        confined.map_err(|err| ExecutorValidationError::ArgValidationError(err.to_string()))?;
         if self.has_init {
             // A signal that arrives before the init program runs stays pending.
             let _ = SigSet::all().thread_block();
@@ -162,9 +163,4 @@ impl Executor for Program {
         eprintln!("cannot run the program: {err}");
         Err(ExecutorError::Other(err.to_string()))
     }
-}
-
-/// Formats an error of an operation, which is given as a verb phrase.
-pub(super) fn failed<E: std::error::Error>(operation: &str) -> impl Fn(E) -> String {
-    move |err| format!("failed to {operation}: {}", reason(&err))
 }

@@ -17,7 +17,7 @@ use nix::errno::Errno;
 use nix::libc;
 use seccompiler::{BackendError, BpfProgram, SeccompAction, SeccompFilter, TargetArch, sock_filter};
 
-use super::program::failed;
+use super::error::{ShimError, failed};
 
 /// A calling convention for system calls.
 struct Abi {
@@ -72,7 +72,7 @@ pub(super) struct Filter(BpfProgram);
 
 impl Filter {
     /// The filter of a container with these capabilities, named like `CAP_SYS_ADMIN`.
-    pub(super) fn new(capabilities: &[&str]) -> Result<Self, String> {
+    pub(super) fn new(capabilities: &[&str]) -> Result<Self, ShimError> {
         let abis = if cfg!(target_arch = "aarch64") { &ARM } else { &X86 };
         compile(abis, capabilities).map(Self).map_err(failed("compile the seccomp filter"))
     }

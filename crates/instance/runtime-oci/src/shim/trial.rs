@@ -9,6 +9,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::{LinkBridge, LinkVeth, new_connection};
 
+use super::error::{ShimError, failed};
 use super::{fork, userns};
 
 /// What the agent asks a shim by, to try and not to serve.
@@ -18,14 +19,14 @@ pub(crate) const PROBE: &str = "--probe";
 ///
 /// # Errors
 /// For people: what the kernel refused.
-pub(super) fn run() -> Result<(), String> {
+pub(super) fn run() -> Result<(), ShimError> {
     let base = std::env::temp_dir().join(format!("barque-probe-{:016x}", rand::random::<u64>()));
-    fs::create_dir(&base).map_err(|err| format!("cannot make {}: {err}", base.display()))?;
+    fs::create_dir(&base).map_err(failed(format!("create {}", base.display())))?;
     let result = userns::new_network().and_then(|network| {
         fork::in_child(|| {
             mount(Some("tmpfs"), &base, Some("tmpfs"), MsFlags::empty(), Some("size=1m"))
-                .map_err(|err| format!("no tmpfs: {err}"))?;
-            try_overlay(&base).map_err(|err| format!("no overlayfs in a user namespace: {err}"))?;
+                .map_err(failed("mount tmpfs"))?;
+            try_overlay(&base).map_err(failed("mount overlayfs in a user namespace"))?;
             try_views(&base)
         })?;
         fork::in_child(|| try_network(&network))
@@ -48,36 +49,35 @@ fn try_overlay(base: &Path) -> io::Result<()> {
 
 /// Mounts what shows a container its processes and its interfaces. Refused where the host's are covered in places, as
 /// inside of a container.
-fn try_views(base: &Path) -> Result<(), String> {
+fn try_views(base: &Path) -> Result<(), ShimError> {
     let flags = CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWCGROUP;
-    unshare(flags).map_err(|err| format!("this machine does not let us make namespaces: {err}"))?;
+    unshare(flags).map_err(failed("create namespaces"))?;
     fork::in_child(|| {
         for kind in ["proc", "sysfs", "mqueue"] {
             let target = base.join(kind);
-            fs::create_dir(&target).map_err(|err| err.to_string())?;
-            mount(Some(kind), &target, Some(kind), MsFlags::empty(), None::<&str>).map_err(|err| {
-                format!("no {kind} in a user namespace (is this a container itself?): {err}")
-            })?;
+            fs::create_dir(&target).map_err(failed("create a mount point"))?;
+            mount(Some(kind), &target, Some(kind), MsFlags::empty(), None::<&str>).map_err(failed(
+                format!("mount {kind} in a user namespace (is the agent running in a container?)"),
+            ))?;
         }
         Ok(())
     })
 }
 
-fn try_network(network: &File) -> Result<(), String> {
-    setns(network.as_fd(), CloneFlags::CLONE_NEWNET)
-        .map_err(|err| format!("cannot enter a network: {err}"))?;
+fn try_network(network: &File) -> Result<(), ShimError> {
+    setns(network.as_fd(), CloneFlags::CLONE_NEWNET).map_err(failed("enter a network namespace"))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|err| err.to_string())?.block_on(async {
-        let (connection, handle, _) = new_connection().map_err(|err| format!("no netlink: {err}"))?;
+    runtime.map_err(failed("start an async runtime"))?.block_on(async {
+        let (connection, handle, _) = new_connection().map_err(failed("open a netlink socket"))?;
         // Its driver ends with the handle.
         drop(tokio::spawn(connection));
         let bridge = handle.link().add(LinkBridge::new("bqprobe0").build()).execute().await;
-        bridge.map_err(|err| format!("no bridge in a user namespace: {err}"))?;
+        bridge.map_err(failed("create a bridge in a user namespace"))?;
         let pair = handle.link().add(LinkVeth::new("bqprobe1", "bqprobe2").build()).execute().await;
-        pair.map_err(|err| format!("no virtual interfaces in a user namespace: {err}"))
+        pair.map_err(failed("create a veth pair in a user namespace"))
     })
 }

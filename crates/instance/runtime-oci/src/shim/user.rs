@@ -1,5 +1,7 @@
 //! Who a container runs as: names are looked up in the image's own `/etc/passwd` and `/etc/group`.
 
+use super::error::ShimError;
+
 /// A user as the kernel knows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Identity {
@@ -22,7 +24,7 @@ struct Account<'a> {
 ///
 /// # Errors
 /// In words: which name the image does not know.
-pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity, String> {
+pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity, ShimError> {
     let (user, wanted_group) = match user.split_once(':') {
         Some((user, group)) => (user, Some(group).filter(|group| !group.is_empty())),
         None => (user, None),
@@ -33,9 +35,7 @@ pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity,
         (Some(account), _) => account.uid,
         (None, Some(uid)) => uid,
         (None, None) => {
-            return Err(format!(
-                "unable to find user {user}: no matching entries in the image's passwd file"
-            ));
+            return Err(ShimError::UnknownUser(user.to_owned()));
         }
     };
     let home = account.as_ref().map_or("", |account| account.home);
@@ -47,9 +47,10 @@ pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity,
     };
     if let Some(wanted) = wanted_group {
         let found = groups(group).find(|(name, gid, _)| *name == wanted || id(wanted) == Some(*gid));
-        identity.gid = found.map(|(_, gid, _)| gid).or_else(|| id(wanted)).ok_or_else(|| {
-            format!("unable to find group {wanted}: no matching entries in the image's group file")
-        })?;
+        identity.gid = found
+            .map(|(_, gid, _)| gid)
+            .or_else(|| id(wanted))
+            .ok_or_else(|| ShimError::UnknownGroup(wanted.to_owned()))?;
     } else if let Some(account) = account {
         // As `login` does; a group that was asked for stands alone.
         let member =

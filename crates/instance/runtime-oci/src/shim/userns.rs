@@ -17,6 +17,8 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
+use super::error::{ShimError, failed};
+
 /// The word that tells a shim that it is inside already.
 pub(super) const INSIDE: &str = "--in-user-namespace";
 
@@ -34,7 +36,7 @@ pub(super) struct Rootless {
 ///
 /// # Errors
 /// In words; there is no other way to come back.
-pub(super) fn enter() -> Result<Infallible, String> {
+pub(super) fn enter() -> Result<Infallible, ShimError> {
     let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     unshare(CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
     // The price of mapping one's own group without root.
@@ -46,20 +48,23 @@ pub(super) fn enter() -> Result<Infallible, String> {
         .map_err(forbidden)?;
     // Of whatever version those of the host are, libcontainer forgives only version 2 that they are not ours to write.
     mount(Some("cgroup2"), "/sys/fs/cgroup", Some("cgroup2"), MsFlags::empty(), None::<&str>)
-        .map_err(|err| format!("cannot mount control groups of version 2 at /sys/fs/cgroup: {err}"))?;
+        .map_err(failed("mount cgroup v2 at /sys/fs/cgroup"))?;
     let mut args = std::env::args_os();
     let own_name = args.next().unwrap_or_default();
     let err = Command::new("/proc/self/exe").arg0(own_name).args(args).arg(INSIDE).exec();
-    Err(format!("cannot begin anew in a user namespace: {err}"))
+    Err(failed("re-execute the shim in a user namespace")(err))
 }
 
-fn write_map(file: &str, text: &str) -> Result<(), String> {
-    fs::write(format!("/proc/self/{file}"), text)
-        .map_err(|err| format!("cannot write /proc/self/{file}: {err}{}", remedy()))
+fn write_map(file: &'static str, text: &str) -> Result<(), ShimError> {
+    fs::write(format!("/proc/self/{file}"), text).map_err(|source| ShimError::IdMap {
+        file,
+        source,
+        remedy: remedy(),
+    })
 }
 
-fn forbidden(err: nix::Error) -> String {
-    format!("this machine does not let plain users make namespaces: {err}{}", remedy())
+fn forbidden(err: nix::Error) -> ShimError {
+    ShimError::NamespacesForbidden { source: err, remedy: remedy() }
 }
 
 /// What root can do about it, as far as a switch is known to be off.
@@ -82,15 +87,15 @@ fn remedy() -> String {
 ///
 /// # Errors
 /// In words.
-pub(super) fn new_network() -> Result<File, String> {
+pub(super) fn new_network() -> Result<File, ShimError> {
     // A network belongs to a thread, and this one's ends with it: the shim stays where it is, and alone.
     let made = std::thread::Builder::new().name("network".to_owned()).spawn(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;
         File::open("/proc/thread-self/ns/net")
     });
-    let joined = made.map_err(|err| err.to_string())?.join();
+    let joined = made.map_err(failed("start a thread"))?.join();
     let result = joined.unwrap_or_else(|_| Err(io::Error::other("a thread panicked")));
-    result.map_err(|err| format!("cannot make a network: {err}"))
+    result.map_err(failed("create a network namespace"))
 }
 
 /// Makes this process, which must have one thread, appear as another user and group.

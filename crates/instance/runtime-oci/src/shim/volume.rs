@@ -13,14 +13,15 @@ use barque_host::staging;
 use rustix::fs::{self as rfs, AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
+use super::error::{ShimError, failed};
 use crate::layout::Mounted;
 
 /// Fills each volume that is empty with what the image has where it is mounted, its owner and rights included.
 ///
 /// # Errors
 /// In words.
-pub(super) fn fill(volumes: &[Mounted], rootfs: &Path) -> Result<(), String> {
-    let root = File::open(rootfs).map_err(|err| format!("cannot open the root file system: {err}"))?;
+pub(super) fn fill(volumes: &[Mounted], rootfs: &Path) -> Result<(), ShimError> {
+    let root = File::open(rootfs).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
     for volume in volumes.iter().filter(|volume| volume.fill) {
         let below = Path::new(&volume.destination).strip_prefix("/").unwrap_or(Path::new(""));
@@ -34,7 +35,7 @@ pub(super) fn fill(volumes: &[Mounted], rootfs: &Path) -> Result<(), String> {
             }
             Ok(())
         });
-        filled.map_err(|err| format!("cannot fill the volume at {}: {err}", volume.destination))?;
+        filled.map_err(failed(format!("populate the volume at {}", volume.destination)))?;
     }
     Ok(())
 }
@@ -47,7 +48,7 @@ pub(super) struct Staged(Vec<PathBuf>);
 ///
 /// # Errors
 /// In words: which volume, and why.
-pub(super) fn stage(volumes: &[Mounted]) -> Result<Staged, String> {
+pub(super) fn stage(volumes: &[Mounted]) -> Result<Staged, ShimError> {
     let mut staged = Staged::default();
     for volume in volumes {
         staging::stage(&volume.path, &volume.staging, volume.make)?;

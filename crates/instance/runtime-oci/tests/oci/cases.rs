@@ -612,7 +612,7 @@ async fn a_gpu_comes_with_what_its_vendor_says() {
     let mut unknown = with("unknown", &["exit", "0"]);
     unknown.gpus = vec![Gpu { id: "GPU-2".into(), path: "/dev/nvidia1".into() }];
     let refused = world.runtime.create_container(&unknown).await.unwrap_err();
-    assert!(refused.message.contains("tells of the GPU GPU-2"), "{refused}");
+    assert!(refused.message.contains("describes the GPU GPU-2"), "{refused}");
 }
 
 async fn a_killed_process_is_an_end() {

@@ -22,8 +22,10 @@ pub(crate) async fn shims_come_from_a_zygote_and_need_none() {
     let zygote = parent_of(shim);
     assert!(command_line(zygote).contains("--zygote"));
     assert_eq!(parent_of(world.shim_pid(&removed.task)), zygote);
-    let dir = world.path().join("tasks").join(&kept.task.0);
-    assert_eq!(command_line(shim), format!("/proc/self/exe oci-shim --task-dir {} ", dir.display()));
+    let tasks = world.path().join("tasks");
+    assert_eq!(command_line(shim), format!("/proc/self/exe oci-shim --zygote {} ", tasks.display()));
+    let name: String = format!("shim-{}", kept.task.0).chars().take(15).collect();
+    assert_eq!(read_to_string(format!("/proc/{shim}/comm")).unwrap().trim_end(), name);
     world.runtime.remove_sandbox(&removed.task).await.unwrap();
     eventually("no zombie is left", || children_of(zygote) == [shim]).await;
 

@@ -53,7 +53,7 @@ pub(crate) fn children_of(parent: u32) -> Vec<u32> {
 
 /// Why these tests cannot run here.
 pub(crate) fn missing() -> Option<String> {
-    probe().err().or_else(|| compile().err())
+    probe().err().map(|error| error.to_string()).or_else(|| compile().err())
 }
 
 fn compile() -> Result<(), String> {

@@ -23,7 +23,7 @@ impl Docker {
             image_dir: logs.path().join("images"),
             ..DockerConfig::default()
         };
-        DockerRuntime::probe(&config).await.map_err(|reason| Absent::new("docker", reason))?;
+        DockerRuntime::probe(&config).await.map_err(|reason| Absent::new("docker", reason.to_string()))?;
         let recipe = tool::recipe()?;
         let runtime = DockerRuntime::connect(config.clone()).await;
         let runtime = runtime.map_err(|error| Absent::new("docker", error.to_string()))?;

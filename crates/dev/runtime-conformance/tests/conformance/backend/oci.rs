@@ -7,7 +7,6 @@ use std::sync::Arc;
 use barque_host::network::BridgeConfig;
 use barque_image::ImageStore;
 use barque_runtime::Runtime;
-use barque_runtime_oci as oci;
 use barque_runtime_oci::{OciConfig, OciRuntime};
 
 use super::{Absent, Backend, IMAGE, Kind, rootless, tool};
@@ -21,7 +20,7 @@ const SUBNET: &str = "10.179.0.0/16";
 /// The embedded runtime executes this very program as its shim: does so now if that is what was asked for.
 pub(crate) fn run_as_shim() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
-    (arguments.next()? == SHIM).then(|| oci::shim_main(arguments))
+    (arguments.next()? == SHIM).then(|| barque_runtime_oci::shim_main(arguments))
 }
 
 pub(crate) struct Oci {
@@ -39,7 +38,7 @@ impl Oci {
     /// `need` is what its absence is called.
     pub(crate) async fn prepare_as(need: &'static str) -> Result<Self, Absent> {
         let absent = |reason: String| Absent::new(need, reason);
-        oci::probe().map_err(absent)?;
+        barque_runtime_oci::probe().map_err(|error| absent(error.to_string()))?;
         let directory = tempfile::tempdir().map_err(|error| absent(error.to_string()))?;
         let store =
             ImageStore::open(directory.path().join("images")).map_err(|error| absent(error.to_string()))?;

@@ -1,10 +1,14 @@
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+
+use barque_runtime::DOOR;
+use nix::sched::{CloneFlags, unshare};
+use rtnetlink::LinkUnspec;
+
 use super::super::take_address;
 use super::*;
 use crate::netns::{LOOPBACK, index, netlink, set};
-use nix::sched::{CloneFlags, unshare};
-use rtnetlink::LinkUnspec;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use crate::network::redirect::PORT;
 
 /// A network of its own for this thread, with the door's address.
 fn enter_network() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::ruleset::{Port, Ruleset};
 use super::transaction::{Set, Transaction};
+use crate::network::interface::hardware_address;
 
 /// Adds to a transaction what leads from one to the other. `None` begins anew, whatever there is.
 pub(super) fn change(transaction: &mut Transaction, from: Option<&Ruleset>, to: &Ruleset) {
@@ -78,7 +79,7 @@ fn interface(name: &str) -> Vec<u8> {
 
 /// Port, hardware address and address of a task. Each part of a key begins at a multiple of four bytes.
 fn sender(name: &str, address: Ipv4Addr) -> Vec<u8> {
-    [&interface(name)[..], &crate::network::hardware_address(address), &[0; 2], &address.octets()].concat()
+    [&interface(name)[..], &hardware_address(address), &[0; 2], &address.octets()].concat()
 }
 
 fn receiver(name: &str, address: Ipv4Addr) -> Vec<u8> {

@@ -17,7 +17,9 @@ use tokio::sync::watch;
 
 use super::ruleset::{Place, Ruleset};
 use super::{BRIDGE_HOOKS, Filter, leave_out_bridges, probe, sample};
+use crate::NetworkError;
 use crate::netns::{in_new, index, inside, netlink};
+use crate::network::stage::setup_failed;
 use crate::network::{Bridge, BridgeConfig, stage};
 
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 1);
@@ -147,7 +149,7 @@ impl Machine {
     /// Does with a bridge what an agent on the machine does.
     async fn with<F>(&self, bridge: &Arc<Bridge>, work: impl FnOnce(Arc<Bridge>) -> F + Send + 'static)
     where
-        F: Future<Output = Result<(), String>>,
+        F: Future<Output = Result<(), NetworkError>>,
     {
         let bridge = Arc::clone(bridge);
         inside(self.machine.pid(), move || work(bridge)).await.unwrap();
@@ -186,12 +188,12 @@ impl Machine {
     }
 
     async fn listen(&self, task: Ipv4Addr, port: u16) -> TcpListener {
-        let listen = move || async move { TcpListener::bind((task, port)).map_err(|err| err.to_string()) };
+        let listen = move || async move { TcpListener::bind((task, port)).map_err(setup_failed) };
         inside(self.tasks[&task].pid(), listen).await.unwrap()
     }
 
     async fn datagrams(&self, task: Ipv4Addr, address: Ipv4Addr) -> UdpSocket {
-        let bind = move || async move { UdpSocket::bind((address, 7)).map_err(|err| err.to_string()) };
+        let bind = move || async move { UdpSocket::bind((address, 7)).map_err(setup_failed) };
         let socket = inside(self.tasks[&task].pid(), bind).await.unwrap();
         socket.set_read_timeout(Some(SILENCE)).unwrap();
         socket
@@ -308,7 +310,7 @@ async fn a_task_cannot_pass_for_another_nor_around_the_rules() {
     // To an address that the task has for itself and its agent alone.
     let route = move || async move {
         let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(door, 32).gateway(WEB).build();
-        netlink()?.route().add(route).execute().await.map_err(|err| err.to_string())
+        netlink()?.route().add(route).execute().await.map_err(setup_failed)
     };
     inside(machine.tasks[&FRIEND].pid(), route).await.unwrap();
     friend.send_to(b"hello", (door, 7)).unwrap();
@@ -318,9 +320,9 @@ async fn a_task_cannot_pass_for_another_nor_around_the_rules() {
 async fn add_address(pid: u32, interface: &'static str, address: Ipv4Addr) {
     let add = move || async move {
         let handle = netlink()?;
-        let interface = index(&handle, interface).await?.ok_or("no such interface")?;
+        let interface = index(&handle, interface).await?.unwrap();
         let added = handle.address().add(interface, IpAddr::V4(address), 32).execute().await;
-        added.map_err(|err| err.to_string())
+        added.map_err(setup_failed)
     };
     inside(pid, add).await.unwrap();
 }

@@ -6,6 +6,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use super::{CHANGES, RuleGroup};
+use crate::NetworkError;
 
 /// Polling, unlike nftables' change notifications, also covers `iptables-legacy` and `sysctl`, and rarely interleaves with a script
 /// that rebuilds the firewall rule by rule.
@@ -49,11 +50,11 @@ fn repair(expected: impl Fn() -> Vec<RuleGroup>) -> BTreeSet<String> {
         let repaired = match group.is_installed() {
             Ok(true) => continue,
             Ok(false) => group.install(),
-            Err(error) => Err(format!("failed to check {group}: {error}")),
+            Err(source) => Err(NetworkError::CheckRules { rules: group.to_string(), source }),
         };
         match repaired {
             Ok(()) => restored.push(group.to_string()),
-            Err(error) => drop(errors.insert(error)),
+            Err(error) => drop(errors.insert(error.to_string())),
         }
     }
     if !restored.is_empty() {

@@ -13,18 +13,18 @@ use ipnet::Ipv4Net;
 use tempfile::NamedTempFile;
 
 use super::{RuleGroup, change};
+use crate::NetworkError;
 use crate::network::BridgeConfig;
-use crate::network::tasks;
+use crate::network::interface;
 
 /// Replaces the list of a network, and its filter.
 pub(in crate::network) async fn update(
     config: BridgeConfig,
     network: Ipv4Net,
     peers: BTreeSet<Ipv4Addr>,
-) -> Result<(), String> {
+) -> Result<(), NetworkError> {
     change(move || {
-        store(&config, network, &peers)
-            .map_err(|error| format!("failed to write {}: {error}", path(&config, network).display()))?;
+        store(&config, network, &peers).map_err(NetworkError::write_state(&path(&config, network)))?;
         RuleGroup::VxlanPeers { network, peers, bridge: config.name }.install()
     })
     .await
@@ -47,5 +47,5 @@ fn store(config: &BridgeConfig, network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>) ->
 }
 
 fn path(config: &BridgeConfig, network: Ipv4Net) -> PathBuf {
-    config.state.join(format!("{}.peers", tasks::bridge_name(network)))
+    config.state.join(format!("{}.peers", interface::bridge_name(network)))
 }

@@ -13,7 +13,9 @@ use barque_runtime::{Interface, TaskKey, TaskNetwork};
 
 use super::{FirewallStatus, check_firewall};
 use crate::netns::inside;
-use crate::network::stage::{Place, State, has_iptables, has_nft_and_ip, is_possible, lay_wire};
+use crate::network::stage::{
+    Place, State, has_iptables, has_nft_and_ip, is_possible, lay_wire, setup_failed,
+};
 use crate::network::{Attachment, Bridge, BridgeConfig, TaskNetworks};
 
 const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -31,14 +33,14 @@ fn is_supported() -> bool {
 async fn shell(place: &Place, script: &str) -> String {
     let mut command = Command::new("sh");
     command.args(["-ec", script]);
-    let run = move || async move { command.output().map_err(|error| error.to_string()) };
+    let run = move || async move { command.output().map_err(setup_failed) };
     let output = inside(place.pid(), run).await.unwrap();
     assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 async fn bind(place: &Place, address: Ipv4Addr) -> UdpSocket {
-    let bind = move || async move { UdpSocket::bind((address, 0)).map_err(|error| error.to_string()) };
+    let bind = move || async move { UdpSocket::bind((address, 0)).map_err(setup_failed) };
     let socket = inside(place.pid(), bind).await.unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
@@ -119,7 +121,7 @@ impl Host {
 
     async fn status(&self) -> FirewallStatus {
         let config = self.config.clone();
-        let check = move || async move { check_firewall(&config).map_err(|error| error.to_string()) };
+        let check = move || async move { check_firewall(&config).map_err(setup_failed) };
         inside(self.place.pid(), check).await.unwrap()
     }
 

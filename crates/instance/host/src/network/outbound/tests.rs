@@ -8,9 +8,11 @@ use std::time::Duration;
 use ipnet::Ipv4Net;
 use rtnetlink::LinkUnspec;
 
+use crate::NetworkError;
 use crate::netns::{index, inside, netlink, set};
 use crate::network::Bridge;
 use crate::network::BridgeConfig;
+use crate::network::stage::setup_failed;
 use crate::network::stage::{Place, State, WIRE, has_iptables, is_possible, lay_wire};
 
 const MACHINE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -21,21 +23,21 @@ const BRIDGE: &str = "barque9";
 const DOCKER: [&str; 4] =
     ["-P FORWARD DROP", "-N DOCKER-USER", "-A DOCKER-USER -j RETURN", "-I FORWARD -j DOCKER-USER"];
 
-fn iptables(words: &str) -> Result<String, String> {
-    let output = Command::new("iptables").args(words.split(' ')).output().map_err(|err| err.to_string())?;
+fn iptables(words: &str) -> Result<String, NetworkError> {
+    let output = Command::new("iptables").args(words.split(' ')).output().map_err(setup_failed)?;
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-async fn lay_hold_of_wire(address: Ipv4Addr) -> Result<(), String> {
+async fn lay_hold_of_wire(address: Ipv4Addr) -> Result<(), NetworkError> {
     let handle = netlink()?;
-    let wire = index(&handle, WIRE).await?.ok_or("no wire")?;
-    handle.address().add(wire, IpAddr::V4(address), 24).execute().await.map_err(|err| err.to_string())?;
+    let wire = index(&handle, WIRE).await?.unwrap();
+    handle.address().add(wire, IpAddr::V4(address), 24).execute().await.map_err(setup_failed)?;
     set(&handle, LinkUnspec::new_with_index(wire).up()).await
 }
 
 /// Connects a container as an agent does, after another agent that is gone. Gives the rules of the firewall.
-async fn set_up(container: u32, firewall: &[&str], state: PathBuf) -> Result<String, String> {
+async fn set_up(container: u32, firewall: &[&str], state: PathBuf) -> Result<String, NetworkError> {
     lay_hold_of_wire(MACHINE).await?;
     for words in firewall {
         iptables(words)?;
@@ -63,7 +65,7 @@ async fn check(firewall: &'static [&'static str], chain: &str) {
         let rule = format!("-A {chain} {direction} {BRIDGE} ");
         assert_eq!(rules.matches(&rule).count(), 1, "{rule}: {rules}");
     }
-    let bind = |address| move || async move { UdpSocket::bind((address, 7)).map_err(|err| err.to_string()) };
+    let bind = |address| move || async move { UdpSocket::bind((address, 7)).map_err(setup_failed) };
     inside(world.pid(), || lay_hold_of_wire(WORLD)).await.unwrap();
     let there = inside(world.pid(), bind(WORLD)).await.unwrap();
     let here = inside(container.pid(), bind(CONTAINER)).await.unwrap();

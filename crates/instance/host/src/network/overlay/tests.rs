@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::netns::{index, inside, netlink, set};
 use crate::network::filter::{Filter, Place as Guarded};
-use crate::network::stage::{Place, State, WIRE, is_possible, lay_wire};
+use crate::network::stage::{Place, State, WIRE, is_possible, lay_wire, setup_failed};
 use crate::network::{Bridge, BridgeConfig};
 
 const MACHINES: [Ipv4Addr; 2] = [Ipv4Addr::new(192, 0, 2, 1), Ipv4Addr::new(192, 0, 2, 2)];
@@ -37,9 +37,9 @@ async fn set_up(machine: u32, task: u32, number: usize, state: PathBuf) {
         // As an Engine leaves it: the machine passes nothing on. Without the program there is nothing to be passed by.
         let _ = Command::new("iptables").args(["-P", "FORWARD", "DROP"]).status();
         let handle = netlink()?;
-        let wire = index(&handle, WIRE).await?.ok_or("no wire")?;
+        let wire = index(&handle, WIRE).await?.unwrap();
         let address = handle.address().add(wire, IpAddr::V4(MACHINES[number]), 24);
-        address.execute().await.map_err(|err| err.to_string())?;
+        address.execute().await.map_err(setup_failed)?;
         set(&handle, LinkUnspec::new_with_index(wire).up()).await?;
         let config = BridgeConfig {
             name: "bqn0abe000016".to_owned(),
@@ -59,7 +59,7 @@ async fn set_up(machine: u32, task: u32, number: usize, state: PathBuf) {
 }
 
 async fn socket(task: u32, address: Ipv4Addr, port: u16) -> UdpSocket {
-    let bind = move || async move { UdpSocket::bind((address, port)).map_err(|err| err.to_string()) };
+    let bind = move || async move { UdpSocket::bind((address, port)).map_err(setup_failed) };
     inside(task, bind).await.unwrap()
 }
 

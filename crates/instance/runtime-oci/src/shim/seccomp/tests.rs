@@ -72,7 +72,7 @@ fn every_abi_gets_the_same_policy() {
 
 #[test]
 fn every_allowed_name_is_a_system_call() {
-    let allowed = profile::allowed(&super::super::capabilities::CAPABILITIES);
+    let allowed = profile::allowed(&barque_host::privileges::CAPABILITIES);
     let is_unknown = |name: &&str| X86.iter().chain(&ARM).all(|abi| number(abi, name).is_none());
     assert_eq!(allowed.into_iter().find(is_unknown), None);
 }

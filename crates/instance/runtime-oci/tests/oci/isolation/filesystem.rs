@@ -108,7 +108,7 @@ pub(super) async fn volumes_cannot_cover_kernel_directories() {
         let mut attack = sibling(&spec, &format!("attack-{number}"), &SLEEP);
         attack.mounts = vec![bind(&volume, destination)];
         let refused = try_start(&world, &attack).await.unwrap_err();
-        assert!(refused.message.contains("nothing can be mounted"), "{refused}");
+        assert!(refused.message.contains("invalid mount point"), "{refused}");
     }
 }
 

@@ -100,10 +100,10 @@ pub(super) async fn exec_sessions_give_no_access_to_the_host() {
 /// CVE-2019-5736. The image's dynamic loader never exits, so a process that executed the host's binary stays visible.
 pub(super) async fn a_program_cannot_execute_the_host_binary() {
     let mut world = World::new().await;
-    let loader = barque_runtime_docker::sleeper::program().unwrap();
+    let loader = barque_runtime_docker::sleeper::EXECUTABLE;
     let layer = Layer::new()
-        .file("lib64/ld-linux-x86-64.so.2", &loader, 0o755)
-        .file("lib/ld-linux-aarch64.so.1", &loader, 0o755)
+        .file("lib64/ld-linux-x86-64.so.2", loader, 0o755)
+        .file("lib/ld-linux-aarch64.so.1", loader, 0o755)
         .file("bin/script", b"#!/proc/self/exe\n", 0o755);
     let spec = layer.container(&mut world, &SLEEP).await;
     for (name, program) in [("direct", "/proc/self/exe"), ("interpreter", "/bin/script")] {

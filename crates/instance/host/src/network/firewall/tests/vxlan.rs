@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::*;
-use crate::network::hardware_address;
+use crate::network::interface::hardware_address;
 
 const FOREIGN: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 9);
 const REMOTE_TASK: Ipv4Addr = Ipv4Addr::new(10, 190, 1, 4);
