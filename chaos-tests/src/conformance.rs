@@ -8,6 +8,7 @@ mod case;
 mod trial;
 
 use crate::{Installation, Options, Runtime, command_line, image};
+use anyhow::anyhow;
 use case::Case;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -111,16 +112,16 @@ async fn try_all(bench: &Arc<Bench>, cases: Vec<Case>) -> Tally {
             Ok(outcome) => tally.add(&case, outcome),
             Err(why) => {
                 println!("FAILED  {}", case.name());
-                tally.failures.push(format!("{}\n{}", case.name(), indented(&why)));
+                tally.failures.push(format!("{}\n{}", case.name(), indented(&format!("{why:#}"))));
             }
         }
     }
     tally
 }
 
-async fn attempt(bench: &Bench, case: &Case) -> Result<Outcome, String> {
+async fn attempt(bench: &Bench, case: &Case) -> anyhow::Result<Outcome> {
     let tried = tokio::time::timeout(CASE_MAX, bench.outcome(case)).await;
-    tried.unwrap_or_else(|_| Err(format!("not done after {CASE_MAX:?}")))
+    tried.unwrap_or_else(|_| Err(anyhow!("not done after {CASE_MAX:?}")))
 }
 
 fn indented(text: &str) -> String {

@@ -203,7 +203,7 @@ fn status(pid: i32) -> Option<Status> {
 }
 
 /// Returns the inodes of the sockets that a process has open.
-pub(crate) fn socket_inodes(pid: i32) -> BTreeSet<u64> {
+fn socket_inodes(pid: i32) -> BTreeSet<u64> {
     let descriptors = open(pid).and_then(|process| process.fd().ok()).into_iter().flatten().flatten();
     descriptors
         .filter_map(|fd| if let FDTarget::Socket(inode) = fd.target { Some(inode) } else { None })

@@ -1,6 +1,7 @@
 //! Faults and what is promised under them: the table in `/chaos-tests/README.md`, and a run of all of it with a verdict of one page.
 
 use crate::report::say;
+use anyhow::{Context, bail};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,18 +52,18 @@ pub fn all() -> Vec<Scenario> {
 ///
 /// # Errors
 /// Why the tests cannot be run.
-pub fn run(parts: &[String]) -> Result<bool, String> {
+pub fn run(parts: &[String]) -> anyhow::Result<bool> {
     let has_all = |scenario: &Scenario| {
         let line = format!("{} {} {}", scenario.fault, scenario.promise, scenario.test);
         parts.iter().all(|part| line.contains(part.as_str()))
     };
     let chosen: Vec<Scenario> = all().into_iter().filter(has_all).collect();
     if chosen.is_empty() {
-        return Err("no scenario is called so: chaos-tests/README.md lists them".into());
+        bail!("no scenario is called so: chaos-tests/README.md lists them");
     }
     let suite = suite()?;
     let logs = suite.with_file_name("scenarios");
-    fs::create_dir_all(&logs).map_err(|error| format!("{}: {error}", logs.display()))?;
+    fs::create_dir_all(&logs).with_context(|| logs.display().to_string())?;
     let (begun, mut page) = (Instant::now(), Vec::new());
     let (mut held, mut broken, mut skipped) = (0, 0, 0);
     for (number, scenario) in chosen.iter().enumerate() {
@@ -86,27 +87,27 @@ pub fn run(parts: &[String]) -> Result<bool, String> {
 }
 
 /// The program with the tests, which cargo builds if it must.
-fn suite() -> Result<PathBuf, String> {
+fn suite() -> anyhow::Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["test", "--quiet", "--package", "chaos-tests", "--test", "suite", "--no-run"]);
     cargo.arg("--message-format=json").stderr(std::process::Stdio::inherit());
-    let output = cargo.output().map_err(|error| format!("cargo: {error}"))?;
+    let output = cargo.output().context("failed to run cargo")?;
     let messages = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let built = messages.find_map(|message| {
         let is_suite = message["target"]["name"] == "suite";
         message["executable"].as_str().filter(|_| is_suite).map(PathBuf::from)
     });
-    built.ok_or_else(|| "the tests cannot be built".into())
+    built.context("failed to build the test suite")
 }
 
-fn attempt(suite: &Path, test: &str, log: &Path) -> Result<(Verdict, Duration, String), String> {
+fn attempt(suite: &Path, test: &str, log: &Path) -> anyhow::Result<(Verdict, Duration, String)> {
     let begun = Instant::now();
     let mut command = Command::new(suite);
     command.args(["--exact", test, "--include-ignored", "--nocapture"]);
-    let output = command.output().map_err(|error| format!("{}: {error}", suite.display()))?;
+    let output = command.output().with_context(|| suite.display().to_string())?;
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    fs::write(log, &said).map_err(|error| format!("{}: {error}", log.display()))?;
+    fs::write(log, &said).with_context(|| log.display().to_string())?;
     let after =
         |word: &'static str| said.lines().filter_map(move |line| line.split_once(word).map(|(_, rest)| rest));
     let verdict = match after("skipped: ").next() {

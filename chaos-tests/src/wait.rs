@@ -1,5 +1,6 @@
 //! Waiting until something is so.
 
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 /// How often a condition is looked at.
@@ -11,12 +12,16 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 ///
 /// # Panics
 /// After `patience`, with what was waited for and what was there instead.
-pub async fn until<T>(what: &str, patience: Duration, mut look: impl AsyncFnMut() -> Result<T, String>) -> T {
+pub async fn until<T, E: Display>(
+    what: &str,
+    patience: Duration,
+    mut look: impl AsyncFnMut() -> Result<T, E>,
+) -> T {
     let begun = Instant::now();
     loop {
         let instead = match tokio::time::timeout(patience, look()).await {
             Ok(Ok(value)) => return value,
-            Ok(Err(instead)) => instead,
+            Ok(Err(instead)) => format!("{instead:#}"),
             Err(_) => "no answer at all".to_owned(),
         };
         assert!(begun.elapsed() < patience, "not within {patience:?}: {what}; instead: {instead}");

@@ -3,6 +3,7 @@
 use crate::api::Api;
 use crate::wait::{self, PATIENCE};
 use crate::{Installation, Runtime, command_line, image};
+use anyhow::{Context, anyhow};
 use barque_proto::control::v1::{
     CreateServiceRequest, RegisterTaskDefinitionRequest, StartTaskRequest, TaskView, UpdateServiceRequest,
 };
@@ -96,14 +97,14 @@ pub async fn scale(api: &Api, name: &str, count: u32) {
 ///
 /// # Errors
 /// Why there is none.
-pub async fn start_on(api: &Api, family: &str, machine: &str) -> Result<String, String> {
+pub async fn start_on(api: &Api, family: &str, machine: &str) -> anyhow::Result<String> {
     let request = StartTaskRequest {
         task_definition: family.into(),
         instances: vec![machine.into()],
         ..StartTaskRequest::default()
     };
-    let answer = api.tasks().start_task(request).await.map_err(|status| status.to_string())?.into_inner();
-    answer.tasks.first().map(id).ok_or_else(|| format!("{:?}", answer.failures))
+    let answer = api.tasks().start_task(request).await?.into_inner();
+    answer.tasks.first().map(id).with_context(|| format!("{:?}", answer.failures))
 }
 
 /// Waits until a service has exactly so many tasks, all RUNNING, of one deployment; gives them. Tasks of a machine that is
@@ -115,10 +116,10 @@ pub async fn steady(api: &Api, name: &str, count: u32) -> Vec<TaskView> {
 /// The same with another patience.
 pub async fn steady_within(api: &Api, name: &str, count: u32, patience: Duration) -> Vec<TaskView> {
     wait::until(&format!("the service {name} runs {count} tasks"), patience, async || {
-        let view = api.service(name).await.map_err(|status| status.to_string())?;
+        let view = api.service(name).await?;
         let service = view.service.unwrap_or_default();
         let words = service.events.first().map(|event| event.message.clone()).unwrap_or_default();
-        let mut tasks = api.tasks_of(name, "RUNNING").await.map_err(|status| status.to_string())?;
+        let mut tasks = api.tasks_of(name, "RUNNING").await?;
         tasks.retain(|task| task.connected);
         let running = tasks.iter().filter(|task| last_status(task) == "RUNNING").count();
         if service.deployments.len() == 1 && tasks.len() == running && running == count as usize {
@@ -126,7 +127,7 @@ pub async fn steady_within(api: &Api, name: &str, count: u32, patience: Duration
         }
         let tasks: Vec<String> =
             tasks.iter().map(|task| format!("{} {}", id(task), last_status(task))).collect();
-        Err(format!("{} deployments, {words:?}, {tasks:?}", service.deployments.len()))
+        Err(anyhow!("{} deployments, {words:?}, {tasks:?}", service.deployments.len()))
     })
     .await
 }
@@ -134,8 +135,8 @@ pub async fn steady_within(api: &Api, name: &str, count: u32, patience: Duration
 /// Waits until a task has this status; gives it.
 pub async fn task_is(api: &Api, id: &str, status: &str) -> TaskView {
     wait::until(&format!("task {id} is {status}"), PATIENCE, async || {
-        let view = api.task(id).await.map_err(|status| status.to_string())?;
-        if last_status(&view) == status { Ok(view) } else { Err(format!("{:?}", view.task)) }
+        let view = api.task(id).await?;
+        if last_status(&view) == status { Ok(view) } else { Err(anyhow!("{:?}", view.task)) }
     })
     .await
 }
@@ -170,7 +171,7 @@ pub fn lookup(installation: &Installation, task: &str, name: &str) -> Vec<String
 ///
 /// # Errors
 /// What the network says.
-pub fn page(port: u16) -> Result<String, String> {
+pub fn page(port: u16) -> anyhow::Result<String> {
     let get = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -179,9 +180,9 @@ pub fn page(port: u16) -> Result<String, String> {
         stream.read_to_string(&mut answer)?;
         Ok(answer)
     };
-    let answer = get().map_err(|error| error.to_string())?;
+    let answer = get()?;
     match answer.split_once("\r\n\r\n") {
         Some((head, page)) if head.contains("200 OK") => Ok(page.to_owned()),
-        _ => Err(format!("no page: {answer:?}")),
+        _ => Err(anyhow!("no page: {answer:?}")),
     }
 }

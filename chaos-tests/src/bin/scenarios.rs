@@ -9,7 +9,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("scenarios: {error}");
+            eprintln!("scenarios: {error:#}");
             ExitCode::FAILURE
         }
     }

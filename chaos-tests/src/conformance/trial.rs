@@ -4,6 +4,7 @@ use super::case::{Case, Expected, Whole, matches};
 use crate::api::Api;
 use crate::wire::Wire;
 use crate::{Installation, image};
+use anyhow::{Context, anyhow, bail};
 use barque_proto::control::v1::LogsRequest;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const LOG_DELIVERY_MAX: Duration = Duration::from_secs(20);
 
 /// Nothing, or in words what there was instead.
-type Verdict = Result<(), String>;
+type Verdict = anyhow::Result<()>;
 
 /// What became of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,10 +57,10 @@ impl Bench {
     }
 
     /// Tries a case; in words what there was instead of what it promises.
-    pub(super) async fn outcome(&self, case: &Case) -> Result<Outcome, String> {
+    pub(super) async fn outcome(&self, case: &Case) -> anyhow::Result<Outcome> {
         let family = format!("case-{}", self.count.fetch_add(1, Ordering::Relaxed));
         let host = self.host.join(&family);
-        std::fs::create_dir_all(&host).map_err(|error| error.to_string())?;
+        std::fs::create_dir_all(&host)?;
         if !case.before.is_empty() {
             let family = format!("{family}-before");
             let definition = self.definition(&family, &case.task, &case.before, &host);
@@ -67,7 +68,7 @@ impl Bench {
             let task = self.wait(&task, "STOPPED").await?;
             let ended = |container: &Value| container["exitCode"] == 0;
             if !task["containers"].as_array().into_iter().flatten().all(ended) {
-                return Err(format!("what runs before has failed: {task:#}"));
+                bail!("what runs before has failed: {task:#}");
             }
         }
         let definition = self.definition(&family, &case.task, &case.containers, &host);
@@ -78,11 +79,12 @@ impl Bench {
             return same("the refusal", refusal, &said).map(|()| Outcome::Holds);
         }
         let started = self.start(&definition, &case.overrides).await;
-        let is_missing = |what: &str| started.as_ref().is_err_and(|refusal| refusal.contains(what));
+        let is_missing =
+            |what: &str| started.as_ref().is_err_and(|refusal| refusal.to_string().contains(what));
         if let Some(attribute) = case.lacks.get(self.runtime) {
             let is_refused = is_missing("ATTRIBUTE") && is_missing(attribute);
             let otherwise = || format!("{} lacks {attribute}, but: {started:?}", self.runtime);
-            return is_refused.then_some(Outcome::Holds).ok_or_else(otherwise);
+            return is_refused.then_some(Outcome::Holds).with_context(otherwise);
         }
         if case.may_lack.as_deref().is_some_and(is_missing) {
             return Ok(Outcome::Lacks);
@@ -109,7 +111,7 @@ impl Bench {
         };
         match verdict.await {
             Ok(()) => Ok(Outcome::Holds),
-            Err(why) => Err(format!("{why}\nlogs: {:#?}\n{ended:#}", self.logs(&task).await)),
+            Err(why) => Err(anyhow!("{why:#}\nlogs: {:#?}\n{ended:#}", self.logs(&task).await)),
         }
     }
 
@@ -142,23 +144,23 @@ impl Bench {
     }
 
     /// Registers a definition and runs a task of it; gives its ARN.
-    async fn start(&self, definition: &Value, overrides: &Value) -> Result<String, String> {
+    async fn start(&self, definition: &Value, overrides: &Value) -> anyhow::Result<String> {
         self.call("RegisterTaskDefinition", definition).await?;
         let mut request = json!({ "taskDefinition": definition["family"] });
         if !overrides.is_null() {
             request["overrides"] = overrides.clone();
         }
         let ran = self.call("RunTask", &request).await?;
-        ran["tasks"][0]["taskArn"].as_str().map(str::to_owned).ok_or_else(|| ran["failures"].to_string())
+        ran["tasks"][0]["taskArn"].as_str().map(str::to_owned).with_context(|| ran["failures"].to_string())
     }
 
-    async fn call(&self, operation: &str, input: &Value) -> Result<Value, String> {
+    async fn call(&self, operation: &str, input: &Value) -> anyhow::Result<Value> {
         let answer = self.wire.call(operation, input.to_string().as_bytes()).await;
-        if answer.status == 200 { Ok(answer.body) } else { Err(format!("{operation}: {}", answer.body)) }
+        if answer.status == 200 { Ok(answer.body) } else { Err(anyhow!("{operation}: {}", answer.body)) }
     }
 
     /// Looks at a task until it has this status, or has gone past it.
-    async fn wait(&self, task: &str, status: &str) -> Result<Value, String> {
+    async fn wait(&self, task: &str, status: &str) -> anyhow::Result<Value> {
         loop {
             let described = self.call("DescribeTasks", &json!({ "tasks": [task] })).await?;
             let found = &described["tasks"][0];
@@ -166,7 +168,7 @@ impl Bench {
                 return Ok(found.clone());
             }
             if found["lastStatus"] == "STOPPED" {
-                return Err(format!("it has stopped without having been {status}: {found:#}"));
+                bail!("it has stopped without having been {status}: {found:#}");
             }
             // polls: the task of a case.
             tokio::time::sleep(LOOK).await;
@@ -191,8 +193,8 @@ impl Bench {
     }
 
     /// Lines of each container, in the order of each stream.
-    async fn logs(&self, task: &str) -> Result<BTreeMap<String, Vec<String>>, String> {
-        self.read_logs(task).await.map_err(|status| format!("failed to read the task's logs: {status}"))
+    async fn logs(&self, task: &str) -> anyhow::Result<BTreeMap<String, Vec<String>>> {
+        self.read_logs(task).await.context("failed to read the task's logs")
     }
 
     async fn read_logs(&self, task: &str) -> Result<BTreeMap<String, Vec<String>>, Status> {
@@ -217,7 +219,7 @@ fn check_status(case: &Case, ended: &Value) -> Verdict {
     for (name, expected) in &case.expect {
         let mut containers = ended["containers"].as_array().into_iter().flatten();
         let container = containers.find(|container| container["name"] == name.as_str());
-        let container = container.ok_or_else(|| format!("there is no container {name}"))?;
+        let container = container.with_context(|| format!("there is no container {name}"))?;
         let Whole { exit_code, reason, .. } = expected.whole();
         let code = |code: Option<i64>| code.map_or("none".to_owned(), |code| code.to_string());
         same(&format!("{name}'s exit code"), &code(exit_code), &code(container["exitCode"].as_i64()))?;
@@ -233,12 +235,12 @@ fn check_logs(case: &Case, logs: &BTreeMap<String, Vec<String>>) -> Verdict {
         let Whole { log, lines_max, .. } = expected.whole();
         let lines = logs.get(name).map_or(&[][..], Vec::as_slice);
         if lines_max.is_some_and(|max| lines.is_empty() || lines.len() > max) {
-            return Err(format!("{name} has {} lines", lines.len()));
+            bail!("{name} has {} lines", lines.len());
         }
         if let Some(log) = log
             && (log.len() != lines.len() || !log.iter().zip(lines).all(|(a, b)| matches(a, b)))
         {
-            return Err(format!("{name} should have logged {log:#?}"));
+            bail!("{name} should have logged {log:#?}");
         }
     }
     Ok(())
@@ -248,6 +250,6 @@ fn same(what: &str, expected: &str, found: &str) -> Verdict {
     if matches(expected, found) {
         Ok(())
     } else {
-        Err(format!("{what} should be {expected:?} and is {found:?}"))
+        Err(anyhow!("{what} should be {expected:?} and is {found:?}"))
     }
 }

@@ -4,6 +4,7 @@ use super::REGISTER;
 use crate::api::Api;
 use crate::wait::{self, PATIENCE};
 use crate::workload;
+use anyhow::{Context, bail};
 use barque_proto::control::v1::change::Value;
 use barque_proto::control::v1::{Change, RegisterTaskDefinitionRequest, WatchRequest};
 use barque_proto::types::v1::TaskDefinition;
@@ -35,9 +36,10 @@ pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
     let end = format!("end-{}", rand::random::<u64>());
     wait::until("a last write is acknowledged", PATIENCE, async || {
         let spec = Some(workload::definition("guest", &end, &["say", "0"]));
-        let mut definitions = masters.first().ok_or("there is no master")?.task_definitions();
+        let mut definitions = masters.first().context("there is no master")?.task_definitions();
         let made = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec }).await;
-        made.map(drop).map_err(|status| status.to_string())
+        made?;
+        anyhow::Ok(())
     })
     .await;
     let mut told: Option<Vec<Entry>> = None;
@@ -53,9 +55,9 @@ pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
 }
 
 /// The writes of a master up to that of the family `end`, `None` if it does not have them all.
-async fn tell(master: &Api, after_index: u64, end: &str) -> Result<Option<Vec<Entry>>, String> {
+async fn tell(master: &Api, after_index: u64, end: &str) -> anyhow::Result<Option<Vec<Entry>>> {
     let request = WatchRequest { after_index, ..WatchRequest::default() };
-    let watch = master.watches().watch(request).await.map_err(|status| status.to_string())?;
+    let watch = master.watches().watch(request).await?;
     let (mut watch, mut entries) = (watch.into_inner(), Vec::new());
     loop {
         match watch.message().await {
@@ -67,12 +69,12 @@ async fn tell(master: &Api, after_index: u64, end: &str) -> Result<Option<Vec<En
                     if !definition.family.starts_with(REGISTER) {
                         continue;
                     }
-                    let number = number(&definition).ok_or("a write without a number")?;
+                    let number = number(&definition).context("a write without a number")?;
                     entries.push(Entry { index: response.index, register: definition.family, number });
                 }
             }
             Err(status) if status.code() == Code::OutOfRange => return Ok(None),
-            ended => return Err(format!("the watch has ended: {ended:?}")),
+            ended => bail!("the watch has ended: {ended:?}"),
         }
     }
 }

@@ -122,7 +122,7 @@ async fn what_happens_while_the_agent_is_dead_is_told_when_it_is_back() {
     containers[&victims[0]].signal(Signal::SIGKILL);
     wait::until("the container has ended", PATIENCE, async || {
         let lives = containers[&victims[0]].lives();
-        if lives { Err("it lives".into()) } else { Ok(()) }
+        if lives { Err("it lives") } else { Ok(()) }
     })
     .await;
     let stopped = workload::task_is(&api, &victims[0], "STOPPED").await.task.unwrap();

@@ -135,7 +135,10 @@ fn mistakes(on: &Installation) {
         (&["task", "show", "0123456789abcdef0123456789abcdef"], "barque task ls"),
         (&["instance", "show", "nope"], "barque instance ls"),
         (&["image", "load", "/does/not/exist"], "/does/not/exist"),
-        (&["image", "load", "/dev/null"], if on.runtime().is_real() { "archive" } else { "takes no images" }),
+        (
+            &["image", "load", "/dev/null"],
+            if on.runtime().is_real() { "archive" } else { "does not support loading images" },
+        ),
         (&["run", "--image", &on.image(), "--port", "http"], "is not a port"),
     ] {
         let said = failure(on, arguments);

@@ -268,7 +268,7 @@ async fn backups_go_to_s3_and_disks_open_with_a_passphrase_only() {
     master.kill_and_restart();
     wait::until("it asks again, and takes no other passphrase", PATIENCE, async || {
         let output = unlock(on, "another");
-        if said(&output).contains("not what opens it") { Ok(()) } else { Err(said(&output)) }
+        if said(&output).contains("passphrase or key is incorrect") { Ok(()) } else { Err(said(&output)) }
     })
     .await;
     unlocked(on, "first of all").await;

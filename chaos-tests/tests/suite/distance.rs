@@ -39,7 +39,7 @@ async fn until_writable(installation: &Installation, masters: &[&str]) {
         for master in masters {
             create_cluster(&api_of(installation, master), format!("c{}", rand::random::<u64>())).await?;
         }
-        Ok(())
+        Ok::<_, String>(())
     })
     .await;
 }

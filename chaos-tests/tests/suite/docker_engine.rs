@@ -143,7 +143,7 @@ async fn nobody_is_privileged(installation: &Installation, api: &Api) {
     let mut spec = idle(installation, "mighty");
     spec.containers[0].privileged = Some(true);
     register(api, spec).await;
-    let refused = workload::start_on(api, "mighty", MACHINE).await.unwrap_err();
+    let refused = workload::start_on(api, "mighty", MACHINE).await.unwrap_err().to_string();
     assert!(refused.contains("privileged-container"), "{refused}");
 }
 

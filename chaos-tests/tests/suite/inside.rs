@@ -112,10 +112,10 @@ fn mistakes(on: &Installation, task: &str) {
     for (from, to, expected) in [
         (at("/none"), "x".into(), "/none is not there"),
         (file.clone(), at("/none/one"), "none is not there"),
-        (file.clone(), at("/none/"), "make the directory first"),
-        (file.clone(), format!("{task}/nobody:/"), "it has main"),
+        (file.clone(), at("/none/"), "does not exist; create it first"),
+        (file.clone(), format!("{task}/nobody:/"), "its containers are: main"),
         ("/none".into(), at("/"), "cannot read /none"),
-        (at("/new0"), file.clone(), "a directory does not take its place"),
+        (at("/new0"), file.clone(), "cannot overwrite file"),
         (at("/"), at("/"), "copy to here first"),
         (file.clone(), file, "neither end is in a container"),
     ] {
@@ -245,7 +245,9 @@ async fn ports(on: &Installation, task: &str) {
     assert!(!status.await.success());
     let mut said = String::new();
     forwarding.0.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    for expected in ["nobody listens on port 81 in container main", &format!("task {task} has stopped")] {
+    for expected in
+        ["no process is listening on port 81 in container main", &format!("task {task} has stopped")]
+    {
         assert!(said.contains(expected), "{expected}: {said}");
     }
     assert!(failure(on, &["port-forward", task, ":80"]).contains("has stopped"));

@@ -114,7 +114,7 @@ fn a_history_that_can_be_is_believed() {
         // It never did.
         (Write(3), 6, None, 0),
     ]);
-    assert_eq!(by_index::check(&calls, &entries(&[(5, 1), (8, 2)])), Ok(()));
+    by_index::check(&calls, &entries(&[(5, 1), (8, 2)])).unwrap();
     assert_eq!(blind(&calls), Ok(1));
 }
 
@@ -128,12 +128,12 @@ fn both_see_an_old_answer_and_a_lost_write() {
         (Read(Some(1)), 4, Some(5), 5),
     ]);
     let error = by_index::check(&old, &entries(&[(5, 1), (6, 2)])).unwrap_err();
-    assert!(error.contains("but began after"), "{error}");
+    assert!(matches!(error, by_index::Violation::Reordered { .. }), "{error}");
     assert!(blind(&old).is_err());
 
     let lost = history(&[(Write(1), 0, Some(1), 4), (Read(None), 2, Some(3), 5)]);
     let error = by_index::check(&lost, &[]).unwrap_err();
-    assert!(error.contains("an acknowledged write is lost"), "{error}");
+    assert!(matches!(error, by_index::Violation::LostWrite(_)), "{error}");
     assert!(blind(&lost).is_err());
 
     let back = history(&[
@@ -151,10 +151,10 @@ fn an_index_that_lies_and_a_write_that_happened_twice_are_in_the_log_alone() {
     use Call::{Read, Write};
     let lies = history(&[(Write(1), 0, Some(3), 4), (Read(None), 1, Some(2), 7)]);
     let error = by_index::check(&lies, &entries(&[(5, 1)])).unwrap_err();
-    assert!(error.contains("its index says"), "{error}");
+    assert!(matches!(error, by_index::Violation::StaleValue(_)), "{error}");
     assert_eq!(blind(&lies), Ok(1));
 
     let twice = history(&[(Write(1), 0, Some(1), 4), (Read(Some(1)), 2, Some(3), 6)]);
     let error = by_index::check(&twice, &entries(&[(5, 1), (6, 1)])).unwrap_err();
-    assert!(error.contains("written at 5 and again at 6"), "{error}");
+    assert!(matches!(error, by_index::Violation::DuplicateWrite { first: 5, second: 6, .. }), "{error}");
 }

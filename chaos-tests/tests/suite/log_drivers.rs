@@ -149,7 +149,7 @@ async fn the_logs_of_a_service_are_read_together() {
     let two = command_line::text(&installation, &["logs", &tasks[0], &tasks[1], "--tail", "1"]);
     assert_eq!(two.lines().count(), 2, "{two}");
     let refused = command_line::failure(&installation, &["logs", &format!("{}/nobody", tasks[0])]);
-    assert!(refused.contains("has no container nobody: it has main"), "{refused}");
+    assert!(refused.contains("has no container nobody; its containers are: main"), "{refused}");
 
     a_further_task_is_followed(&installation, &api).await;
 }

@@ -56,7 +56,7 @@ async fn tasks_move(runtime: Runtime) {
     // The machine comes back: its old tasks are not started again, and new ones go there.
     let _agent = Agent::again(&installation, "agent-1");
     wait::until("the agent is back", PATIENCE, async || {
-        if connected(&api, "agent-1").await { Ok(()) } else { Err("it is not".into()) }
+        if connected(&api, "agent-1").await { Ok(()) } else { Err("it is not") }
     })
     .await;
     for id in &lost {

@@ -169,7 +169,7 @@ async fn five_masters_deploy_the_demo_and_outlive_two_of_them() {
             |line: &str| line.trim().strip_prefix("curl http://127.0.0.1:")?.strip_suffix('/')?.parse().ok();
         let ports: Vec<u16> = said.lines().filter_map(address).collect();
         if ports.len() != 3 {
-            return Err(format!("{ports:?} in {said}"));
+            anyhow::bail!("{ports:?} in {said}");
         }
         ports.into_iter().try_for_each(|port| workload::page(port).map(drop))
     })

@@ -40,7 +40,7 @@ async fn commands_run_on_all_machines_and_end_with_their_caller() {
     let done = &one["instances"][0];
     assert_eq!((&done["name"], &done["stdout"]), (&"agent-2".into(), &"from a file\n".into()), "{one}");
     let late = run(on, &["instance", "run", "agent-1", "--timeout", "1", "--", "sleep", "1000"]);
-    assert!(String::from_utf8_lossy(&late.stderr).contains("killed after 1 s"), "{late:?}");
+    assert!(String::from_utf8_lossy(&late.stderr).contains("time limit of 1 s"), "{late:?}");
 
     caller_goes(on).await;
     collected(on);
@@ -149,10 +149,7 @@ async fn agents_change_their_program_in_waves_while_their_tasks_run_on() {
         "{said}"
     );
     let refused = update(Path::new("/dev/null"), "1");
-    assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("no program that could be the agent"),
-        "{refused:?}"
-    );
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("not a usable barque binary"), "{refused:?}");
 
     // Back to what the masters run.
     let back = text(on, &["instance", "update-agent", "agent-1"]);

@@ -78,7 +78,7 @@ pub(crate) async fn calm(master: &Api) {
 pub(crate) async fn lasts(time: Duration) {
     let begun = Instant::now();
     wait::until("the fault has lasted", PATIENCE, async || {
-        if begun.elapsed() > time { Ok(()) } else { Err("not yet".into()) }
+        if begun.elapsed() > time { Ok(()) } else { Err("not yet") }
     })
     .await;
 }

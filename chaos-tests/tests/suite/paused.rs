@@ -62,7 +62,7 @@ async fn an_agent_that_was_paused_for_too_long_gives_up_what_was_replaced() {
     agent.signal(Signal::SIGSTOP);
     let still = Instant::now();
     wait::until("three seconds of silence", PATIENCE, async || {
-        if still.elapsed() > Duration::from_secs(3) { Ok(()) } else { Err("not yet".into()) }
+        if still.elapsed() > Duration::from_secs(3) { Ok(()) } else { Err("not yet") }
     })
     .await;
     agent.signal(Signal::SIGCONT);

@@ -73,7 +73,7 @@ fn serves(installation: &Installation, tasks: &[TaskView]) -> Result<(), String>
     }
     for task in tasks {
         let port = workload::host_port(task).ok_or("a task without a port")?;
-        let page = workload::page(port)?;
+        let page = workload::page(port).map_err(|error| error.to_string())?;
         assert!(page.starts_with("hello from"), "{page}");
     }
     Ok(())

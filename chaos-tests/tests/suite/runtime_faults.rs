@@ -115,7 +115,7 @@ async fn a_disk_without_any_room_costs_no_task() {
         }
     })
     .await;
-    let refused = workload::start_on(&api, "idle", "small").await.unwrap_err();
+    let refused = workload::start_on(&api, "idle", "small").await.unwrap_err().to_string();
     assert!(refused.contains("RESOURCE:DISK"), "{refused}");
     // They write a line each second, and nobody can keep it.
     let lines = std::time::Duration::from_secs(3);

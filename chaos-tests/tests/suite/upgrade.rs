@@ -1,7 +1,8 @@
 //! Rolling upgrades under load: one master is upgraded and rolled back, then the whole installation is upgraded and finalized.
 
+use barque_codec::FEATURE_LEVEL;
 use barque_codec::feature_level::NON_VOTERS;
-use barque_codec::{FEATURE_LEVEL, Release};
+use barque_model_codec::Release;
 use barque_proto::control::v1::{CreateClusterRequest, GetClusterRequest};
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{failure, json, run, text};
@@ -178,6 +179,6 @@ async fn finalize(on: &Installation, old: &str, old_level: u32) {
     assert!(events.contains("master master-4 is a member, without a vote"), "{events}");
     if old_level < *FEATURE_LEVEL.end() {
         let late = failure(on, &["upgrade", "--binary", old]);
-        assert!(late.contains("no way back"), "{late}");
+        assert!(late.contains("Cannot downgrade"), "{late}");
     }
 }

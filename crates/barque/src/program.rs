@@ -14,6 +14,17 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempPath;
 
+/// An uploaded file is not a Barque binary that runs on this host.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidBinary {
+    #[error("the file is not a usable barque binary: failed to run it: {0}")]
+    Run(#[from] io::Error),
+    #[error("the file is not a usable barque binary: `--version` timed out")]
+    Timeout,
+    #[error("the file is not a usable barque binary: `--version` printed {0:?}")]
+    UnexpectedOutput(String),
+}
+
 /// The program that runs, also when another one is installed by now.
 pub(crate) const OWN: &str = "/proc/self/exe";
 /// Names the program that a master was begun for to try it out: see `server/program.rs`.
@@ -76,12 +87,12 @@ impl Part {
 ///
 /// # Errors
 /// Why it does not say one.
-pub(crate) async fn version_of(file: &Path) -> Result<String, String> {
-    fs::set_permissions(file, Permissions::from_mode(0o755)).map_err(|error| error.to_string())?;
+pub(crate) async fn version_of(file: &Path) -> Result<String, InvalidBinary> {
+    fs::set_permissions(file, Permissions::from_mode(0o755))?;
     let said = tokio::time::timeout(VERSION_TIME_MAX, version(file)).await;
-    let said = said.map_err(|_| "it does not say its version")?.map_err(|error| error.to_string())?;
+    let said = said.map_err(|_| InvalidBinary::Timeout)??;
     let version = said.trim().strip_prefix("barque ").map(str::to_owned);
-    version.ok_or_else(|| format!("asked for its version it says {said:?}"))
+    version.ok_or(InvalidBinary::UnexpectedOutput(said))
 }
 
 /// Whether a file holds the program that runs.

@@ -1,9 +1,9 @@
 //! `barque restore`: a cluster of one master, made of a backup.
 
-use crate::config::OfMaster;
+use crate::error::Error;
 use crate::owner::{self, Owner};
 use crate::recover::{describe, next_steps};
-use crate::server::{ServerConfig, encryption};
+use crate::server::{OfMaster, ServerConfig, encryption};
 use crate::{authority, logging, secret};
 use barque_backup::{Backup, BackupError};
 use barque_identity::Authority;
@@ -12,7 +12,16 @@ use barque_replica::StateCopy;
 use clap::Args;
 use std::fs;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+/// The data directory cannot be used for a restore.
+#[derive(Debug, thiserror::Error)]
+enum DataDirError {
+    #[error("failed to read {path}: {source}")]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{0} is not empty: move its contents or set another data_dir")]
+    NotEmpty(PathBuf),
+}
 
 /// What opens a backup, where no configuration names a file with it.
 const VARIABLE: &str = "BARQUE_BACKUP_KEY";
@@ -29,8 +38,6 @@ pub(crate) struct RestoreOptions {
     dry_run: bool,
 }
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
 /// Does it, and says what comes next.
 pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
@@ -41,10 +48,10 @@ pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
 }
 
 async fn restore(config: &ServerConfig, backup: Option<&str>, is_dry: bool) -> Result<String, Error> {
-    let is_free = check_empty(&config.data_dir);
-    if !is_dry {
-        is_free.clone()?;
-    }
+    let is_free = match check_empty(&config.data_dir) {
+        Err(error) if !is_dry => return Err(error.into()),
+        is_free => is_free,
+    };
     let (name, bytes) = read(config, backup).await?;
     let Backup { header, state } = open(config, bytes).map_err(|error| format!("{name}: {error}"))?;
     let contents = state.contents();
@@ -115,15 +122,14 @@ fn clear(data_dir: &Path) -> io::Result<()> {
 }
 
 /// What is there is never written over.
-fn check_empty(data_dir: &Path) -> Result<(), String> {
+fn check_empty(data_dir: &Path) -> Result<(), DataDirError> {
     let mut entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(format!("{}: {error}", data_dir.display())),
+        Err(source) => return Err(DataDirError::Read { path: data_dir.to_owned(), source }),
     };
     if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != OF_THE_FILE_SYSTEM)) {
-        let dir = data_dir.display();
-        return Err(format!("{dir} is not empty: move away what is there, or set another data_dir"));
+        return Err(DataDirError::NotEmpty(data_dir.to_owned()));
     }
     Ok(())
 }

@@ -2,9 +2,9 @@
 //!
 //! One line of JSON goes there, one line of text comes back: empty if the master goes on, else why it does not.
 
-use crate::config::OfMaster;
+use crate::error::Error;
 use crate::secret;
-use crate::server::encryption;
+use crate::server::{OfMaster, encryption};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, BufReader, Write};
@@ -15,14 +15,27 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 
+/// A master's data key could not be unlocked.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnlockError {
+    #[error("the unlock request is malformed")]
+    InvalidRequest,
+    #[error("the data key has not been created yet")]
+    NoKey,
+    #[error("the passphrase or key is incorrect")]
+    WrongSecret,
+    #[error("another process has created the data key; restart this master")]
+    CreatedConcurrently,
+    #[error("failed to write the wrapped data key: {0}")]
+    Write(#[from] io::Error),
+}
+
 /// In the data directory.
 const SOCKET: &str = "unlock.sock";
 /// Nobody types more.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Who connects and says nothing keeps others waiting for so long.
 const LINE_TIME_MAX: Duration = Duration::from_secs(5);
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Options of `barque unlock`.
 #[derive(Debug, Args)]
@@ -72,7 +85,7 @@ pub(crate) fn run(options: &UnlockOptions) -> Result<(), Error> {
 /// If there can be no socket.
 pub(crate) async fn listen<T>(
     data_dir: &Path,
-    open: impl AsyncFn(Unlocking) -> Result<T, String>,
+    open: impl AsyncFn(Unlocking) -> Result<T, UnlockError>,
 ) -> io::Result<T> {
     let socket = data_dir.join(SOCKET);
     // Of a master that was killed while it waited.
@@ -87,9 +100,9 @@ pub(crate) async fn listen<T>(
         let read = tokio::time::timeout(LINE_TIME_MAX, reader.read_line(&mut line)).await;
         let opened = match (read, serde_json::from_str(&line)) {
             (Ok(Ok(_)), Ok(unlocking)) => open(unlocking).await,
-            _ => Err("that was no passphrase".to_owned()),
+            _ => Err(UnlockError::InvalidRequest),
         };
-        let answer = opened.as_ref().err().map_or("", String::as_str);
+        let answer = opened.as_ref().err().map(ToString::to_string).unwrap_or_default();
         // Who has gone does not need an answer.
         let _ = writer.write_all(format!("{answer}\n").as_bytes()).await;
         if let Ok(opened) = opened {

@@ -29,7 +29,7 @@ fn it_says_its_version_and_what_it_can_do() {
 fn options_that_cannot_be_are_refused_in_words() {
     for (arguments, expected) in [
         (&["dev", "--masters", "4"][..], "1, 3, 5 or 7"),
-        (&["dev", "--account", "12"], "twelve digits"),
+        (&["dev", "--account", "12"], "12 digits"),
         (&["dev", "--ports-from", "80"], "1024"),
         (&["dev", "--runtime", "magic"], "oci"),
         (&["server"], "--config"),

@@ -1,5 +1,6 @@
 //! How people name a container: by its task, and by its own name if there are several.
 
+use crate::argument::ArgumentError;
 use std::str::FromStr;
 
 /// `TASK` or `TASK/CONTAINER`. The task may be an ARN, which has slashes of its own.
@@ -16,13 +17,13 @@ pub(crate) const ARN: &str = "arn:";
 const ARN_SLASHES: usize = 2;
 
 impl FromStr for ContainerName {
-    type Err = String;
+    type Err = ArgumentError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ArgumentError> {
         let slash = text.match_indices('/').nth(if text.starts_with(ARN) { ARN_SLASHES } else { 0 });
         let (task, container) = slash.map_or((text, ""), |(at, _)| (&text[..at], &text[at + 1..]));
         if task.is_empty() || container.contains('/') || text.ends_with('/') {
-            return Err(format!("'{text}' is neither TASK nor TASK/CONTAINER"));
+            return Err(ArgumentError::Container(text.to_owned()));
         }
         Ok(Self { task: task.into(), container: container.into() })
     }

@@ -11,6 +11,7 @@
 //! Map: [`Command`] what can be asked, `command/` one file per noun, `connection` to a master, `container` how one is named,
 //! `selection` which instances, `output` tables and JSON, `wait` until something is so, `file` what they read, `terminal` for `exec`.
 
+mod argument;
 mod command;
 mod connection;
 mod container;

@@ -1,5 +1,6 @@
 //! `[cleanup]` of an agent's file.
 
+use super::error::ConfigError;
 use super::span::{Span, at_least};
 use barque_agent::Cleanup;
 use serde::{Deserialize, Serialize};
@@ -39,7 +40,7 @@ impl CleanupTable {
     ///
     /// # Errors
     /// A sentence that says which value cannot be.
-    pub(super) fn settings(&self) -> Result<Cleanup, String> {
+    pub(super) fn settings(&self) -> Result<Cleanup, ConfigError> {
         let usual = Cleanup::default();
         let span = at_least;
         let to = Cleanup {
@@ -64,10 +65,16 @@ impl CleanupTable {
             disk_interval: usual.disk_interval,
         };
         if to.images_per_cycle == 0 {
-            return Err("cleanup.images_per_cycle: it is at least 1".to_owned());
+            return Err(ConfigError::OutOfRange {
+                key: "cleanup.images_per_cycle",
+                requirement: "at least 1",
+            });
         }
         if to.disk_free_percent_min >= 100 {
-            return Err("cleanup.disk_free_percent_min: no disk has so much free".to_owned());
+            return Err(ConfigError::OutOfRange {
+                key: "cleanup.disk_free_percent_min",
+                requirement: "less than 100",
+            });
         }
         Ok(to)
     }
@@ -78,8 +85,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn settings(file: &str) -> Result<Cleanup, String> {
-        toml::from_str::<CleanupTable>(file).map_err(|error| error.to_string())?.settings()
+    fn settings(file: &str) -> Result<Cleanup, ConfigError> {
+        toml::from_str::<CleanupTable>(file)?.settings()
     }
 
     #[test]
@@ -100,10 +107,10 @@ mod tests {
             ("task_wait = \"500ms\"", "at least 1 s"),
             ("image_interval = \"9m\"", "at least 600 s"),
             ("images_per_cycle = 0", "at least 1"),
-            ("image_age_min = \"soon\"", "\"soon\" is no time"),
-            ("disk_free_percent_min = 100", "no disk"),
+            ("image_age_min = \"soon\"", "expected a duration"),
+            ("disk_free_percent_min = 100", "less than 100"),
         ] {
-            let why = settings(file).unwrap_err();
+            let why = settings(file).unwrap_err().to_string();
             assert!(why.contains(says), "{why}");
         }
     }

@@ -9,7 +9,7 @@
 //! Containers run on in any case.
 
 use crate::program::{Part, Update, installed_path, is_own_program, version_of};
-use barque_agent::{Candidate, Program};
+use barque_agent::{Candidate, Program, ProviderError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -51,9 +51,8 @@ impl Program for Installed {
         self.path.parent().unwrap_or(Path::new("/"))
     }
 
-    async fn examine(&self, file: &Path) -> Result<Candidate, String> {
-        let version = version_of(file).await;
-        let version = version.map_err(|why| format!("this is no program that could be the agent: {why}"))?;
+    async fn examine(&self, file: &Path) -> Result<Candidate, ProviderError> {
+        let version = version_of(file).await?;
         Ok(Candidate { version, is_same: is_own_program(file).await })
     }
 
@@ -83,7 +82,13 @@ mod tests {
         };
         let candidate = examine("#!/bin/sh\necho barque 2.0.0\n").await.unwrap();
         assert_eq!(candidate, Candidate { version: "2.0.0".into(), is_same: false });
-        assert!(examine("#!/bin/sh\necho something else\n").await.unwrap_err().contains("something else"));
-        assert!(examine("\u{1}\u{2}").await.unwrap_err().contains("no program"));
+        assert!(
+            examine("#!/bin/sh\necho something else\n")
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("something else")
+        );
+        assert!(examine("\u{1}\u{2}").await.unwrap_err().to_string().contains("not a usable barque binary"));
     }
 }

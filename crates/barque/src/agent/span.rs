@@ -1,5 +1,6 @@
 //! Times in an agent's file.
 
+use super::error::ConfigError;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -9,12 +10,11 @@ use std::time::Duration;
 pub(crate) struct Span(Duration);
 
 impl TryFrom<String> for Span {
-    type Error = String;
+    type Error = ConfigError;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        let wrong = |error: &dyn std::fmt::Display| format!("\"{text}\" is no time such as 1h30m ({error})");
-        let span: jiff::SignedDuration = text.parse().map_err(|error: jiff::Error| wrong(&error))?;
-        Duration::try_from(span).map(Self).map_err(|error| wrong(&error))
+    fn try_from(text: String) -> Result<Self, ConfigError> {
+        let span = text.parse::<jiff::SignedDuration>().ok().and_then(|span| Duration::try_from(span).ok());
+        span.map(Self).ok_or(ConfigError::Format { text, expected: "a duration such as 1h30m" })
     }
 }
 
@@ -30,14 +30,12 @@ impl From<Span> for String {
 /// If it is shorter than `min_s`.
 pub(super) fn at_least(
     min_s: u64,
-    key: &str,
+    key: &'static str,
     set: Option<Span>,
     usual: Duration,
-) -> Result<Duration, String> {
+) -> Result<Duration, ConfigError> {
     match set {
-        Some(Span(span)) if span < Duration::from_secs(min_s) => {
-            Err(format!("{key}: it is at least {min_s} s"))
-        }
+        Some(Span(span)) if span < Duration::from_secs(min_s) => Err(ConfigError::TooShort { key, min_s }),
         Some(Span(span)) => Ok(span),
         None => Ok(usual),
     }

@@ -1,8 +1,9 @@
 //! The image of the demo: this program with the libraries it runs with, as an archive that every runtime can load.
 
-use super::Error;
+use crate::error::Error;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use procfs::process::{MMapPath, Process};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -63,8 +64,10 @@ fn layer() -> Result<Vec<u8>, Error> {
 /// Libraries and the loader of this process. The loader is named by its path in the program, which may be a link to the mapped
 /// file: both paths go into the image.
 fn libraries() -> Result<BTreeSet<PathBuf>, Error> {
-    let maps = fs::read_to_string("/proc/self/maps")?;
-    let mapped = maps.lines().filter_map(|line| line.split_whitespace().nth(5)).map(PathBuf::from);
+    let maps = Process::myself()?.maps()?;
+    let mapped = maps
+        .into_iter()
+        .filter_map(|map| if let MMapPath::Path(path) = map.pathname { Some(path) } else { None });
     let mut libraries: BTreeSet<PathBuf> =
         mapped.filter(|path| path.to_string_lossy().contains(".so") && path.is_file()).collect();
     let loaders = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1"];

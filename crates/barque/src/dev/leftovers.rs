@@ -1,9 +1,8 @@
 //! Masters and agents that an earlier `barque dev`, itself killed, has left behind.
 
-use super::Error;
+use crate::error::Error;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -49,19 +48,14 @@ pub(super) async fn stop(data_dir: &Path) -> Result<(), Error> {
 
 /// Masters and agents whose configuration lies in this data directory. What has ended has no command line any more.
 fn find(data_dir: &Path) -> Vec<Pid> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_string_lossy().parse::<i32>().ok());
-    pids.filter(|pid| {
-        fs::read(format!("/proc/{pid}/cmdline"))
-            .is_ok_and(|line| is_ours(&String::from_utf8_lossy(&line), data_dir))
-    })
-    .map(Pid::from_raw)
-    .collect()
+    let processes = procfs::process::all_processes().into_iter().flatten().flatten();
+    let ours = processes.filter(|process| process.cmdline().is_ok_and(|words| is_ours(&words, data_dir)));
+    ours.map(|process| Pid::from_raw(process.pid)).collect()
 }
 
 /// Whether this is the command line of a master or agent of the data directory.
-fn is_ours(line: &str, data_dir: &Path) -> bool {
-    let mut words = line.split('\0').skip(1);
+fn is_ours(arguments: &[String], data_dir: &Path) -> bool {
+    let mut words = arguments.iter().skip(1);
     let is_role = words.next().is_some_and(|role| role == "server" || role == "agent");
     is_role && words.any(|word| Path::new(word).starts_with(data_dir))
 }
@@ -73,6 +67,7 @@ mod tests {
     #[test]
     fn only_masters_and_agents_of_the_directory_are_ours() {
         let dir = Path::new("/data");
+        let is_ours = |line: &str, dir| is_ours(&line.split('\0').map(String::from).collect::<Vec<_>>(), dir);
         assert!(is_ours("/bin/barque\0server\0--config\0/data/masters/master-1.toml\0", dir));
         assert!(is_ours("barque\0agent\0--config\0/data/agents/agent-1.toml\0--stop-with-stdin\0", dir));
         assert!(!is_ours("barque\0agent\0--config\0/data2/agents/agent-1.toml\0", dir));

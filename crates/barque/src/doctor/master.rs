@@ -71,7 +71,7 @@ fn configuration(path: &Path, config: &ServerConfig) -> Finding {
         _ => return wrong("no key for clients of AWS".into(), advice),
     }
     if let Some(Err(why)) = config.machines.as_ref().map(MachinesConfig::driver) {
-        return wrong(why, "correct [machines]");
+        return wrong(why.to_string(), "correct [machines]");
     }
     if config.masters.is_empty() {
         return Finding::ok(about, format!("{name}: master {}, which joins later", config.name));

@@ -66,7 +66,7 @@ async fn examine(named: Option<PathBuf>) -> Vec<Finding> {
             Ok(Configuration::Master(config)) => master::examine(&host, &file, &config).await,
             Err(why) => vec![Finding::failure(
                 "configuration",
-                why,
+                why.to_string(),
                 "correct it: deploy/agent.toml and deploy/server.toml say what there can be".into(),
             )],
         });
@@ -90,7 +90,7 @@ enum Configuration {
 
 impl Configuration {
     /// Reads either. Only masters have an address for Raft.
-    fn read(file: &Path) -> Result<Self, String> {
+    fn read(file: &Path) -> Result<Self, config::FileError> {
         let table: toml::Table = config::read(file)?;
         if table.contains_key("raft_addr") {
             config::read(file).map(Self::Master)

@@ -10,6 +10,19 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
+/// The health check of a master failed.
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error("invalid address: {0}")]
+    Address(tonic::transport::Error),
+    #[error("{}", root_cause(.0))]
+    Connect(tonic::transport::Error),
+    #[error("{}", .0.message())]
+    Rpc(#[from] tonic::Status),
+    #[error("the health check timed out")]
+    Timeout,
+}
+
 /// How long a connected master may take for all its answers.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -50,7 +63,7 @@ pub(super) async fn examine(
     (findings, answered.into_iter().map(|(_, answer)| answer).collect())
 }
 
-fn told(address: &str, answer: &Result<Answer, String>, key: &str, is_enough: bool) -> Finding {
+fn told(address: &str, answer: &Result<Answer, ProbeError>, key: &str, is_enough: bool) -> Finding {
     let about = "master";
     match answer {
         Ok(Answer { is_led: true, took, .. }) => {
@@ -61,7 +74,7 @@ fn told(address: &str, answer: &Result<Answer, String>, key: &str, is_enough: bo
             Finding::warning(about, format!("{address} answers, but knows no leader"), advice)
         }
         Err(why) => {
-            let (found, advice) = (format!("{address}: {why}"), advice(address, why, key));
+            let (found, advice) = (format!("{address}: {why}"), advice(address, &why.to_string(), key));
             if is_enough {
                 Finding::warning(about, found, advice)
             } else {
@@ -85,19 +98,19 @@ fn advice(address: &str, why: &str, key: &str) -> String {
     }
 }
 
-async fn ask(address: &str, security: &Security) -> Result<Answer, String> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
-    let channel = security.connect(&endpoint).await.map_err(|error| root_cause(&error))?;
+async fn ask(address: &str, security: &Security) -> Result<Answer, ProbeError> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(ProbeError::Address)?;
+    let channel = security.connect(&endpoint).await.map_err(ProbeError::Connect)?;
     let asked = async {
         let mut client = HealthClient::new(channel);
-        let said = |status: tonic::Status| status.message().to_owned();
+
         let mut took = Duration::MAX;
         for _ in 1..ASKED {
             let begun = Instant::now();
-            client.check(HealthCheckRequest::default()).await.map_err(said)?;
+            client.check(HealthCheckRequest::default()).await?;
             took = took.min(begun.elapsed());
         }
-        let answer = client.check(HealthCheckRequest::default()).await.map_err(said)?;
+        let answer = client.check(HealthCheckRequest::default()).await?;
         let date = answer.metadata().get("date").and_then(|date| date.to_str().ok());
         Ok(Answer {
             is_led: answer.get_ref().status() == ServingStatus::Serving,
@@ -105,7 +118,7 @@ async fn ask(address: &str, security: &Security) -> Result<Answer, String> {
             clock_ahead_s: date.and_then(ahead_s),
         })
     };
-    tokio::time::timeout(TIMEOUT, asked).await.unwrap_or_else(|_| Err("it does not answer".to_owned()))
+    tokio::time::timeout(TIMEOUT, asked).await.unwrap_or(Err(ProbeError::Timeout))
 }
 
 /// How far a date of HTTP is ahead of this clock.
@@ -125,7 +138,7 @@ mod tests {
             ("Connection refused (os error 111)", "start the master there"),
             ("failed to lookup address information: Name or service not known", "correct masters"),
             ("invalid peer certificate: UnknownIssuer", "different authorities"),
-            ("it does not answer", "let TCP port 7010 through"),
+            ("the health check timed out", "let TCP port 7010 through"),
         ] {
             let advice = advice("10.0.1.10:7010", why, "masters");
             assert!(advice.contains(expected), "{why}: {advice}");

@@ -6,9 +6,9 @@
 //! ```
 //! A secret beside the data protects copies of the log, of snapshots and of the archive; one that is elsewhere protects the disk.
 
-use super::Error;
+use crate::error::Error;
 use crate::secret;
-use crate::unlock::{self, Unlocking};
+use crate::unlock::{self, UnlockError, Unlocking};
 use barque_files::durable::write;
 use barque_seal::{DataKey, Sealer, WrappedKey};
 use serde::{Deserialize, Serialize};
@@ -120,9 +120,9 @@ impl Keys {
         Ok(Self { file, wrapped })
     }
 
-    fn open(&self, secret: &[u8]) -> Result<DataKey, String> {
-        let wrapped = self.wrapped.as_ref().ok_or("there is no key yet")?;
-        wrapped.open(secret).map_err(|_| "that is not what opens it".to_owned())
+    fn open(&self, secret: &[u8]) -> Result<DataKey, UnlockError> {
+        let wrapped = self.wrapped.as_ref().ok_or(UnlockError::NoKey)?;
+        wrapped.open(secret).map_err(|_| UnlockError::WrongSecret)
     }
 
     /// The key, if the secret of before opens it: until somebody has chosen a passphrase.
@@ -169,7 +169,7 @@ impl Keys {
     }
 
     /// Opens the key by a passphrase. `before` is the key itself, if it still opens without one: then this is the first passphrase.
-    async fn unlock(&self, before: Option<DataKey>, unlocking: Unlocking) -> Result<DataKey, String> {
+    async fn unlock(&self, before: Option<DataKey>, unlocking: Unlocking) -> Result<DataKey, UnlockError> {
         let Unlocking { passphrase, next } = unlocking;
         // Guesses are meant to take a while.
         let work = || {
@@ -178,16 +178,14 @@ impl Keys {
                 Some(key) => key,
                 // It may have taken hours until somebody came.
                 None if self.wrapped.is_none() && self.file.exists() => {
-                    return Err(
-                        "another process has made the key meanwhile: start this master again".to_owned()
-                    );
+                    return Err(UnlockError::CreatedConcurrently);
                 }
                 None if self.wrapped.is_none() => DataKey::generate(),
                 None => self.open(passphrase.as_bytes())?,
             };
             let next = next.as_ref().or(is_first.then_some(&passphrase));
             match next {
-                Some(next) => self.wrap(key, next.as_bytes()).map_err(|error| error.to_string()),
+                Some(next) => self.wrap(key, next.as_bytes()).map_err(UnlockError::Write),
                 None => Ok(key),
             }
         };
@@ -227,7 +225,7 @@ mod tests {
         assert!(error.contains("is locked") && error.contains(SECRET), "{error}");
         fs::write(&elsewhere, "another").unwrap();
         let error = open(&by_file(Some(&elsewhere)), &data, false).await.unwrap_err().to_string();
-        assert!(error.contains("that is not what opens it"), "{error}");
+        assert!(error.contains("the passphrase or key is incorrect"), "{error}");
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -255,7 +253,12 @@ mod tests {
         let unlocking = |passphrase: &str| Unlocking { passphrase: passphrase.into(), next: None };
         one.unlock(None, unlocking("first")).await.unwrap();
         assert!(
-            other.unlock(None, unlocking("second")).await.unwrap_err().contains("start this master again")
+            other
+                .unlock(None, unlocking("second"))
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("restart this master")
         );
         assert!(Keys::of(dir.path()).unwrap().open(b"first").is_ok());
 

@@ -4,7 +4,7 @@ mod command;
 mod process;
 mod webhook;
 
-use barque_controller::Machines;
+use barque_controller::{Machines, ProviderError};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl MachinesConfig {
     ///
     /// # Errors
     /// In words, if it cannot work as it is configured.
-    pub(crate) fn driver(&self) -> Result<Arc<dyn Machines>, String> {
+    pub(crate) fn driver(&self) -> Result<Arc<dyn Machines>, ProviderError> {
         Ok(match self.clone() {
             Self::Process { agent, dir, zones } => Arc::new(process::LocalAgents { agent, dir, zones }),
             Self::Command { command } => Arc::new(command::Program { command }),

@@ -3,6 +3,7 @@
 mod administrator;
 mod backup;
 mod config;
+mod config_file;
 mod duties;
 pub(crate) mod encryption;
 mod join;
@@ -14,11 +15,13 @@ mod revocations;
 mod security;
 
 pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
+pub(crate) use config_file::OfMaster;
 pub(crate) use machines::MachinesConfig;
 pub(crate) use security::{aws_certificate, of as security_of};
 
+use crate::error::Error;
 use crate::program::{Update, trial};
-use crate::{config as file, descriptors, footprint, logging, shutdown};
+use crate::{config as file, descriptors, logging, shutdown};
 use barque_consensus::{ConsensusConfig, present_cluster};
 use barque_control::NodeIdentity;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
@@ -59,8 +62,6 @@ const LAST_CALLS: std::time::Duration = std::time::Duration::from_secs(3);
 /// Masters that joined a sole founder call it at least twice a second while it is missing.
 const SOLE_FOUNDER_DELAY: std::time::Duration = std::time::Duration::from_secs(2);
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
 /// Runs a master until it is told to stop or cannot go on.
 pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
@@ -82,7 +83,7 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
             match trial::run(program::PART, &update, &stop).await {
                 Ok(()) => return Ok(End::Become(update)),
                 Err(why) => {
-                    tracing::error!(why, "the new program is no good as master: going on with the old one");
+                    tracing::error!(%why, "the new program is no good as master: going on with the old one");
                     last_update = format!("FAILED {} {why}", update.id);
                 }
             }
@@ -93,7 +94,7 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
         has_authority?;
         let may_ask = !options.stop_with_stdin && !options.on_trial;
         let life = Life { program, last_update, stop, may_ask, is_on_trial: options.on_trial };
-        footprint::after_start(serve(config, life, &mut updates)).await
+        serve(config, life, &mut updates).await
     })?;
     match end {
         End::Stopped => Ok(()),

@@ -10,6 +10,7 @@
 
 use super::config::ServerConfig;
 use crate::program::{OWN, Part, TO_TRY, Update, installed_path, version_of};
+use barque_operations::OperationError;
 use barque_operations::upgrade::Program;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -58,16 +59,16 @@ impl Installed {
 
 #[async_trait::async_trait]
 impl Program for Installed {
-    fn directory(&self) -> Result<&Path, String> {
+    fn directory(&self) -> Result<&Path, OperationError> {
         match self.obstacle {
             None => Ok(self.path.parent().unwrap_or(Path::new("/"))),
-            Some(why) => Err(why.to_owned()),
+            Some(why) => Err(OperationError::client(why)),
         }
     }
 
-    async fn examine(&self, file: &Path) -> Result<(), String> {
+    async fn examine(&self, file: &Path) -> Result<(), OperationError> {
         let version = version_of(file).await;
-        version.map(drop).map_err(|why| format!("this is no program that could be a master here: {why}"))
+        version.map(drop).map_err(|error| OperationError::client(error.to_string()))
     }
 
     fn replace(&self, file: TempPath, update: String) {

@@ -1,5 +1,6 @@
 //! What a world makes of the points.
 
+use barque_rng::{GAMMA, Random};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -75,11 +76,7 @@ impl Chance {
 
 /// The next random number below `end`, by SplitMix64.
 fn below(drawn: &AtomicU64, end: u64) -> u64 {
-    const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
-    let number = drawn.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
-    let number = (number ^ (number >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    let number = (number ^ (number >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    (number ^ (number >> 31)) % end
+    Random::from_state(drawn.fetch_add(GAMMA, Ordering::Relaxed)).below(end)
 }
 
 #[cfg(test)]

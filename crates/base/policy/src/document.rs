@@ -1,8 +1,8 @@
 //! A policy document, checked: nothing in it is passed over when it is judged.
 
 use crate::json::Unique;
-use crate::key;
-use crate::variable::{self, Part};
+use crate::key::{self, ConditionError};
+use crate::variable::{self, Part, VariableError};
 use barque_model::user::validate_document_size;
 use iam_rs::{IAMOperator, IAMPolicy, Validate};
 use serde_json::{Map, Value};
@@ -73,7 +73,7 @@ fn statement(value: Value) -> Result<Value, Malformed> {
     let mut statement = object(value, "a statement of a user's policy", &KNOWN)?;
     for name in ["Resource", "NotResource"] {
         for resource in statement.get(name).into_iter().flat_map(texts) {
-            check_variables(resource)?;
+            check_variables(resource).map_err(|error| Malformed(format!("{resource}: {error}")))?;
             if resource.split(':').nth(2).is_some_and(|service| service.contains(['*', '?'])) {
                 return Err(Malformed(format!("{resource}: the service of an ARN cannot have wildcards")));
             }
@@ -96,44 +96,43 @@ fn conditions(value: Value) -> Result<Value, Malformed> {
             return Err(Malformed(format!("{operator} must be an object")));
         };
         for (name, value) in keys {
-            let refused = |why: &str| Malformed(format!("condition {operator} of {name}: {why}"));
+            let refused = |why: ConditionError| Malformed(format!("condition {operator} of {name}: {why}"));
             let key = key::find(&name).ok_or_else(|| {
                 Malformed(format!(
                     "the condition key {name} is not known here, so the policy cannot be honoured"
                 ))
             })?;
-            let meant = key.operator(&given).map_err(|why| refused(&why))?;
-            let value = condition_value(key, &given, value).map_err(|why| refused(&why))?;
+            let meant = key.operator(&given).map_err(refused)?;
+            let value = condition_value(key, &given, value).map_err(refused)?;
             let same = conditions.entry(meant.as_str()).or_insert_with(|| Map::new().into());
-            let same = same.as_object_mut().ok_or_else(|| refused("it is no object"))?;
+            let same = same.as_object_mut().ok_or_else(|| refused(ConditionError::NotAnObject))?;
             if same.insert(name.clone(), value).is_some() {
-                return Err(refused("another operator of the statement means the same: use one of them"));
+                return Err(refused(ConditionError::DuplicateOperator));
             }
         }
     }
     Ok(conditions.into())
 }
 
-fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Result<Value, String> {
+fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Result<Value, ConditionError> {
     let text = |value: Value| match value {
         Value::String(text) => Ok(text),
         Value::Bool(flag) => Ok(flag.to_string()),
         Value::Number(number) => Ok(number.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => {
-            Err("its value must be a text or a list of texts")
-        }
+        Value::Null | Value::Array(_) | Value::Object(_) => Err(ConditionError::NotAString),
     };
     let values = if let Value::Array(values) = value { values } else { vec![value] };
     let values: Vec<String> = values.into_iter().map(text).collect::<Result<_, _>>()?;
     for value in &values {
         if *operator == IAMOperator::Null {
             if !matches!(value.as_str(), "true" | "false") {
-                return Err("the value of Null is true or false".into());
+                return Err(ConditionError::NullValue);
             }
         } else if value.contains("${") && key.takes_variables() {
-            check_variables(value).map_err(|Malformed(why)| why)?;
+            check_variables(value)
+                .map_err(|source| ConditionError::Variable { text: value.clone(), source })?;
         } else if !key.admits(value) {
-            return Err(format!("'{value}' cannot be its value"));
+            return Err(ConditionError::InvalidValue(value.clone()));
         }
     }
     // One value is written as one: some operators take no list.
@@ -144,18 +143,14 @@ fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Resul
 }
 
 /// Whether the text has only variables that have a value before a call comes.
-fn check_variables(text: &str) -> Result<(), Malformed> {
-    let parts = variable::parts(text).map_err(|why| Malformed(format!("{text}: {why}")))?;
-    for part in parts {
+fn check_variables(text: &str) -> Result<(), VariableError> {
+    for part in variable::parts(text)? {
         let Part::Variable { name, default } = part else { continue };
         if !variable::is_known(name) {
-            return Err(Malformed(format!(
-                "{text}: the variable {name} is not known here; there are aws:username, aws:userid, aws:PrincipalArn, \
-                 aws:PrincipalAccount and aws:PrincipalTag/KEY"
-            )));
+            return Err(VariableError::Unknown(name.to_owned()));
         }
         if default.is_some_and(|default| default.contains(['*', '?', '$'])) {
-            return Err(Malformed(format!("{text}: a default cannot have *, ? or $")));
+            return Err(VariableError::InvalidDefault);
         }
     }
     Ok(())

@@ -1,6 +1,30 @@
 //! Condition keys that calls here have a value for, or of which it is known that they have none.
 
+use crate::variable::VariableError;
 use iam_rs::{IAMOperator, OperatorType};
+
+/// A condition is invalid for its key.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConditionError {
+    #[error("operator {0} does not apply to the type of this key")]
+    OperatorMismatch(&'static str),
+    #[error("the key is multivalued; use ForAnyValue:{0} or ForAllValues:{0}")]
+    Multivalued(&'static str),
+    #[error("operator {0} is not supported")]
+    UnknownOperator(String),
+    #[error("the statement has an equivalent operator for this key; use only one of them")]
+    DuplicateOperator,
+    #[error("the condition must be an object")]
+    NotAnObject,
+    #[error("the value must be a string or a list of strings")]
+    NotAString,
+    #[error("the value of Null must be true or false")]
+    NullValue,
+    #[error("'{0}' is not a valid value for this key")]
+    InvalidValue(String),
+    #[error("{text}: {source}")]
+    Variable { text: String, source: VariableError },
+}
 
 /// What kind of value a key has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +106,7 @@ impl Key {
     ///
     /// # Errors
     /// Why the two do not go together.
-    pub(crate) fn operator(self, given: &IAMOperator) -> Result<IAMOperator, String> {
+    pub(crate) fn operator(self, given: &IAMOperator) -> Result<IAMOperator, ConditionError> {
         let category = given.category();
         if category == OperatorType::Null {
             return Ok(given.clone());
@@ -97,17 +121,17 @@ impl Key {
         };
         let name = given.as_str();
         if !fits {
-            return Err(format!("{name} does not go with values of this kind"));
+            return Err(ConditionError::OperatorMismatch(name));
         }
         if self.is_list && !given.is_multivalued_operator() {
-            return Err(format!("it has several values: write ForAnyValue:{name} or ForAllValues:{name}"));
+            return Err(ConditionError::Multivalued(name));
         }
         // AWS takes ArnEquals for ArnLike. Flags are texts here, so that both Bool and StringEquals find them.
         let name = name
             .replace("ArnEquals", "ArnLike")
             .replace("ArnNotEquals", "ArnNotLike")
             .replace("Bool", "StringEquals");
-        name.parse()
+        name.parse().map_err(|_| ConditionError::UnknownOperator(name))
     }
 
     /// Whether values may have variables in them.

@@ -4,6 +4,22 @@
 
 use serde_json::Value;
 
+/// A policy variable is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum VariableError {
+    #[error("a variable is missing its closing brace")]
+    Unterminated,
+    #[error("the default value in ${{{0}}} must be in single quotes")]
+    UnquotedDefault(String),
+    #[error("a default value cannot contain *, ? or $")]
+    InvalidDefault,
+    #[error(
+        "the variable {0} is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or \
+         aws:PrincipalTag/KEY"
+    )]
+    Unknown(String),
+}
+
 /// Whether a variable of this name can stand in a policy.
 pub(crate) fn is_known(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
@@ -22,10 +38,10 @@ pub(crate) enum Part<'t> {
 ///
 /// # Errors
 /// If a variable is malformed.
-pub(crate) fn parts(mut text: &str) -> Result<Vec<Part<'_>>, String> {
+pub(crate) fn parts(mut text: &str) -> Result<Vec<Part<'_>>, VariableError> {
     let mut parts = Vec::new();
     while let Some((before, rest)) = text.split_once("${") {
-        let (inner, after) = rest.split_once('}').ok_or("a variable has no end")?;
+        let (inner, after) = rest.split_once('}').ok_or(VariableError::Unterminated)?;
         parts.push(Part::Text(before));
         parts.push(variable(inner)?);
         text = after;
@@ -34,14 +50,14 @@ pub(crate) fn parts(mut text: &str) -> Result<Vec<Part<'_>>, String> {
     Ok(parts)
 }
 
-fn variable(inner: &str) -> Result<Part<'_>, String> {
+fn variable(inner: &str) -> Result<Part<'_>, VariableError> {
     let Some((name, default)) = inner.split_once(',') else {
         return Ok(Part::Variable { name: inner.trim(), default: None });
     };
     let quoted = default.trim().strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
     match quoted {
         Some(default) => Ok(Part::Variable { name: name.trim(), default: Some(default) }),
-        None => Err(format!("the default of ${{{inner}}} needs single quotes")),
+        None => Err(VariableError::UnquotedDefault(inner.to_owned())),
     }
 }
 

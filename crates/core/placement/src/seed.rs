@@ -1,11 +1,6 @@
 //! Order from a seed: the same seed gives the same order, another seed another one.
 
-/// The finalizer of SplitMix64 (Steele, Lea, Flood 2014): every input bit moves every output bit.
-const fn mix(mut word: u64) -> u64 {
-    word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
-}
+use barque_rng::{GAMMA, mix};
 
 /// An order of the places of a view, drawn from a seed: every place is first equally often.
 ///
@@ -33,7 +28,7 @@ impl Turn {
 
     /// Another order of the same places, one per round.
     pub(crate) fn again(&self, round: u32) -> Self {
-        let seed = mix(self.seed.wrapping_add(u64::from(round).wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let seed = mix(self.seed.wrapping_add(u64::from(round).wrapping_mul(GAMMA)));
         Self::drawn(self.places, self.modulus, seed)
     }
 

@@ -254,8 +254,9 @@ impl Parser<'_> {
         let Some(source) = argument(&token) else {
             return Err(self.unexpected(&token, "a pattern as g2.*"));
         };
-        Pattern::new(source)
-            .map_err(|reason| ParseError::new(token.span, ParseErrorKind::BadPattern { reason }))
+        Pattern::new(source).map_err(|error| {
+            ParseError::new(token.span, ParseErrorKind::BadPattern { reason: error.to_string() })
+        })
     }
 
     fn unexpected(&self, token: &Token, expected: &str) -> ParseError {

@@ -22,7 +22,7 @@ pub struct Pattern {
 
 impl Pattern {
     /// Compiles a pattern; the error says what the engine refuses.
-    pub fn new(source: &str) -> Result<Self, String> {
+    pub fn new(source: &str) -> Result<Self, regex_lite::Error> {
         // Alone first: `a)(b` must not become valid by being wrapped.
         compile(source)?;
         let regex = compile(&format!("^(?:{source})$"))?;
@@ -51,10 +51,6 @@ impl PartialEq for Pattern {
 
 impl Eq for Pattern {}
 
-fn compile(source: &str) -> Result<Regex, String> {
-    RegexBuilder::new(source)
-        .size_limit(PATTERN_BYTES_MAX)
-        .nest_limit(PATTERN_NESTING_MAX)
-        .build()
-        .map_err(|error| error.to_string())
+fn compile(source: &str) -> Result<Regex, regex_lite::Error> {
+    RegexBuilder::new(source).size_limit(PATTERN_BYTES_MAX).nest_limit(PATTERN_NESTING_MAX).build()
 }

@@ -1,6 +1,6 @@
 //! What several suites ask of masters over the public gRPC API.
 
-use crate::peers::Missing;
+use anyhow::anyhow;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
@@ -28,16 +28,16 @@ pub(crate) struct Control {
 
 impl Control {
     /// To the first of these that answers.
-    pub(crate) async fn connect(addresses: &[String]) -> Result<Self, Missing> {
+    pub(crate) async fn connect(addresses: &[String]) -> anyhow::Result<Self> {
         let mut why = "there is no master".to_owned();
         for address in addresses {
-            let endpoint = Endpoint::from_shared(address.clone()).map_err(|error| error.to_string())?;
+            let endpoint = Endpoint::from_shared(address.clone())?;
             match endpoint.tcp_nodelay(true).connect().await {
                 Ok(channel) => return Ok(Self { channel }),
                 Err(error) => why = format!("{address}: {error}"),
             }
         }
-        Err(why)
+        Err(anyhow!(why))
     }
 
     pub(crate) async fn status(&self) -> Result<GetStatusResponse, Status> {
@@ -51,7 +51,7 @@ impl Control {
         family: &str,
         network_mode: &str,
         container: ContainerDefinition,
-    ) -> Result<(), Missing> {
+    ) -> anyhow::Result<()> {
         let spec = TaskDefinitionSpec {
             family: family.to_owned(),
             network_mode: network_mode.to_owned(),
@@ -63,12 +63,12 @@ impl Control {
         definitions.register_task_definition(register).await.map(drop).map_err(said)
     }
 
-    pub(crate) async fn create_service(&self, request: CreateServiceRequest) -> Result<(), Missing> {
+    pub(crate) async fn create_service(&self, request: CreateServiceRequest) -> anyhow::Result<()> {
         ServicesClient::new(self.channel.clone()).create_service(request).await.map(drop).map_err(said)
     }
 
     /// Begins to replace all tasks of a service.
-    pub(crate) async fn redeploy(&self, service: &str) -> Result<(), Missing> {
+    pub(crate) async fn redeploy(&self, service: &str) -> anyhow::Result<()> {
         let update = UpdateServiceRequest {
             service: service.to_owned(),
             force_new_deployment: true,
@@ -124,7 +124,7 @@ pub(crate) async fn until(
     what: &str,
     (patience, interval): (Duration, Duration),
     mut holds: impl AsyncFnMut() -> Result<bool, Status>,
-) -> Result<Duration, Missing> {
+) -> anyhow::Result<Duration> {
     let begun = Instant::now();
     let looks = async {
         loop {
@@ -137,11 +137,14 @@ pub(crate) async fn until(
             sleep(interval).await;
         }
     };
-    let held = timeout(patience, looks).await.map_err(|_| format!("not within {patience:?}: {what}"))?;
+    let held = timeout(patience, looks).await.map_err(|_| anyhow!("not within {patience:?}: {what}"))?;
     held.map(|()| begun.elapsed()).map_err(said)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it goes to map_err")]
-pub(crate) fn said(status: Status) -> Missing {
-    status.message().to_owned()
+pub(crate) fn said(status: Status) -> anyhow::Error {
+    anyhow!("{}", status.message())
 }
+
+/// How long anything may take to be ready.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,9 +1,9 @@
 //! What the encryption of a master's disk costs: writes to the log of one node of consensus, with a key and without, in turns.
 
-use crate::Wanted;
 use crate::load::median;
 use crate::measure::Measure;
-use crate::peers::{Missing, run};
+use crate::options::Wanted;
+use crate::peers::run;
 use barque_consensus::{Consensus, ConsensusConfig, Encode, Halt, Node, StateMachine};
 use barque_seal::{DataKey, Sealer};
 use cpu_time::ThreadTime;
@@ -41,7 +41,7 @@ impl StateMachine for Nothing {
 }
 
 /// Writes a second, plain and encrypted.
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let (rounds, time) = if wanted.quick { (2, Duration::from_secs(2)) } else { (6, Duration::from_secs(5)) };
     run(async {
         let (mut plain, mut encrypted) = (Vec::new(), Vec::new());
@@ -71,13 +71,13 @@ fn sealing_us() -> f64 {
     begun.elapsed().as_secs_f64() * 1e6 / f64::from(COUNT)
 }
 
-async fn writes(sealer: Sealer, time: Duration) -> Result<f64, Missing> {
-    let dir = tempfile::tempdir().map_err(|error| error.to_string())?;
+async fn writes(sealer: Sealer, time: Duration) -> anyhow::Result<f64> {
+    let dir = tempfile::tempdir()?;
     let config = ConsensusConfig::new(NODE_ID, Node::default(), dir.path().to_owned(), "bench".to_owned());
     let node = Consensus::start(ConsensusConfig { sealer, ..config }, Nothing).await;
-    let node = Arc::new(node.map_err(|error| error.to_string())?);
+    let node = Arc::new(node?);
     let founders = BTreeMap::from([(NODE_ID, Node::default())]);
-    node.initialize(founders).await.map_err(|error| error.to_string())?;
+    node.initialize(founders).await?;
     // There is a leader after the first one.
     write(&node).await?;
     let until = Instant::now() + time;
@@ -90,15 +90,15 @@ async fn writes(sealer: Sealer, time: Duration) -> Result<f64, Missing> {
                 write(&node).await?;
                 count += 1;
             }
-            Ok::<_, Missing>(count)
+            anyhow::Ok(count)
         });
     }
-    let counts: Result<Vec<u32>, Missing> = clients.join_all().await.into_iter().collect();
+    let counts: anyhow::Result<Vec<u32>> = clients.join_all().await.into_iter().collect();
     node.shutdown().await;
     Ok(f64::from(counts?.iter().sum::<u32>()) / time.as_secs_f64())
 }
 
-async fn write(node: &Consensus<Nothing>) -> Result<(), Missing> {
+async fn write(node: &Consensus<Nothing>) -> anyhow::Result<()> {
     let entry = vec![7; ENTRY_BYTES];
-    node.propose(entry.into(), DEADLINE).await.map(drop).map_err(|error| error.to_string())
+    node.propose(entry.into(), DEADLINE).await.map(drop).map_err(anyhow::Error::from)
 }

@@ -3,6 +3,7 @@
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use barque_model::{InstanceId, LaunchType, PlacementWish, TaskId, TaskOverride, TaskStatus};
 use barque_reconcile::view::{Fresh, Placer};
+use barque_rng::Random;
 use barque_state::builder::{Builder, task_report};
 use barque_state::command::{NewTask, ReportTasks, StartTasks};
 use barque_state::{Applied, Command, Output};
@@ -11,22 +12,19 @@ use barque_placement::{Request, service_strategies};
 
 /// Numbers that look random and are the same in every run.
 #[derive(Debug, Clone)]
-pub(crate) struct Numbers(u64);
+pub(crate) struct Numbers(Random);
 
 impl Numbers {
     pub(crate) const fn new(seed: u64) -> Self {
-        Self(seed)
+        Self(Random::from_state(seed))
     }
 
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     pub(crate) fn wide(&mut self) -> u128 {
-        u128::from(self.next()) << 64 | u128::from(self.next())
+        self.0.next_u128()
     }
 
     pub(crate) fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {

@@ -1,11 +1,11 @@
 //! What an installation takes while nothing happens, three masters and an agent with twenty tasks; and what many tasks in the state cost.
 
-use crate::Wanted;
-use crate::control::{Control, small, until};
+use crate::control::{Control, PATIENCE, small, until};
 use crate::load::{largest, median};
 use crate::measure::Measure;
-use crate::peers::{Masters, Missing, PATIENCE, run};
-use crate::processes::{proportional, resident, resident_max, shares, shims};
+use crate::options::Wanted;
+use crate::peers::{Masters, run};
+use crate::processes::{Memory, shares, shims};
 use crate::restart;
 use crate::start::{IMAGE, prepare};
 use barque_proto::control::v1::CreateServiceRequest;
@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 const TASKS: u32 = 20;
 const MIB: f64 = 1024.0 * 1024.0;
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
-    // It has to settle first: what only the start needed is given back after a quarter of a minute.
-    let (settles, lasts) = if wanted.quick { (16, 5) } else { (20, 20) };
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
+    // Startup work must finish before idle usage is sampled.
+    let (settles, lasts) = if wanted.quick { (5, 5) } else { (20, 20) };
     let (settles, lasts) = (Duration::from_secs(settles), Duration::from_secs(lasts));
     run(async {
         let begun = Instant::now();
@@ -30,28 +30,22 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
         let mut measures = vec![
             Measure::new("program", masters.program_bytes()? / MIB, "MiB"),
             Measure::new("three masters and an agent, start to ready", ready_ms, "ms").aiming_at(3000.0),
-            Measure::new("memory: largest idle master", resident_max(&pids)?, "MiB").aiming_at(60.0),
-            Measure::new("memory: idle agent", resident(agent)?, "MiB").aiming_at(20.0),
             Measure::new("share of a core: idle agent", idle.remove(0), "%").aiming_at(1.0),
             Measure::new("share of a core: idle follower", median(idle.clone()), "%").aiming_at(1.0),
             Measure::new("share of a core: idle leader", largest(idle), "%").aiming_at(1.0),
         ];
+        measures.extend(Memory::largest(&pids)?.measures("largest idle master", Some(60.0)));
+        measures.extend(Memory::of(agent)?.measures("idle agent", Some(20.0)));
         start_tasks(&masters).await?;
         let share = largest(shares(&[agent], lasts).await?);
         measures.push(
             Measure::new(format!("share of a core: agent with {TASKS} tasks"), share, "%").aiming_at(1.0),
         );
-        measures.push(
-            Measure::new(format!("memory: agent with {TASKS} tasks"), resident(agent)?, "MiB")
-                .aiming_at(40.0),
+        measures.extend(Memory::of(agent)?.measures(&format!("agent with {TASKS} tasks"), Some(40.0)));
+        let shims = shims(masters.directory()).into_iter().map(|(pid, _)| pid);
+        measures.extend(
+            Memory::total(shims).measures(&format!("the shims of {TASKS} tasks and their zygote"), None),
         );
-        let shims = shims(masters.directory());
-        let of_shims: f64 = shims.iter().map(|(pid, _)| proportional(*pid)).sum();
-        measures.push(Measure::new(
-            format!("memory: the shims of {TASKS} tasks and their zygote"),
-            of_shims,
-            "MiB",
-        ));
         masters.stop().await?;
         measures.extend(restart::measure(wanted).await?);
         Ok(measures)
@@ -59,7 +53,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
 }
 
 /// Runs the tasks and waits until they do.
-async fn start_tasks(masters: &Masters) -> Result<(), Missing> {
+async fn start_tasks(masters: &Masters) -> anyhow::Result<()> {
     prepare(masters.directory())?;
     let control = Control::connect(&masters.addresses()).await?;
     control.register("idle", "none", small(IMAGE)).await?;

@@ -1,13 +1,12 @@
 //! Clients that call as fast as they are answered, or at a pace; and what that comes to.
 
-use crate::peers::Missing;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// A client that makes the same kind of call again and again.
 pub(crate) trait Caller: Send + Sync + 'static {
-    fn call(&self, number: u64) -> impl Future<Output = Result<(), Missing>> + Send;
+    fn call(&self, number: u64) -> impl Future<Output = anyhow::Result<()>> + Send;
 }
 
 /// What a while of load came to.
@@ -28,7 +27,7 @@ struct Hours {
 }
 
 /// Every client calls again as soon as it is answered.
-pub(crate) async fn saturate<C: Caller>(clients: Vec<C>, lasts: Duration) -> Result<Sample, Missing> {
+pub(crate) async fn saturate<C: Caller>(clients: Vec<C>, lasts: Duration) -> anyhow::Result<Sample> {
     work_all(clients, lasts, None).await
 }
 
@@ -37,7 +36,7 @@ pub(crate) async fn pace<C: Caller>(
     clients: Vec<C>,
     per_second: f64,
     lasts: Duration,
-) -> Result<Sample, Missing> {
+) -> anyhow::Result<Sample> {
     #[expect(clippy::cast_precision_loss, reason = "there are some hundred clients")]
     let interval = Duration::from_secs_f64(clients.len() as f64 / per_second.max(1.0));
     work_all(clients, lasts, Some(interval)).await
@@ -47,7 +46,7 @@ async fn work_all<C: Caller>(
     clients: Vec<C>,
     lasts: Duration,
     interval: Option<Duration>,
-) -> Result<Sample, Missing> {
+) -> anyhow::Result<Sample> {
     // The first moments show how connections warm up, not how they work.
     let begun = Instant::now();
     let from = begun + lasts / 4;
@@ -61,7 +60,7 @@ async fn work_all<C: Caller>(
     }
     let mut took_ms = Vec::new();
     while let Some(worked) = working.join_next().await {
-        took_ms.extend(worked.map_err(|error| error.to_string())??);
+        took_ms.extend(worked??);
     }
     took_ms.sort_by(f64::total_cmp);
     let at = |percent: usize| took_ms.get(took_ms.len() * percent / 100).copied().unwrap_or(f64::NAN);
@@ -72,7 +71,7 @@ async fn work_all<C: Caller>(
 }
 
 /// How long each call took that began and ended in time.
-async fn work(client: &impl Caller, hours: Hours, first: Instant) -> Result<Vec<f64>, Missing> {
+async fn work(client: &impl Caller, hours: Hours, first: Instant) -> anyhow::Result<Vec<f64>> {
     let (mut took_ms, mut due) = (Vec::new(), first);
     for number in 0.. {
         let begun = match hours.interval {

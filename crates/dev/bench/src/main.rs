@@ -15,6 +15,7 @@ mod footprint;
 mod instances;
 mod load;
 mod measure;
+mod options;
 mod peers;
 mod plans;
 mod plot;
@@ -23,14 +24,16 @@ mod processes;
 mod restart;
 mod sitting;
 mod start;
+mod subprocess;
 mod swarm;
 mod tasks;
 mod trace;
 
-use clap::{Args, Parser, ValueEnum};
+use crate::options::Wanted;
+use anyhow::Context;
+use clap::{Parser, ValueEnum};
 use measure::Measure;
 use sitting::Sitting;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -77,53 +80,15 @@ enum Suite {
     Api,
 }
 
-/// What is to be measured, and how much of it.
-#[derive(Args)]
-struct Wanted {
-    /// Less of it: for a first look.
-    #[arg(long)]
-    quick: bool,
-    /// Other sizes than usual: of what grows in `fleet`, tasks of `tasks`, `api` and `footprint`, clients of `writes`.
-    #[arg(long, value_name = "COUNT,..", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
-    sizes: Vec<u32>,
-    /// Of so many rounds of `writes`, `tasks`, `fleet` and `api` the median counts [default: 3; 1 with --quick]
-    #[arg(long, value_name = "COUNT")]
-    rounds: Option<NonZeroUsize>,
-    /// What grows in `fleet`.
-    #[arg(long, value_name = "WHAT,..", value_delimiter = ',', default_value = "instances")]
-    growing: Vec<instances::Growing>,
-    /// Calls that `api` makes; all if none is named.
-    #[arg(long, value_name = "CALL,..", value_delimiter = ',')]
-    calls: Vec<api::Operation>,
-    /// Folder of the openb trace (Weng et al., 2023): node list, pod list and published results.
-    #[arg(long, value_name = "FOLDER")]
-    trace: Option<PathBuf>,
-    /// The `barque` that is measured; else the one beside this program.
-    #[arg(long = "barque", value_name = "PROGRAM")]
-    program: Option<PathBuf>,
-}
-
-impl Wanted {
-    /// The sizes that were asked for, else these.
-    fn sizes(&self, usual: &[u32]) -> Vec<u32> {
-        if self.sizes.is_empty() { usual.to_vec() } else { self.sizes.clone() }
-    }
-
-    /// Of so many the median counts.
-    fn rounds(&self) -> usize {
-        self.rounds.map_or(if self.quick { 1 } else { 3 }, NonZeroUsize::get)
-    }
-}
-
 impl Suite {
-    fn measure(self, wanted: &Wanted) -> Result<Vec<Measure>, peers::Missing> {
+    fn measure(self, wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
         match self {
             Self::Placement => Ok(decisions::measure(wanted.quick)),
             Self::State => Ok(entries::measure(wanted.quick)),
             Self::Reconcile => Ok(plans::measure(wanted.quick)),
             Self::Gpu => {
-                let folder = wanted.trace.as_deref().ok_or("no folder is given with --trace")?;
-                trace::measure(folder, wanted.quick).map_err(|error| error.to_string())
+                let folder = wanted.trace.as_deref().context("no folder is given with --trace")?;
+                trace::measure(folder, wanted.quick).map_err(anyhow::Error::from)
             }
             Self::Writes => peers::writes(wanted),
             Self::Failover => peers::failover(wanted),
@@ -143,7 +108,7 @@ fn main() -> ExitCode {
     let measure = |suite: &Suite| {
         suite
             .measure(&wanted)
-            .inspect_err(|missing| eprintln!("{suite:?}: left out: {missing}"))
+            .inspect_err(|missing| eprintln!("{suite:?}: left out: {missing:#}"))
             .unwrap_or_default()
     };
     let (sitting, measures) = Sitting::of(|| suites.iter().flat_map(measure).collect::<Vec<_>>());

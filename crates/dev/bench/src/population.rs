@@ -1,8 +1,8 @@
 //! Masters with many tasks in their state, all of which run on simulated instances.
 
-use crate::Wanted;
 use crate::control::{Control, small, until};
-use crate::peers::{Masters, Missing};
+use crate::options::Wanted;
+use crate::peers::Masters;
 use barque_proto::control::v1::CreateServiceRequest;
 use std::time::Duration;
 use tokio::process::Child;
@@ -26,7 +26,7 @@ pub(crate) struct Population {
 
 impl Population {
     /// Starts everything and waits until so many tasks run.
-    pub(crate) async fn start(wanted: &Wanted, tasks: u32) -> Result<Self, Missing> {
+    pub(crate) async fn start(wanted: &Wanted, tasks: u32) -> anyhow::Result<Self> {
         let masters =
             Masters::start_with(wanted.program.clone(), &["--agents", "0", "--runtime", "sim"]).await?;
         let control = Control::connect(&masters.addresses()).await?;
@@ -51,7 +51,7 @@ impl Population {
     }
 
     /// Waits until no task is on its way: what one load has left to do is not the time of the next.
-    pub(crate) async fn settle(&self) -> Result<(), Missing> {
+    pub(crate) async fn settle(&self) -> anyhow::Result<()> {
         let is_settled = async || Ok(self.control.status().await?.pending_task_count == 0);
         until("no task is pending", PATIENCE, is_settled).await.map(drop)
     }

@@ -1,6 +1,7 @@
 //! What processes take, as the kernel counts it.
 
-use crate::peers::Missing;
+use crate::measure::Measure;
+use anyhow::{Context, anyhow};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep};
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Shares of a core that processes use in the time that comes, in percent.
-pub(crate) async fn shares(pids: &[u32], lasts: Duration) -> Result<Vec<f64>, Missing> {
+pub(crate) async fn shares(pids: &[u32], lasts: Duration) -> anyhow::Result<Vec<f64>> {
     let used = || pids.iter().map(|pid| used_s(*pid)).collect::<Result<Vec<_>, _>>();
     let (begun, before) = (Instant::now(), used()?);
     sleep(lasts).await;
@@ -24,34 +25,63 @@ pub(crate) async fn shares(pids: &[u32], lasts: Duration) -> Result<Vec<f64>, Mi
 }
 
 /// Sends a signal to a process, unless it has ended.
-pub(crate) fn signal(pid: u32, signal: Signal) -> Result<(), Missing> {
+pub(crate) fn signal(pid: u32, signal: Signal) -> anyhow::Result<()> {
     // To the kernel 0 means all of our own group.
-    let pid = i32::try_from(pid).ok().filter(|pid| *pid > 0).ok_or("there is no such process")?;
+    let pid = i32::try_from(pid).ok().filter(|pid| *pid > 0).context("there is no such process")?;
     match kill(Pid::from_raw(pid), signal) {
         Ok(()) | Err(Errno::ESRCH) => Ok(()),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(error.into()),
     }
 }
 
 /// One that has ended holds no memory, even if its parent has not asked for it yet.
 pub(crate) fn is_running(pid: u32) -> bool {
-    resident(pid).is_ok()
+    number_of::<u64>(&format!("/proc/{pid}/status"), "VmRSS:").is_some()
 }
 
-/// Memory that the largest of these processes holds, in MiB.
-pub(crate) fn resident_max(pids: &[u32]) -> Result<f64, Missing> {
-    pids.iter().try_fold(0.0, |most: f64, pid| Ok(most.max(resident(*pid)?)))
+/// Memory usage from `/proc/PID/smaps_rollup`, in MiB.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Memory {
+    /// Proportional set size: resident pages, each divided by the number of processes that share it.
+    pub(crate) pss_mib: f64,
+    /// This process's share of resident pages that no file backs, such as heap and stacks.
+    pub(crate) anonymous_mib: f64,
 }
 
-/// Memory that a process holds, in MiB.
-pub(crate) fn resident(pid: u32) -> Result<f64, Missing> {
-    let kib = number_of(&format!("/proc/{pid}/status"), "VmRSS:");
-    kib.map(mib).ok_or_else(|| format!("process {pid} has ended"))
-}
+impl Memory {
+    /// Reads the usage of one process. Fails if the process has exited.
+    pub(crate) fn of(pid: u32) -> anyhow::Result<Self> {
+        let path = format!("/proc/{pid}/smaps_rollup");
+        let field = |name| {
+            number_of(&path, name).map(mib).with_context(|| format!("failed to read {name} from {path}"))
+        };
+        Ok(Self { pss_mib: field("Pss:")?, anonymous_mib: field("Pss_Anon:")? })
+    }
 
-/// Memory that a process holds, in MiB, with its part of what it shares with others.
-pub(crate) fn proportional(pid: u32) -> f64 {
-    number_of(&format!("/proc/{pid}/smaps_rollup"), "Pss:").map(mib).unwrap_or_default()
+    /// Returns the usage of the process with the largest PSS.
+    pub(crate) fn largest(pids: &[u32]) -> anyhow::Result<Self> {
+        let all = pids.iter().map(|pid| Self::of(*pid)).collect::<Result<Vec<_>, _>>()?;
+        Ok(all.into_iter().max_by(|a, b| a.pss_mib.total_cmp(&b.pss_mib)).unwrap_or_default())
+    }
+
+    /// Sums the usage of those processes that are still running.
+    pub(crate) fn total(pids: impl Iterator<Item = u32>) -> Self {
+        pids.filter_map(|pid| Self::of(pid).ok()).fold(Self::default(), |sum, each| Self {
+            pss_mib: sum.pss_mib + each.pss_mib,
+            anonymous_mib: sum.anonymous_mib + each.anonymous_mib,
+        })
+    }
+
+    /// Returns one measure for PSS and one for anonymous memory. The target, if any, applies to PSS.
+    pub(crate) fn measures(self, subject: &str, target_mib: Option<f64>) -> [Measure; 2] {
+        [
+            Measure {
+                aim: target_mib,
+                ..Measure::new(format!("memory (PSS): {subject}"), self.pss_mib, "MiB")
+            },
+            Measure::new(format!("memory (anonymous): {subject}"), self.anonymous_mib, "MiB"),
+        ]
+    }
 }
 
 fn mib(kib: f64) -> f64 {
@@ -71,12 +101,10 @@ fn number_of<T: FromStr>(path: &str, name: &str) -> Option<T> {
 }
 
 /// Processor time that a process has used, in seconds.
-pub(crate) fn used_s(pid: u32) -> Result<f64, Missing> {
-    let stat =
-        fs::read_to_string(format!("/proc/{pid}/stat")).map_err(|error| format!("process {pid}: {error}"))?;
-    // The name in parentheses may hold anything.
-    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-    Ok(fields.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_PER_SECOND)
+pub(crate) fn used_s(pid: u32) -> anyhow::Result<f64> {
+    let stat = procfs::process::Process::new(pid.cast_signed()).and_then(|process| process.stat());
+    let stat = stat.map_err(|error| anyhow!("process {pid}: {error}"))?;
+    Ok((stat.utime + stat.stime) as f64 / TICKS_PER_SECOND)
 }
 
 /// The shims of tasks whose directories are below this one, and their zygote, with their command lines.
@@ -96,6 +124,9 @@ pub(crate) fn children(pid: u32) -> Vec<u32> {
 }
 
 fn all() -> impl Iterator<Item = u32> {
-    let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
-    pids.filter_map(|entry| entry.file_name().to_string_lossy().parse().ok())
+    procfs::process::all_processes()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|process| process.pid.cast_unsigned())
 }

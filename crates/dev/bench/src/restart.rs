@@ -1,11 +1,12 @@
 //! Masters with many tasks in their state: how large a snapshot is, how long writes wait while one is made, and how soon a master is back.
 
-use crate::Wanted;
-use crate::control::{Control, said, until};
+use crate::control::{Control, PATIENCE, said, until};
 use crate::load::{Caller, largest, median, saturate};
 use crate::measure::Measure;
-use crate::peers::{CLUSTER, Masters, Missing, PATIENCE};
+use crate::options::Wanted;
+use crate::peers::{CLUSTER, Masters};
 use crate::population::Population;
+use anyhow::Context;
 use barque_proto::control::v1::ChangeTagsRequest;
 use barque_proto::control::v1::tags_client::TagsClient;
 use barque_proto::types::v1::Tag;
@@ -21,20 +22,20 @@ const LOOK: Duration = Duration::from_millis(10);
 struct Writer(Control);
 
 impl Caller for Writer {
-    async fn call(&self, number: u64) -> Result<(), Missing> {
+    async fn call(&self, number: u64) -> anyhow::Result<()> {
         let set = vec![Tag { key: "value".to_owned(), value: number.to_string() }];
         let request = ChangeTagsRequest { arn: CLUSTER.to_owned(), set, removed: Vec::new() };
         TagsClient::new(self.0.channel.clone()).change_tags(request).await.map(drop).map_err(said)
     }
 }
 
-pub(crate) async fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) async fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let usual = if wanted.quick { 10_000 } else { 100_000 };
     let tasks = wanted.sizes(&[usual]).into_iter().max().unwrap_or(usual);
     // Each master makes a snapshot after 20 000 entries at the latest.
     let entries = if wanted.quick { 30_000 } else { 100_000 };
     let Population { masters, instances, control } = Population::start(wanted, tasks).await?;
-    let applied = async || Ok::<_, Missing>(control.status().await.map_err(said)?.applied_index);
+    let applied = async || anyhow::Ok(control.status().await.map_err(said)?.applied_index);
     let (before, mut written) = (applied().await?, Vec::new());
     while applied().await? < before + entries {
         let mut writers = Vec::new();
@@ -43,8 +44,8 @@ pub(crate) async fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
         }
         written.push(saturate(writers, WRITES).await?);
     }
-    let directory = masters.data_dirs().pop().ok_or("there is no master")?;
-    let snapshot_mib = newest_snapshot_mib(&directory).ok_or("no snapshot was made")?;
+    let directory = masters.data_dirs().pop().context("there is no master")?;
+    let snapshot_mib = newest_snapshot_mib(&directory).context("no snapshot was made")?;
     let mut took_s = Vec::new();
     for _ in 0..wanted.rounds() {
         took_s.push(restart(&masters).await?.as_secs_f64());
@@ -63,8 +64,8 @@ pub(crate) async fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
 }
 
 /// Kills a follower. Counts from the start of its next process until that has applied all that the leader had.
-async fn restart(masters: &Masters) -> Result<Duration, Missing> {
-    let leader = masters.leader().await.ok_or("there is no leader")?;
+async fn restart(masters: &Masters) -> anyhow::Result<Duration> {
+    let leader = masters.leader().await.context("there is no leader")?;
     let addresses = masters.addresses();
     let follower = (leader + 1) % addresses.len();
     let applied =

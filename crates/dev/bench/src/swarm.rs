@@ -1,10 +1,10 @@
 //! A Docker Swarm of three managers with their usual settings, each on a machine of its own: an Engine that has its own network, mounts
 //! and processes. Whatever they make there goes with them, and the Engine of this machine has no part in it.
 
-use crate::control::until;
+use crate::control::{PATIENCE, until};
 use crate::engine::{docker, get, post};
-use crate::peers::{Missing, PATIENCE};
-use crate::start::said;
+use crate::subprocess::said;
+use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -23,10 +23,11 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) async fn start_all() -> Result<Self, Missing> {
-        let needs = |why| format!("{why} (it needs root, and on Debian: apt-get install docker.io iproute2)");
+    pub(crate) async fn start_all() -> anyhow::Result<Self> {
+        let needs =
+            |why| anyhow!("{why:#} (it needs root, and on Debian: apt-get install docker.io iproute2)");
         said("unshare", &["--net", "dockerd", "--version"]).await.map_err(needs)?;
-        let data = tempfile::tempdir().map_err(|error| error.to_string())?;
+        let data = tempfile::tempdir()?;
         let mut members = Self { engines: Vec::new(), networks: networks().await.map_err(needs)?, data };
         for member in 0..MEMBERS {
             let engine = members.engine(member).await?;
@@ -35,7 +36,7 @@ impl Members {
         let (sockets, first) = (members.sockets(), address(0));
         docker(&sockets[0], &["swarm", "init", "--advertise-addr", &first]).await?;
         let swarm: Value = get(&sockets[0], "/v1.41/swarm").await?;
-        let token = swarm["JoinTokens"]["Manager"].as_str().ok_or("the Swarm has no token")?;
+        let token = swarm["JoinTokens"]["Manager"].as_str().context("the Swarm has no token")?;
         for socket in &sockets[1..] {
             docker(socket, &["swarm", "join", "--token", token, &first]).await?;
         }
@@ -48,7 +49,7 @@ impl Members {
     }
 
     /// Waits until every member takes writes, and says which one leads.
-    pub(crate) async fn leader(&self) -> Result<usize, Missing> {
+    pub(crate) async fn leader(&self) -> anyhow::Result<usize> {
         for socket in self.sockets() {
             until("a manager of the Swarm takes writes", LOOK, async || Ok(write(&socket).await.is_ok()))
                 .await?;
@@ -56,23 +57,21 @@ impl Members {
         let nodes: Vec<Value> = get(&self.sockets()[0], "/v1.41/nodes").await?;
         let leader = nodes.iter().map(|node| &node["ManagerStatus"]).find(|status| status["Leader"] == true);
         let at = leader.and_then(|status| status["Addr"].as_str()?.split(':').next());
-        (0..MEMBERS)
-            .find(|member| Some(address(*member).as_str()) == at)
-            .ok_or_else(|| "the Swarm has no leader".to_owned())
+        (0..MEMBERS).find(|member| Some(address(*member).as_str()) == at).context("the Swarm has no leader")
     }
 
     /// Kills an Engine with all that it has started.
-    pub(crate) async fn kill(&mut self, member: usize) -> Result<(), Missing> {
-        self.engines[member].kill().await.map_err(|error| error.to_string())
+    pub(crate) async fn kill(&mut self, member: usize) -> anyhow::Result<()> {
+        self.engines[member].kill().await.map_err(anyhow::Error::from)
     }
 
     /// Starts a killed one again.
-    pub(crate) async fn revive(&mut self, member: usize) -> Result<(), Missing> {
+    pub(crate) async fn revive(&mut self, member: usize) -> anyhow::Result<()> {
         self.engines[member] = self.engine(member).await?;
         Ok(())
     }
 
-    async fn engine(&self, member: usize) -> Result<Child, Missing> {
+    async fn engine(&self, member: usize) -> anyhow::Result<Child> {
         let socket = &self.sockets()[member];
         let mut command = Command::new("nsenter");
         command.arg(self.networks[member].entry()).args(["unshare", "--pid", "--mount-proc", "--kill-child"]);
@@ -83,14 +82,14 @@ impl Members {
         ]);
         command.arg(self.data.path().join(member.to_string())).arg(socket);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-        let engine = command.spawn().map_err(|error| format!("nsenter: {error}"))?;
+        let engine = command.spawn().context("nsenter")?;
         until("an Engine answers", LOOK, async || Ok(get::<Value>(socket, "/version").await.is_ok())).await?;
         Ok(engine)
     }
 }
 
 /// The least that a Swarm replicates: a new config.
-pub(crate) async fn write(socket: &Path) -> Result<(), Missing> {
+pub(crate) async fn write(socket: &Path) -> anyhow::Result<()> {
     let config = json!({ "Name": format!("value-{}", rand::random::<u64>()), "Data": "MA==" });
     post(socket, "/v1.41/configs/create", &config).await
 }
@@ -99,7 +98,7 @@ fn address(member: usize) -> String {
     format!("192.0.2.{}", member + 1)
 }
 
-async fn networks() -> Result<Vec<Network>, Missing> {
+async fn networks() -> anyhow::Result<Vec<Network>> {
     let (switch, mut networks) = (Network::new().await?, Vec::new());
     switch.ip("link add name switch up type bridge").await?;
     for member in 0..MEMBERS {
@@ -122,10 +121,10 @@ struct Network {
 }
 
 impl Network {
-    async fn new() -> Result<Self, Missing> {
+    async fn new() -> anyhow::Result<Self> {
         let holder = Command::new("unshare").args(["--net", "cat"]).stdin(Stdio::piped()).spawn();
-        let holder = holder.map_err(|error| format!("unshare: {error}"))?;
-        let pid = holder.id().ok_or("unshare has ended")?;
+        let holder = holder.context("unshare")?;
+        let pid = holder.id().context("unshare has ended")?;
         // Until then it is in the network of this machine, where nothing may be changed.
         let is_there =
             async || Ok(std::fs::read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == b"cat\n"));
@@ -138,7 +137,7 @@ impl Network {
         format!("--net=/proc/{}/ns/net", self.pid)
     }
 
-    async fn ip(&self, words: &str) -> Result<(), Missing> {
+    async fn ip(&self, words: &str) -> anyhow::Result<()> {
         let entry = self.entry();
         said("nsenter", &[entry.as_str(), "ip"].into_iter().chain(words.split(' ')).collect::<Vec<_>>()).await
     }

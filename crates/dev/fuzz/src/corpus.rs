@@ -1,6 +1,7 @@
 //! Inputs on the disk: a line each in `corpus/TARGET.txt`, or a file each in `corpus/TARGET/` where they are too large for a line.
 
 use crate::Target;
+use anyhow::anyhow;
 use sha2::{Digest, Sha256};
 use std::fmt::Write as _;
 use std::fs;
@@ -89,7 +90,7 @@ fn of_line(line: &str) -> Option<Vec<u8>> {
 ///
 /// # Errors
 /// What happened, and where the input is.
-pub fn try_input(target: &Target, input: &[u8]) -> Result<(), String> {
+pub fn try_input(target: &Target, input: &[u8]) -> anyhow::Result<()> {
     let begun = Instant::now();
     let fault = match catch_unwind(AssertUnwindSafe(|| (target.run)(input))) {
         Err(panic) => Some(text_of(panic.as_ref())),
@@ -104,7 +105,7 @@ pub fn try_input(target: &Target, input: &[u8]) -> Result<(), String> {
     } else {
         format!("crates/dev/fuzz/corpus/{name}.txt as this line:\n{}", line_of(input))
     };
-    Err(format!("{name}: {fault}\nThe input is {kept}. Repair what reads it, and put it into {place}"))
+    Err(anyhow!("{name}: {fault}\nThe input is {kept}. Repair what reads it, and put it into {place}"))
 }
 
 fn text_of(panic: &(dyn std::any::Any + Send)) -> String {

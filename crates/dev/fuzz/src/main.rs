@@ -1,6 +1,7 @@
 //! Gives targets inputs that are made without a look at what they reach, for where there is nothing to build libFuzzer with; and tries
 //! single inputs again. `cargo xtask fuzz` calls it.
 
+use anyhow::Context;
 use barque_fuzz::{TARGETS, Target, corpus, find, mutate};
 use clap::Parser;
 use rand::rngs::StdRng;
@@ -36,12 +37,12 @@ fn main() -> ExitCode {
         return if target.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     };
     let outcome = if let Some(folder) = unpack {
-        corpus::unpack(target, &folder).map_err(|error| format!("{}: {error}", folder.display()))
+        corpus::unpack(target, &folder).with_context(|| folder.display().to_string())
     } else if inputs.is_empty() {
         vary(target, Duration::from_secs(seconds), seed)
     } else {
         let try_file = |path: &PathBuf| {
-            let input = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            let input = std::fs::read(path).with_context(|| path.display().to_string())?;
             corpus::try_input(target, &input)
         };
         inputs.iter().try_for_each(try_file)
@@ -49,14 +50,14 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(fault) => {
-            println!("{fault}");
+            println!("{fault:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn vary(target: &Target, time: Duration, seed: u64) -> Result<(), String> {
-    let inputs = corpus::read(target).map_err(|error| error.to_string())?;
+fn vary(target: &Target, time: Duration, seed: u64) -> anyhow::Result<()> {
+    let inputs = corpus::read(target)?;
     inputs.iter().try_for_each(|(_, input)| corpus::try_input(target, input))?;
     let (mut random, begun, mut count) = (StdRng::seed_from_u64(seed), Instant::now(), 0_u64);
     while begun.elapsed() < time {

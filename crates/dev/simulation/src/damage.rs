@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::random::Random;
 use crate::snapshots::files;
+use barque_rng::Random;
 
 /// A log shorter than this may have nothing after the damage.
 const LOG_BYTES_MIN: u64 = 64 << 10;

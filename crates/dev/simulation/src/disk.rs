@@ -18,8 +18,8 @@ use std::time::Duration;
 use barque_storage::{FileSystem, Handle, Permission, WriteExt};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::random::Random;
 use crate::{system, workers};
+use barque_rng::Random;
 
 const SECTOR_BYTES: u64 = 512;
 /// What an operation is told that came too late.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::disk::Operation;
 use crate::operator::Change;
-use crate::random::Random;
 use crate::system;
 use crate::world::{Event, Flapping, World};
+use barque_rng::Random;
 
 /// The longest a message takes in a network that is well.
 pub(crate) const LATENCY_MAX: Duration = Duration::from_millis(3);

@@ -32,7 +32,6 @@ mod network;
 mod observer;
 mod operator;
 mod oracle;
-mod random;
 mod rules;
 mod snapshots;
 mod system;
@@ -46,9 +45,7 @@ use std::path::Path;
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
-
-pub use oracle::Violation;
+use barque_seed_runner::{Outcome, Violation};
 
 use world::World;
 
@@ -59,23 +56,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How long its clock may stand still: so much of the processor's time, for others may need that; or so long if everybody waits.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 const IDLE_AFTER: Duration = Duration::from_secs(900);
-
-/// What became of a world.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
-    /// What it was made of.
-    pub seed: u64,
-    /// A fold of all that happened in it.
-    pub digest: u64,
-    /// How long it lasted, in its own time.
-    pub simulated_ms: u64,
-    /// How long it took to be well after everything was mended.
-    pub healed_after_ms: u64,
-    /// What went wrong on purpose, and how often.
-    pub faults: BTreeMap<String, u64>,
-    /// What should never have happened.
-    pub violation: Option<Violation>,
-}
 
 /// Lives through the world of a seed, once in a process. Its files are in `dir`, which is empty. With `is_loud` it tells on standard
 /// output what happens.

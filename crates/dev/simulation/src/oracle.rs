@@ -5,23 +5,29 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use barque_model::{DesiredStatus, Family, ServiceStatus, Task, TaskStatus, Timestamp};
+use barque_seed_runner::Violation;
 use barque_state::State;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
-use crate::random::mix;
 use crate::system;
 use crate::world::Service;
+use barque_rng::mix;
 
-/// Something that should never have happened.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Violation {
-    /// When, in the time of the world.
-    pub at_ms: u64,
-    /// What should have held.
-    pub invariant: String,
-    /// What was there instead.
-    pub found: String,
+/// A reason why the simulated installation has not yet recovered from its faults.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotConverged {
+    #[error("a membership change is still pending")]
+    Membership,
+    #[error("{accepting} of {total} masters accept writes")]
+    Writes { accepting: usize, total: usize },
+    #[error("the masters differ; their applied indexes are {0:?}")]
+    Replicas(Vec<u64>),
+    #[error("a service is not in its desired state: {0}")]
+    Service(String),
+    #[error(
+        "tasks reported as running but not running: {missing:?}; running but not reported: {unreported:?}"
+    )]
+    Tasks { missing: Vec<(String, String)>, unreported: Vec<String> },
 }
 
 /// How far a master is.
@@ -392,26 +398,27 @@ impl Oracle {
 
     /// Whether all is well: each of these masters has taken a write, all are in one state, everybody has got what he wants, and
     /// what is said to run does. Else what is missing.
-    pub(crate) fn is_well(&self, masters: &[u64], running: &BTreeSet<String>) -> Result<(), String> {
+    pub(crate) fn is_well(&self, masters: &[u64], running: &BTreeSet<String>) -> Result<(), NotConverged> {
         let seen = self.0.lock();
         let takes_writes = |master: &&u64| seen.mended.as_ref().is_some_and(|well| well.contains(master));
         let well = masters.iter().filter(takes_writes).count();
         if well < masters.len() {
-            return Err(format!("{well} of {} masters take writes", masters.len()));
+            return Err(NotConverged::Writes { accepting: well, total: masters.len() });
         }
         let mut positions = seen.positions.values();
         let first = positions.next().cloned().unwrap_or_default();
         if seen.positions.len() != masters.len() || positions.any(|position| *position != first) {
             let indexes: Vec<u64> = seen.positions.values().map(|position| position.index).collect();
-            return Err(format!("masters are at {indexes:?}"));
+            return Err(NotConverged::Replicas(indexes));
         }
         if let Some(unmet) = first.unmet {
-            return Err(unmet);
+            return Err(NotConverged::Service(unmet));
         }
-        let said: Vec<_> = first.running.iter().filter(|(task, _)| !running.contains(*task)).collect();
-        let done: Vec<_> = running.iter().filter(|task| !first.running.contains_key(*task)).collect();
-        if !said.is_empty() || !done.is_empty() {
-            return Err(format!("are said to run and do not: {said:?}; run without a word: {done:?}"));
+        let unreported: Vec<_> =
+            running.iter().filter(|task| !first.running.contains_key(*task)).cloned().collect();
+        let missing: Vec<_> = first.running.into_iter().filter(|(task, _)| !running.contains(task)).collect();
+        if !missing.is_empty() || !unreported.is_empty() {
+            return Err(NotConverged::Tasks { missing, unreported });
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::random::Random;
+use barque_rng::Random;
 
 /// The length of each file at its last sync, by its inode.
 static SYNCED: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());

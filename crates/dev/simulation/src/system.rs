@@ -18,8 +18,8 @@ use rustix::rand::GetRandomFlags;
 use rustix::time::ClockId;
 use tokio::runtime::{Handle, Id};
 
-use crate::random::mix;
 use crate::snapshots;
+use barque_rng::{GAMMA, mix};
 
 /// When each world begins, in seconds since 1970.
 const EPOCH_S: i64 = 1_750_000_000;
@@ -129,7 +129,7 @@ pub(crate) fn below(end: u64) -> u64 {
 
 fn random() -> u64 {
     // One thread of the world runs at a time.
-    mix(RANDOM.fetch_add(0x9E37_79B9_7F4A_7C15, Ordering::Relaxed))
+    mix(RANDOM.fetch_add(GAMMA, Ordering::Relaxed))
 }
 
 /// C's `timespec`.

@@ -21,10 +21,10 @@ use crate::instance::Instance;
 use crate::master::Master;
 use crate::network::name;
 use crate::operator::Operator;
-use crate::oracle::Oracle;
-use crate::random::{Random, mix};
+use crate::oracle::{NotConverged, Oracle};
 use crate::system;
 use crate::workers::Lockstep;
+use barque_rng::{Random, mix};
 
 /// The world goes on in steps of this length.
 const STEP: Duration = Duration::from_millis(10);
@@ -112,7 +112,7 @@ impl World {
         let drill_timing = degraded::drill_timing(seed);
         let faults = if drill_timing.is_some() { Faults::none() } else { Faults::draw(&mut random) };
         let sim = turmoil::Builder::new()
-            .rng_seed(random.next())
+            .rng_seed(random.next_u64())
             .tick_duration(STEP)
             .min_message_latency(Duration::ZERO)
             .max_message_latency(LATENCY_MAX)
@@ -171,16 +171,16 @@ impl World {
                 break;
             }
             if self.sim.elapsed() - mended_at > HEALED_AFTER_MAX {
-                self.oracle.violate("all is well a minute after everything was mended", missing);
+                self.oracle.violate("all is well a minute after everything was mended", missing.to_string());
             }
             self.step();
         }
         self.sim.elapsed() - mended_at
     }
 
-    fn is_well(&self) -> Result<(), String> {
+    fn is_well(&self) -> Result<(), NotConverged> {
         if !self.can_change_masters() {
-            return Err("the masters are not yet those that they should be".to_owned());
+            return Err(NotConverged::Membership);
         }
         let masters: Vec<u64> = self.masters.keys().copied().collect();
         self.oracle.is_well(&masters, &self.running_tasks())
@@ -257,6 +257,6 @@ impl World {
 
     /// A fold of all that happened.
     pub(crate) fn digest(&self) -> u64 {
-        mix(self.oracle.digest() ^ self.random.clone().next())
+        mix(self.oracle.digest() ^ self.random.clone().next_u64())
     }
 }

@@ -85,7 +85,7 @@ impl World {
 
     fn plan(&mut self, at: usize, job: Job) {
         let now = Timestamp(self.clock_of(at));
-        let seed = self.random.next();
+        let seed = self.random.next_u64();
         let master = &mut self.masters[at];
         let plan = match &job {
             Job::Service(key) => plan(&master.state, key, now, seed),

@@ -1,7 +1,7 @@
 //! What may go wrong. Each world draws its own subset with its own rates, so that quiet corners get their turn too.
 
-use crate::random::Random;
 use crate::world::{Event, World};
+use barque_rng::Random;
 
 /// Rates of what goes wrong with single messages and actions, in a thousand.
 #[derive(Debug, Clone, Default)]

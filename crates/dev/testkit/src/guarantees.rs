@@ -38,7 +38,7 @@ impl World {
     fn create_probe(&mut self, is_daemon: bool) {
         let (least, most) = self.random.pick(&CONFIGURATIONS).unwrap_or((100, 200));
         let mut new = CreateService {
-            deployment: DeploymentId::from_entropy(self.random.next()),
+            deployment: DeploymentId::from_entropy(self.random.next_u64()),
             ..self.catalogue.template.clone()
         };
         if is_daemon {

@@ -14,7 +14,7 @@
 //!
 //! **Invariants**
 //! - A seed gives the same world, bit for bit, on every machine: [`Outcome::digest`] is a fold of all that happened.
-//! - What must hold is checked after every step, under its name ([`Violation::invariant`]).
+//! - What must hold is checked after every step, under its name ([`Violation::invariant`](barque_seed_runner::Violation::invariant)).
 //!
 //! **Not here**: Raft, gRPC and disks under faults (their own crates' tests, `chaos-tests`); real containers (`runtime`).
 //!
@@ -32,33 +32,14 @@ mod log;
 mod machine;
 mod master;
 mod oracle;
-mod random;
 mod user;
 mod watch;
 mod world;
 
-pub use oracle::Violation;
+use barque_seed_runner::Outcome;
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
-
-/// What became of a world.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outcome {
-    /// What it was made of.
-    pub seed: u64,
-    /// A fold of all that happened in it.
-    pub digest: u64,
-    /// How long it lasted, in its own time.
-    pub simulated_ms: u64,
-    /// How long it took to be well after everything was mended.
-    pub healed_after_ms: u64,
-    /// What went wrong on purpose, and how often.
-    pub faults: BTreeMap<&'static str, u64>,
-    /// What should never have happened.
-    pub violation: Option<Violation>,
-}
 
 /// Lives through the world of a seed, in which things go wrong for `span`, or for as long as the seed says. With `trace` it tells on
 /// standard output what happens.

@@ -25,7 +25,7 @@ pub(crate) struct Proposal {
 impl World {
     /// Proposes in the name of a component or a user; `purpose` says what to do with the outcome.
     pub(crate) fn propose(&mut self, master: usize, principal: &str, command: Command, purpose: Purpose) {
-        let request = RequestId(self.random.id());
+        let request = RequestId(self.random.next_u128());
         let entry = Entry {
             index: 0,
             proposed_at: Timestamp(self.clock_of(master)),

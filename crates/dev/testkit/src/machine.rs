@@ -1,9 +1,9 @@
 //! A machine and its containers: the truth that the masters only hear of.
 
 use crate::agent::{Agent, Disk};
-use crate::random::Random;
 use crate::world::{Event, World};
 use barque_model::{Attribute, ClusterName, InstanceId, Port, Resources, TaskId, Timestamp, attribute};
+use barque_rng::Random;
 use barque_state::command::RegisterInstance;
 use barque_task_engine::action::SIGKILL;
 use barque_task_engine::{Action, Fact, Failure, FailureKind, Observed, ObservedState, Started};

@@ -2,7 +2,6 @@
 
 use crate::machine::{BROKEN_IMAGE, MISSING_IMAGE};
 use crate::master::Purpose;
-use crate::random::Random;
 use crate::world::{Event, World};
 use barque_model::id::{ServiceKey, TaskDefinitionId};
 use barque_model::{
@@ -11,6 +10,7 @@ use barque_model::{
     ServiceSettingsChange, Share, Steps, StopCode, Tag, Tagged, TaskId, limits,
 };
 use barque_placement::{Placed, Request, place};
+use barque_rng::Random;
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{
     ChangeTags, ClientToken, CreateService, NewTask, ServiceChanges, SetInstanceStatus, StartTasks,
@@ -79,7 +79,7 @@ pub(crate) fn first_state(random: &mut Random) -> (State, Catalogue) {
         placement_constraints: Some(vec![PlacementConstraint::DistinctInstance]),
         ..ServiceChanges::default()
     };
-    let deployment = DeploymentId::from_entropy(random.next());
+    let deployment = DeploymentId::from_entropy(random.next_u64());
     let update = UpdateService { key: port_service.clone(), changes: distinct, deployment };
     builder.accept(Command::UpdateService(update));
     let cluster = port_service.cluster.clone();
@@ -107,7 +107,7 @@ impl World {
     }
 
     pub(crate) fn update(&mut self, key: ServiceKey, changes: ServiceChanges) {
-        let deployment = DeploymentId::from_entropy(self.random.next());
+        let deployment = DeploymentId::from_entropy(self.random.next_u64());
         self.ask(Command::UpdateService(UpdateService { key, changes, deployment }));
     }
 
@@ -219,7 +219,7 @@ impl World {
     /// Any master may place tasks, by what it has applied so far; and who heard nothing asks again, maybe another one.
     fn run_tasks(&mut self) {
         let new = Call {
-            token: self.random.next(),
+            token: self.random.next_u64(),
             definition: self.random.below(4),
             count: u32::try_from(self.random.within(1..6)).unwrap_or(1),
             is_distinct: self.random.chance(300),
@@ -227,7 +227,7 @@ impl World {
         let repeated = self.random.pick(&self.catalogue.calls).filter(|_| self.random.chance(400));
         let call = repeated.unwrap_or(new);
         self.catalogue.calls.push(call);
-        let (master, seed, number) = (self.any_master(), self.random.next(), self.random.id());
+        let (master, seed, number) = (self.any_master(), self.random.next_u64(), self.random.next_u128());
         if let Some(command) = self.placed_by(master, call, (seed, number)) {
             self.propose(master, USER, Command::StartTasks(command), Purpose::Nothing);
         }

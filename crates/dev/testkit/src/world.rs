@@ -5,13 +5,14 @@ use crate::ledger::Ledger;
 use crate::log::Proposal;
 use crate::machine::Machine;
 use crate::master::{Down, Master, Up};
-use crate::oracle::{Oracle, Violation};
-use crate::random::{Random, mix};
+use crate::oracle::Oracle;
+use crate::user;
 use crate::user::{Catalogue, USER};
 use crate::watch::WATCHERS;
-use crate::{Outcome, user};
 use barque_buggify::Chance;
 use barque_model::TaskId;
+use barque_rng::{Random, mix};
+use barque_seed_runner::{Outcome, Violation};
 use barque_state::{Entry, RequestId, State};
 use barque_task_engine::{Action, Fact};
 use std::collections::{BTreeMap, BTreeSet};
@@ -308,7 +309,7 @@ impl World {
     pub(crate) fn violate(&mut self, invariant: &'static str, found: String) {
         self.say(|_| format!("VIOLATION {invariant}: {found}"));
         let at_ms = self.now - self.begin.0;
-        self.violation.get_or_insert(Violation { invariant, found, at_ms });
+        self.violation.get_or_insert(Violation { invariant: invariant.to_owned(), found, at_ms });
     }
 
     pub(crate) fn outcome(mut self, seed: u64) -> Outcome {
@@ -319,7 +320,7 @@ impl World {
             digest: self.digest,
             simulated_ms: self.now - self.begin.0,
             healed_after_ms: self.healed_after_ms,
-            faults: self.counts,
+            faults: self.counts.into_iter().map(|(fault, count)| (fault.to_owned(), count)).collect(),
             violation: self.violation,
         }
     }

@@ -1,6 +1,7 @@
 //! Instructions that the hot paths of the pure crates take, beside those that were recorded. Unlike times they are the same on a busy
 //! machine; another compiler changes them.
 
+use anyhow::{Context, bail};
 use cargo_metadata::MetadataCommand;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -31,16 +32,16 @@ pub fn can_count() -> bool {
 ///
 /// # Errors
 /// What is missing or went wrong, in words.
-pub fn compare(root: &Path, record: bool) -> Result<String, String> {
+pub fn compare(root: &Path, record: bool) -> anyhow::Result<String> {
     let built = Command::new("cargo")
         .args(["build", "--quiet", "--release", "--package", "barque-reconcile", "--example", "hot_paths"])
         .current_dir(root)
         .status();
     if !built.is_ok_and(|status| status.success()) {
-        return Err("the example hot_paths of barque-reconcile cannot be built".to_owned());
+        bail!("the example hot_paths of barque-reconcile cannot be built");
     }
     let metadata = MetadataCommand::new().current_dir(root).no_deps().exec();
-    let target = metadata.map_err(|error| error.to_string())?.target_directory;
+    let target = metadata?.target_directory;
     let program = target.join("release/examples/hot_paths");
     let before = std::fs::read_to_string(root.join(RECORDED)).unwrap_or_default();
     let before = read(&before);
@@ -53,7 +54,7 @@ pub fn compare(root: &Path, record: bool) -> Result<String, String> {
         let _ = writeln!(table, "{now:>6}{MARK}({}): {words}", difference(before.get(words).copied(), now));
     }
     if record {
-        std::fs::write(root.join(RECORDED), recorded).map_err(|error| format!("{RECORDED}: {error}"))?;
+        std::fs::write(root.join(RECORDED), recorded).context(RECORDED)?;
     }
     Ok(table)
 }
@@ -71,14 +72,13 @@ fn difference(before: Option<u64>, now: u64) -> String {
     }
 }
 
-fn instructions(program: &Path, path: &str, times: u64) -> Result<u64, String> {
+fn instructions(program: &Path, path: &str, times: u64) -> anyhow::Result<u64> {
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]).arg(program);
     let output = valgrind.args([path, &times.to_string()]).output();
-    let output =
-        output.map_err(|error| format!("valgrind: {error} (on Debian: apt-get install valgrind)"))?;
+    let output = output.context("failed to run valgrind (on Debian: apt-get install valgrind)")?;
     let said = String::from_utf8_lossy(&output.stderr);
-    collected(&said).ok_or_else(|| format!("valgrind counted nothing:\n{said}"))
+    collected(&said).with_context(|| format!("valgrind counted nothing:\n{said}"))
 }
 
 /// What callgrind says at its end: `==123== Collected : 4567`.

@@ -142,7 +142,7 @@ fn count(record: bool) -> bool {
             true
         }
         Err(error) => {
-            println!("counts: {error}");
+            println!("counts: {error:#}");
             false
         }
     }

@@ -1,22 +1,23 @@
 //! What an agent is told when it starts.
 
-use crate::checkpoint::MemoryCheckpoint;
+use crate::checkpoint::StateLocation;
 use crate::cleanup::Cleanup;
-use crate::endpoint::{RequestRate, RoleCredentials};
+use crate::error::ProviderError;
 use crate::gpu::Gpu;
-use crate::log_delivery::AwsLogs;
+use crate::host::Host;
 use crate::operator::OperatorPolicy;
-use crate::origin::Host;
 use crate::policy::TaskPolicy;
 use crate::program::Program;
 use crate::registry::RegistryUsers;
+use crate::role::RoleCredentials;
 use crate::secret::Secrets;
 use barque_identity::Security;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag};
 use barque_runtime::PullBehavior;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -155,23 +156,6 @@ impl Default for Timing {
     }
 }
 
-/// Where an agent remembers its identity and its tasks.
-#[derive(Debug, Clone)]
-pub enum StateLocation {
-    /// A directory of this agent alone; made if it is missing (`ECS_DATADIR`).
-    Directory(PathBuf),
-    /// Memory: for simulated fleets. Whoever keeps the value can start the agent again with what it knew.
-    Memory(MemoryCheckpoint),
-}
-
-impl StateLocation {
-    /// The directory by the path by which something in it can be mounted into a container: one without links.
-    pub(crate) fn mountable(&self) -> Option<PathBuf> {
-        let Self::Directory(dir) = self else { return None };
-        dir.canonicalize().or_else(|_| std::path::absolute(dir)).ok()
-    }
-}
-
 impl AgentConfig {
     /// The defaults for a machine called `name`.
     #[must_use]
@@ -236,7 +220,7 @@ pub trait ImageLoader: std::fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// What is wrong with the archive or the store, for people.
-    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, String>;
+    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError>;
 }
 
 /// An image that was loaded.
@@ -246,4 +230,33 @@ pub struct LoadedImage {
     pub reference: String,
     /// `sha256:...` of its configuration; empty if the runtime does not say.
     pub image_id: String,
+}
+
+/// How often a container may ask its agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestRate {
+    /// So many times a second in the long run.
+    pub steady: u32,
+    /// So many times at once.
+    pub burst: u32,
+}
+
+impl Default for RequestRate {
+    /// As with Amazon's agent.
+    fn default() -> Self {
+        Self { steady: 40, burst: 60 }
+    }
+}
+
+/// How this machine calls CloudWatch Logs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct AwsLogs {
+    /// Address of what speaks CloudWatch Logs, such as `http://10.0.1.10:4566`; Amazon's own of the region if unset. The option
+    /// `awslogs-endpoint` of a container counts more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// Sign for tasks whose execution role has no credentials here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<RoleCredentials>,
 }

@@ -1,12 +1,25 @@
 //! Files of environment: task definitions name them as objects in S3. They come from whatever speaks S3, or from a directory
 //! of this machine that holds them as `BUCKET/FILE.env`.
 
-use crate::endpoint::RoleCredentials;
+use crate::role::RoleCredentials;
 use barque_runtime::{RuntimeError, RuntimeErrorKind};
 use object_store::aws::AmazonS3Builder;
 use object_store::{ClientOptions, ObjectStoreExt, RetryConfig, path};
 use std::path::{Component, Path};
 use std::time::Duration;
+
+/// An environment file could not be loaded.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error("not available on this container instance; check the ARN and `secrets.environment_files`")]
+    Unavailable,
+    #[error(transparent)]
+    Download(#[from] object_store::Error),
+    #[error(transparent)]
+    Read(#[from] std::io::Error),
+    #[error("the file is not valid UTF-8")]
+    NotUtf8,
+}
 
 /// Whatever is longer is no file of environment.
 const BYTES_MAX: u64 = 1 << 20;
@@ -34,26 +47,26 @@ impl Reader<'_> {
         let mut texts = Vec::new();
         for arn in arns {
             texts.push(self.text(arn).await.map_err(|why| {
-                let message = format!("unable to download env files: {arn}{why}");
+                let message = format!("unable to download env files: {arn}: {why}");
                 RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
             })?);
         }
         Ok(texts)
     }
 
-    async fn text(&self, arn: &str) -> Result<String, String> {
+    async fn text(&self, arn: &str) -> Result<String, FetchError> {
         let object = arn.splitn(6, ':').nth(5).unwrap_or(arn);
         let is_plain = Path::new(object).components().all(|part| matches!(part, Component::Normal(_)));
         let place = self.place.filter(|_| is_plain);
         let (Some(place), Some((bucket, file))) = (place, object.split_once('/')) else {
-            return Err(" is not to be had here".to_owned());
+            return Err(FetchError::Unavailable);
         };
         let bytes = if place.starts_with("http://") || place.starts_with("https://") {
-            self.download(place, bucket, file).await.map_err(|error| format!(": {error}"))?
+            self.download(place, bucket, file).await?
         } else {
-            tokio::fs::read(Path::new(place).join(object)).await.map_err(|error| format!(": {error}"))?
+            tokio::fs::read(Path::new(place).join(object)).await?
         };
-        String::from_utf8(bytes).map_err(|_| " is no text".to_owned())
+        String::from_utf8(bytes).map_err(|_| FetchError::NotUtf8)
     }
 
     async fn download(&self, endpoint: &str, bucket: &str, file: &str) -> object_store::Result<Vec<u8>> {
@@ -108,9 +121,13 @@ mod tests {
         let refused = |what: &str| {
             format!("CannotCreateContainerError: unable to download env files: arn:aws:s3:::{what}")
         };
-        check("bucket/../../etc/a.env", &refused("bucket/../../etc/a.env is not to be had here")).await;
-        check("a.env", &refused("a.env is not to be had here")).await;
-        check("bucket/no.env", &refused("bucket/no.env is no text")).await;
+        check(
+            "bucket/../../etc/a.env",
+            &refused(&format!("bucket/../../etc/a.env: {}", FetchError::Unavailable)),
+        )
+        .await;
+        check("a.env", &refused(&format!("a.env: {}", FetchError::Unavailable))).await;
+        check("bucket/no.env", &refused("bucket/no.env: the file is not valid UTF-8")).await;
         check("bucket/b.env", &refused("bucket/b.env: No such file or directory (os error 2)")).await;
     }
 }

@@ -5,6 +5,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use thiserror::Error;
 
+/// The error of an [`ImageLoader`](crate::ImageLoader) or a [`Program`](crate::Program). Each implementation has its own
+/// error type; the agent reports its message to the caller.
+pub type ProviderError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Why an agent ended by itself. Its containers run on in every case.
 #[derive(Debug, Error)]
 pub enum AgentError {

@@ -19,7 +19,7 @@
 //! run (`barque-state`, told by `barque-dispatcher`).
 //!
 //! Map: `agent` puts the parts together; `session` finds a master and speaks with it; `assignment` decides what to follow;
-//! `engine` carries it out; `outbox` and `report` tell of it; `checkpoint` remembers; `stream` serves logs, images, ways into containers
+//! `engine` carries it out; `outbox` queues status reports; `checkpoint` remembers; `stream` serves logs, images, ways into containers
 //! and what operators want of the machine; `introspection` answers on the machine itself, `endpoint` to the containers;
 //! `task_network` knows the other machines, `security_groups` what may reach tasks; `log_delivery` sends what containers write where it
 //! should go, `firelens` to a container of their task; `cleanup` clears away; `names` answers containers who ask for services; `usage` tells what they use;
@@ -39,38 +39,43 @@ mod environment_file;
 mod error;
 mod firelens;
 mod gpu;
+mod host;
 mod introspection;
 mod log_delivery;
 mod machine;
 mod names;
+mod naming;
 mod operator;
 mod origin;
 mod outbox;
 mod policy;
 mod program;
 mod registry;
-mod report;
+mod role;
 mod secret;
 mod security_groups;
 mod session;
+mod session_view;
 pub mod simulation;
 mod stream;
 mod task_network;
 mod usage;
 
+pub use crate::checkpoint::StateLocation;
 pub use agent::Agent;
 pub use checkpoint::MemoryCheckpoint;
 pub use cleanup::Cleanup;
-pub use config::{AgentConfig, ImageLoader, LoadedImage, RESERVED_PORTS_DEFAULT, StateLocation, Timing};
-pub use endpoint::{RequestRate, RoleCredentials};
-pub use error::AgentError;
+pub use config::{
+    AgentConfig, AwsLogs, ImageLoader, LoadedImage, RESERVED_PORTS_DEFAULT, RequestRate, Timing,
+};
+pub use error::{AgentError, ProviderError};
 pub use gpu::{Gpu, find as find_gpus};
-pub use log_delivery::AwsLogs;
+pub use host::Host;
 pub use operator::OperatorPolicy;
-pub use origin::Host;
 pub use policy::TaskPolicy;
 pub use program::{Candidate, Program};
-pub use registry::RegistryUsers;
+pub use registry::{RegistryAuthError, RegistryUsers};
+pub use role::RoleCredentials;
 pub use secret::{Secrets, environment_variables};
 
 /// The `stoppedReason` of a task that was reported RUNNING, but that neither the checkpoint nor the runtime knows any more.

@@ -2,6 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The agent's configuration does not allow an operation.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "operators may not {what}: set `{key} = true` under `[operators]` in the agent's configuration and restart the agent"
+)]
+pub(crate) struct OperationDisabled {
+    key: &'static str,
+    what: &'static str,
+}
+
 /// What operators may do. By default nothing that could do harm: what is pruned and collected is the agent's own.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -17,7 +27,7 @@ impl OperatorPolicy {
     ///
     /// # Errors
     /// What to set, if not.
-    pub(crate) fn admit_command(&self) -> Result<(), String> {
+    pub(crate) fn admit_command(&self) -> Result<(), OperationDisabled> {
         admit(self.commands, "commands", "run commands on this machine")
     }
 
@@ -25,16 +35,14 @@ impl OperatorPolicy {
     ///
     /// # Errors
     /// What to set, if not.
-    pub(crate) fn admit_update(&self) -> Result<(), String> {
+    pub(crate) fn admit_update(&self) -> Result<(), OperationDisabled> {
         admit(self.updates, "updates", "update the agent of this machine")
     }
 }
 
-fn admit(is_allowed: bool, key: &str, what: &str) -> Result<(), String> {
+fn admit(is_allowed: bool, key: &'static str, what: &'static str) -> Result<(), OperationDisabled> {
     if is_allowed {
         return Ok(());
     }
-    Err(format!(
-        "operators may not {what}: set `{key} = true` below `[operators]` in the configuration of its agent, and start that again"
-    ))
+    Err(OperationDisabled { key, what })
 }

@@ -4,6 +4,7 @@
 
 mod device;
 mod host_path;
+mod mount_error;
 mod mounts;
 mod protected;
 mod untrusted;
@@ -135,12 +136,14 @@ impl TaskPolicy {
         for mount in &mut container.mounts {
             match &mut mount.source {
                 MountSource::Host(path) => {
-                    *path = self.admit_path(path, mount.read_only, &mounts).map_err(|why| refuse(&why))?;
+                    *path = self
+                        .admit_path(path, mount.read_only, &mounts)
+                        .map_err(|error| refuse(&error.to_string()))?;
                 }
                 MountSource::Volume(volume) => {
                     // A volume keeps its options, so another task could mount it writable by name alone.
                     volume::admit(volume, |path| self.admit_path(path, false, &mounts))
-                        .map_err(|why| refuse(&why))?;
+                        .map_err(|error| refuse(&error.to_string()))?;
                 }
             }
         }

@@ -1,5 +1,6 @@
 //! The program that an agent is, where it is one of its own.
 
+use crate::error::ProviderError;
 use std::path::Path;
 use tempfile::TempPath;
 
@@ -16,7 +17,7 @@ pub trait Program: std::fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// Why it cannot be the agent of this machine, for people.
-    async fn examine(&self, file: &Path) -> Result<Candidate, String>;
+    async fn examine(&self, file: &Path) -> Result<Candidate, ProviderError>;
 
     /// Ends the agent, and begins again with the program in `file`; with the old one if that reaches no master. The instance
     /// tells by its attribute `barque.agent-update` how it went with the update of this id.

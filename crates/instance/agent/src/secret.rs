@@ -10,6 +10,19 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// A secret cannot be resolved. The messages never include its value.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SecretError {
+    #[error("unable to pull secrets: secret {0} was not found on this container instance")]
+    NotFound(String),
+    #[error("unable to pull secrets: {0} specifies a key, but the secret is not JSON")]
+    NotJson(String),
+    #[error("unable to pull secrets: {secret} has no key {key}")]
+    MissingKey { secret: String, key: String },
+    #[error("secret {0} must be a JSON object with the keys \"username\" and \"password\"")]
+    NotRegistryCredentials(String),
+}
+
 /// How many letters Secrets Manager adds to a name, with the hyphen.
 const RANDOM_SUFFIX_LENGTH: usize = 7;
 
@@ -59,7 +72,9 @@ impl Secrets {
         container: &ContainerDefinition,
         files: &[String],
     ) -> Result<BTreeMap<String, String>, RuntimeError> {
-        let missing = |what: String| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, what);
+        let missing = |error: SecretError| {
+            RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, error.to_string())
+        };
         let mut environment = BTreeMap::new();
         for text in files {
             for (name, value) in environment_variables(text) {
@@ -86,7 +101,9 @@ impl Secrets {
         let mut options = log.options.clone();
         for secret in &log.secret_options {
             let value = self.value(&secret.value_from);
-            let missing = |what| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, what);
+            let missing = |error: SecretError| {
+                RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, error.to_string())
+            };
             options.insert(secret.name.clone(), value.map_err(missing)?);
         }
         Ok(options)
@@ -96,21 +113,17 @@ impl Secrets {
     ///
     /// # Errors
     /// That there is no such secret, or what it lacks.
-    pub(crate) fn registry_credentials(&self, wanted: &str) -> Result<RegistryCredentials, String> {
+    pub(crate) fn registry_credentials(&self, wanted: &str) -> Result<RegistryCredentials, SecretError> {
         let document: serde_json::Value = serde_json::from_str(&self.value(wanted)?).unwrap_or_default();
         let part = |key: &str| {
             let text = document.get(key).and_then(serde_json::Value::as_str);
-            text.map(str::to_owned).ok_or_else(|| {
-                format!(
-                    "the secret {wanted} is not what a registry asks for: {{\"username\": \"...\", \"password\": \"...\"}}"
-                )
-            })
+            text.map(str::to_owned).ok_or_else(|| SecretError::NotRegistryCredentials(wanted.to_owned()))
         };
         Ok(RegistryCredentials { user: part("username")?, password: part("password")? })
     }
 
-    fn value(&self, wanted: &str) -> Result<String, String> {
-        let not_here = || format!("unable to pull secrets: there is no {wanted} on this container instance");
+    fn value(&self, wanted: &str) -> Result<String, SecretError> {
+        let not_here = || SecretError::NotFound(wanted.to_owned());
         if let Some(value) = self.values.get(wanted) {
             return Ok(value.clone());
         }
@@ -127,11 +140,11 @@ impl Secrets {
         if key.is_empty() {
             return Ok(value.clone());
         }
-        let document: serde_json::Value = serde_json::from_str(value).map_err(|_| {
-            format!("unable to pull secrets: {wanted} names a key, but the secret is no JSON")
-        })?;
+        let document: serde_json::Value =
+            serde_json::from_str(value).map_err(|_| SecretError::NotJson(wanted.to_owned()))?;
         let found = document.get(key).filter(|found| !found.is_null());
-        let found = found.ok_or_else(|| format!("unable to pull secrets: {wanted} has no key {key}"))?;
+        let found = found
+            .ok_or_else(|| SecretError::MissingKey { secret: wanted.to_owned(), key: key.to_owned() })?;
         Ok(found.as_str().map_or_else(|| found.to_string(), str::to_owned))
     }
 }
@@ -209,7 +222,7 @@ mod tests {
             ("PORT", &port),
         ];
         check(&all, &[], "A=own BY_ARN=s3cret BY_NAME=s3cret BY_SHORT_ARN=long PARAMETER=k PORT=5 USER=u");
-        let missing = "unable to pull secrets: there is no unknown on this container instance";
+        let missing = "unable to pull secrets: secret unknown was not found on this container instance";
         check(&[("NONE", "unknown")], &[], &format!("CannotCreateContainerError: {missing}"));
     }
 
@@ -222,8 +235,8 @@ mod tests {
         let arn = "arn:aws:secretsmanager:us-east-1:000000000000:secret:registry-AbCdEf";
         let found = secrets.registry_credentials(arn).unwrap();
         assert_eq!((found.user.as_str(), found.password.as_str()), ("ann", "s3"));
-        for (name, says) in [("half", "is not what a registry asks for"), ("none", "there is no none")] {
-            let why = secrets.registry_credentials(name).unwrap_err();
+        for (name, says) in [("half", "must be a JSON object"), ("none", "secret none was not found")] {
+            let why = secrets.registry_credentials(name).unwrap_err().to_string();
             assert!(why.contains(says), "{why}");
         }
     }

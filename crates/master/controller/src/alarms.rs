@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use crate::carry::{DEADLINE, PRINCIPAL};
+use crate::error::ProviderError;
 
 /// How often the source is asked. An alarm looks at metrics of ten seconds or more before it goes off.
 const LOOK: Duration = Duration::from_secs(2);
@@ -20,7 +21,7 @@ const LOOK: Duration = Duration::from_secs(2);
 /// Whoever knows how alarms are.
 pub trait AlarmSource: Debug + Send + Sync + 'static {
     /// How these alarms are, and since when. What is left out stays as somebody else said.
-    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, String>>;
+    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>>;
 }
 
 /// Knows nothing: alarms are as somebody says (`barque alarm set`).
@@ -28,7 +29,7 @@ pub trait AlarmSource: Debug + Send + Sync + 'static {
 pub struct Hearsay;
 
 impl AlarmSource for Hearsay {
-    fn look<'a>(&'a self, _names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, String>> {
+    fn look<'a>(&'a self, _names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 }
@@ -56,7 +57,7 @@ async fn look(replica: &Replica, source: &dyn AlarmSource) {
     let alarms = match source.look(&names).await {
         Ok(alarms) => alarms,
         Err(error) => {
-            tracing::warn!(error, "nobody says how the alarms are that guard deployments");
+            tracing::warn!(%error, "nobody says how the alarms are that guard deployments");
             return;
         }
     };

@@ -72,7 +72,7 @@ async fn propose_all(
     }
     let Some(shift) = plan.traffic else { return Ok(()) };
     if let Err(error) = traffic.direct(&shift).await {
-        tracing::warn!(?job, error, "traffic could not be directed; trying again");
+        tracing::warn!(?job, %error, "traffic could not be directed; trying again");
         return Err(Setback::Transient(format!("failed to direct traffic: {error}")));
     }
     propose(replica, job, token, shift.done()).await

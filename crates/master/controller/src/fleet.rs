@@ -1,6 +1,7 @@
 //! Machines that come and go: fleets are brought to the sizes that were decided, and instances that have been silent for too
 //! long are deregistered. Runs while this master leads, beside the driver of services, because machines take their time.
 
+use crate::error::ProviderError;
 use barque_model::fargate::Machine;
 use barque_model::id::InstanceId;
 use barque_model::{InstanceStatus, Timestamp};
@@ -44,7 +45,7 @@ pub struct FleetOrder {
 pub trait Machines: Debug + Send + Sync + 'static {
     /// Brings a group to what the order says. The same order comes again and again; what is so already needs nothing. Once this
     /// answers `Ok`, the machines that leave are forgotten.
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), String>>;
+    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>>;
 }
 
 /// How machines are cared for.
@@ -138,7 +139,7 @@ impl Keeper {
             return;
         };
         if let Err(error) = machines.bring(&order).await {
-            tracing::warn!(?order, error, "a fleet could not be brought to its size; trying again");
+            tracing::warn!(?order, %error, "a fleet could not be brought to its size; trying again");
             return;
         }
         for gone in leaving {

@@ -1,7 +1,7 @@
 //! Which program each master is: this one knows itself, and asks the others.
 
-use crate::dispatcher::Inner;
-use barque_codec::Release;
+use crate::inner::Inner;
+use barque_model_codec::Release;
 use barque_proto::peer::v1::{GetReleaseRequest, GetReleaseResponse};
 use barque_streams::MasterRelease;
 use sha2::{Digest, Sha256};
@@ -34,7 +34,7 @@ pub(crate) async fn own(inner: &Inner, with_digest: bool) -> io::Result<GetRelea
 fn digest_of_program() -> io::Result<String> {
     let mut digest = Sha256::new();
     io::copy(&mut std::fs::File::open(OWN_PROGRAM)?, &mut digest)?;
-    Ok(digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(digest.finalize()))
 }
 
 /// All masters that answer, in order of their ids.

@@ -7,7 +7,7 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Caller, Consistency, Operations};
-use barque_codec::Release;
+use barque_model_codec::Release;
 use barque_state::{Command, State};
 use barque_streams::MasterRelease;
 use bytes::Bytes;
@@ -26,13 +26,13 @@ pub trait Program: Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// Why this master cannot be replaced from afar, and what to do, for people.
-    fn directory(&self) -> Result<&Path, String>;
+    fn directory(&self) -> Result<&Path, OperationError>;
 
     /// Whether the program that was written there runs on this machine.
     ///
     /// # Errors
     /// Why not, for people.
-    async fn examine(&self, file: &Path) -> Result<(), String>;
+    async fn examine(&self, file: &Path) -> Result<(), OperationError>;
 
     /// Ends this master, and begins again with the program in `file`; with the old one if that does not reach the other masters.
     fn replace(&self, file: TempPath, update: String);
@@ -70,7 +70,7 @@ impl Operations {
                 "This master shares its process with others: its program cannot be replaced from afar.",
             )
         })?;
-        let directory = own.directory().map_err(OperationError::client)?;
+        let directory = own.directory()?;
         let Ok(alone) = self.updating.try_acquire() else {
             let message = "Another program for this master is on its way already: wait until it is back.";
             return Err(OperationError::new(ErrorKind::UpdateInProgress, message));
@@ -81,8 +81,8 @@ impl Operations {
         self.ready(Consistency::Linearizable).await?;
         let release = release_of(&file).await?;
         let level = self.replica().with_state(State::feature_level);
-        release.check_upgrade(level).map_err(OperationError::client)?;
-        own.examine(&file).await.map_err(OperationError::client)?;
+        release.check_upgrade(level).map_err(|error| OperationError::client(error.to_string()))?;
+        own.examine(&file).await?;
         self.write_down_now().await;
         let id = format!("{:016x}", rand::random::<u64>());
         own.replace(file, id.clone());

@@ -15,7 +15,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::Code;
+use tonic::{Code, Status};
 
 /// Time between probes of the heartbeat lane, and of any lane that is down.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -170,7 +170,7 @@ async fn keep_probing(core: &Core, id: u64, node: &Node, lane: Lane) {
         let interval =
             if lane == Lane::Beat || result.is_err() { PROBE_INTERVAL } else { IDLE_PROBE_INTERVAL };
         let problem = update(core, id, |link| {
-            link.lanes.insert(lane, result.as_ref().err().cloned());
+            link.lanes.insert(lane, result.as_ref().err().map(failure_cause));
             if lane == Lane::Beat {
                 link.is_slow = started.elapsed() > core.timing.round_trip_limit();
                 link.report = result.unwrap_or_default();
@@ -185,7 +185,7 @@ async fn keep_probing(core: &Core, id: u64, node: &Node, lane: Lane) {
 
 /// Sends one probe and waits for its end, which the connect timeout and the keepalive guarantee. Abandoning the request would
 /// suspend a connection attempt that is in progress.
-async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResponse, String> {
+async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResponse, Status> {
     let mut call = pin!(async {
         let mut client = core.peers.client(id, &node.raft_addr, lane)?;
         client.ping(PingRequest { node_id: core.node_id }).await
@@ -214,10 +214,13 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
         Ok(response) => Ok(response.into_inner()),
         // An earlier release has no `Ping`, but it did answer.
         Err(status) if status.code() == Code::Unimplemented => Ok(PingResponse::default()),
-        Err(status) => {
-            Err(std::error::Error::source(&status).map_or_else(|| status.message().to_owned(), root_cause))
-        }
+        Err(status) => Err(status),
     }
+}
+
+/// Returns the innermost cause of a failed probe.
+fn failure_cause(status: &Status) -> String {
+    std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root_cause)
 }
 
 /// Changes a link and returns its problem afterwards.

@@ -4,6 +4,7 @@ mod follow;
 mod lines;
 mod merge;
 
+use crate::argument::ArgumentError;
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::container::ContainerName;
 use crate::error::Error;
@@ -111,16 +112,16 @@ impl Logs {
 }
 
 /// A point in time, or how long ago.
-pub(super) fn since(text: &str) -> Result<u64, String> {
+pub(super) fn since(text: &str) -> Result<u64, ArgumentError> {
+    let out_of_range = || ArgumentError::TimeOutOfRange(text.to_owned());
     let at = match text.parse::<Timestamp>() {
         Ok(at) => at,
         Err(_) => {
-            let ago: Span =
-                text.parse().map_err(|_| format!("'{text}' is neither 5m nor 2026-11-23T10:00:00Z"))?;
+            let ago: Span = text.parse().map_err(|_| ArgumentError::Time(text.to_owned()))?;
             let days = SpanRelativeTo::days_are_24_hours();
-            let ago = ago.to_duration(days).map_err(|error| error.to_string())?;
-            Timestamp::now().checked_sub(ago).map_err(|error| error.to_string())?
+            let ago = ago.to_duration(days).map_err(|_| out_of_range())?;
+            Timestamp::now().checked_sub(ago).map_err(|_| out_of_range())?
         }
     };
-    u64::try_from(at.as_millisecond()).map_err(|_| "that is before 1970".into())
+    u64::try_from(at.as_millisecond()).map_err(|_| out_of_range())
 }

@@ -1,5 +1,6 @@
 //! `barque port-forward`.
 
+use crate::argument::ArgumentError;
 use crate::connection::Target;
 use crate::container::ContainerName;
 use crate::error::Error;
@@ -57,14 +58,14 @@ struct Ports {
 }
 
 impl FromStr for Ports {
-    type Err = String;
+    type Err = ArgumentError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ArgumentError> {
         let (here, there) = text.split_once(':').unwrap_or((text, text));
         let port = |text: &str| text.parse().ok().filter(|port| *port > 0);
         let here = if here.is_empty() { Some(0) } else { port(here) };
         let ports = here.zip(port(there)).map(|(here, there)| Self { here, there });
-        ports.ok_or_else(|| format!("'{text}' is neither a port nor two such as 8080:80"))
+        ports.ok_or_else(|| ArgumentError::PortPair(text.to_owned()))
     }
 }
 

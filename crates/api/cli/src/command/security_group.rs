@@ -1,5 +1,6 @@
 //! `barque security-group`.
 
+use crate::argument::ArgumentError;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, table};
@@ -87,9 +88,9 @@ struct Traffic {
 }
 
 impl FromStr for Traffic {
-    type Err = String;
+    type Err = ArgumentError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ArgumentError> {
         let (protocol, ports) =
             text.split_once(':').map_or((text, None), |(name, ports)| (name, Some(ports)));
         let has_ports = ["tcp", "udp"].contains(&protocol);
@@ -98,7 +99,7 @@ impl FromStr for Traffic {
             None => (0, 0),
             Some(ports) => {
                 let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-                let port = |text: &str| text.parse().map_err(|_| format!("'{text}' is no port"));
+                let port = |text: &str| text.parse().map_err(|_| ArgumentError::Port(text.to_owned()));
                 (port(first)?, port(last)?)
             }
         };
@@ -221,6 +222,6 @@ mod tests {
         assert_eq!(read("udp:5000-5010"), Ok(("udp".to_owned(), (5000, 5010))));
         assert_eq!(read("tcp"), Ok(("tcp".to_owned(), (0, 65_535))));
         assert_eq!(read("all"), Ok(("all".to_owned(), (0, 0))));
-        assert_eq!(read("tcp:http"), Err("'http' is no port".to_owned()));
+        assert_eq!(read("tcp:http"), Err(ArgumentError::Port("http".to_owned())));
     }
 }

@@ -9,14 +9,23 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+/// A task definition file is invalid.
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("{name} must be a whole number in quotes, not \"{text}\"")]
+    Amount { name: &'static str, text: String },
+}
+
 /// Reads a file; `-` is standard input.
 pub(super) fn read(file: &Path) -> Result<types::TaskDefinitionSpec, Error> {
     let text = crate::file::text(file)?;
     parse(&text).map_err(|why| Error::Input(format!("{}: {why}", file.display())))
 }
 
-fn parse(text: &str) -> Result<types::TaskDefinitionSpec, String> {
-    let definition: Definition = serde_json::from_str(text).map_err(|error| error.to_string())?;
+fn parse(text: &str) -> Result<types::TaskDefinitionSpec, ParseError> {
+    let definition: Definition = serde_json::from_str(text)?;
     definition.spec()
 }
 
@@ -104,7 +113,7 @@ struct Platform {
 }
 
 impl Definition {
-    fn spec(self) -> Result<types::TaskDefinitionSpec, String> {
+    fn spec(self) -> Result<types::TaskDefinitionSpec, ParseError> {
         let containers = self.container_definitions.into_iter().map(container::Container::definition);
         let constraint = |each: Constraint| types::PlacementConstraint {
             r#type: each.r#type,
@@ -141,12 +150,12 @@ impl Definition {
 }
 
 /// `256`, or in larger units that are 1024 of the small ones: `1 vCPU`, `2GB`.
-fn amount(name: &str, text: Option<String>, unit: &str) -> Result<Option<u32>, String> {
+fn amount(name: &'static str, text: Option<String>, unit: &str) -> Result<Option<u32>, ParseError> {
     let Some(text) = text else { return Ok(None) };
     let lower = text.trim().to_ascii_lowercase();
     let (number, scale) = lower.strip_suffix(unit).map_or((lower.as_str(), 1), |rest| (rest.trim(), 1024));
     let whole = number.parse::<u32>().ok().and_then(|number| number.checked_mul(scale));
-    whole.map(Some).ok_or_else(|| format!("{name} must be a whole number in quotes, not \"{text}\""))
+    whole.map(Some).ok_or(ParseError::Amount { name, text })
 }
 
 #[cfg(test)]
@@ -166,7 +175,7 @@ mod tests {
     #[test]
     fn an_unknown_key_is_named_with_its_place() {
         let text = "{\"family\": \"web\",\n \"containerDefinitons\": []}";
-        let why = parse(text).unwrap_err();
+        let why = parse(text).unwrap_err().to_string();
         assert!(why.contains("unknown field `containerDefinitons`") && why.contains("line 2"), "{why}");
     }
 }

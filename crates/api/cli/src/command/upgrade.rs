@@ -63,7 +63,8 @@ impl Upgrade {
         let program = Program::read(self.binary.as_deref()).await?;
         let mut masters = Masters::new(self.target.clone(), self.timeout, self.by_hand);
         let seen = masters.look_twice().await?;
-        let steps = plan::steps(&seen, &program, &self.masters).map_err(Error::Untrue)?;
+        let steps =
+            plan::steps(&seen, &program, &self.masters).map_err(|error| Error::Untrue(error.to_string()))?;
         let agents = if self.skip_agents || !self.masters.is_empty() {
             Vec::new()
         } else {

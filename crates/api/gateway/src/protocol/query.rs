@@ -7,6 +7,8 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use percent_encoding::percent_decode_str;
+use quick_xml::escape::partial_escape;
 use serde_json::{Map, Value};
 
 use super::{Call, XmlNamespace, respond};
@@ -36,21 +38,12 @@ pub(super) fn decode(body: &[u8]) -> Result<Call, ApiError> {
 /// Undoes the escapes of a form: `+` is a space, `%41` is `A`.
 fn unescape(text: &str) -> Result<String, ApiError> {
     let refused = || ApiError::new(Code::Serialization, "The form has a malformed escape.");
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        let digit =
-            |byte: Option<u8>| byte.and_then(|byte| char::from(byte).to_digit(16)).ok_or_else(refused);
-        bytes.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let value = digit(rest.next())? * 16 + digit(rest.next())?;
-                u8::try_from(value).map_err(|_| refused())?
-            }
-            byte => byte,
-        });
+    // The decoder passes malformed escapes through unchanged, so they are rejected first.
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return Err(refused());
     }
-    String::from_utf8(bytes).map_err(|_| refused())
+    percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from).map_err(|_| refused())
 }
 
 pub(super) fn success(operation: &str, output: &Value, namespace: XmlNamespace, id: &str) -> Response<Bytes> {
@@ -98,16 +91,7 @@ fn element_content(xml: &mut String, value: &Value) {
 
 /// Text for an element. Characters that XML 1.0 cannot hold become U+FFFD.
 fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '\t' | '\n' | '\r' => escaped.push(c),
-            c if c.is_control() || c == '\u{fffe}' || c == '\u{ffff}' => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
+    let is_forbidden =
+        |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r') || matches!(c, '\u{fffe}' | '\u{ffff}');
+    partial_escape(text.replace(is_forbidden, "\u{fffd}")).into_owned()
 }

@@ -10,6 +10,7 @@ mod table;
 pub(crate) use flags::Flags;
 
 use super::AgentFile;
+use crate::agent::error::ConfigError;
 use crate::config;
 use barque_agent::environment_variables;
 use std::path::Path;
@@ -35,11 +36,13 @@ pub(super) fn read(
     ecs_config: &Path,
     environment: impl Fn(&str) -> Option<String>,
     flags: &Flags,
-) -> Result<Told, String> {
+) -> Result<Told, ConfigError> {
     let mut table = Table::new();
     if let Some(path) = file {
         // Read twice: only what is read as the whole can say where in the file something is wrong.
-        config::read::<AgentFile>(path)?.check().map_err(|why| format!("{}: {why}", path.display()))?;
+        config::read::<AgentFile>(path)?
+            .check()
+            .map_err(|error| ConfigError::InFile { path: path.to_owned(), source: Box::new(error) })?;
         table = config::read(path)?;
     }
     let mut ignored = Vec::new();
@@ -66,9 +69,7 @@ pub(super) fn read(
     }
     for key in ["zone", "masters"] {
         if !table.contains_key(key) {
-            return Err(format!(
-                "nobody has said `{key}`: write it into the file of --config, or say --{key}"
-            ));
+            return Err(ConfigError::Missing(key));
         }
     }
     Ok(Told { file: typed(&table)?, ignored })
@@ -83,21 +84,20 @@ fn without_meaning(source: &str, variable: Variables<'_>) -> Vec<String> {
     set.map(|(name, why)| format!("{name} of {source} has no meaning here: {why}")).collect()
 }
 
-fn typed(table: &Table) -> Result<AgentFile, String> {
-    let file: AgentFile =
-        table.clone().try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
+fn typed(table: &Table) -> Result<AgentFile, ConfigError> {
+    let file: AgentFile = table.clone().try_into()?;
     file.check().map(|()| file)
 }
 
 /// The table with a value in the place of a setting. What is a table itself is added to.
-fn with(table: &Table, setting: &Setting, value: Value) -> Result<Table, String> {
+fn with(table: &Table, setting: &Setting, value: Value) -> Result<Table, ConfigError> {
     let mut changed = table.clone();
     let (parents, key) =
         setting.key.rsplit_once('.').map_or((None, setting.key), |(parents, key)| (Some(parents), key));
     let mut place = &mut changed;
     for parent in parents.into_iter().flat_map(|parents| parents.split('.')) {
         let inner = place.entry(parent).or_insert_with(|| Value::Table(Table::new()));
-        place = inner.as_table_mut().ok_or_else(|| format!("{parent} is no table"))?;
+        place = inner.as_table_mut().ok_or(ConfigError::NotATable(parent))?;
     }
     if let (Value::Table(more), Some(Value::Table(known))) = (&value, place.get_mut(key)) {
         known.extend(more.clone());

@@ -1,5 +1,6 @@
 //! Every setting of an agent, and every variable of ECS's agent that is none here. `deploy/SETTINGS.md` is made of these lists.
 
+use crate::agent::error::ConfigError;
 use toml::Value;
 
 /// One setting.
@@ -42,25 +43,24 @@ impl Kind {
     ///
     /// # Errors
     /// What it should have been.
-    pub(super) fn read(self, text: &str) -> Result<Value, String> {
+    pub(super) fn read(self, text: &str) -> Result<Value, ConfigError> {
         let list = |text: &str| {
             text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Value::from).collect()
         };
-        let json = |text: &str, what: &str| {
-            serde_json::from_str(text).map_err(|_| format!("\"{text}\" is no {what}"))
-        };
+        let invalid = |expected| ConfigError::Format { text: text.to_owned(), expected };
+        let json = |text: &str, expected| serde_json::from_str(text).map_err(|_| invalid(expected));
         match self {
             Self::Text | Self::Secret => Ok(Value::from(text)),
             Self::Names => Ok(Value::Array(list(text))),
-            Self::Number => text.parse().map(Value::Integer).map_err(|_| format!("\"{text}\" is no number")),
-            Self::Numbers if text.starts_with('[') => json(text, "list of numbers"),
-            Self::Numbers => json(&format!("[{text}]"), "list of numbers"),
-            Self::Pairs => json(text, "JSON object of names and values"),
+            Self::Number => text.parse().map(Value::Integer).map_err(|_| invalid("a number")),
+            Self::Numbers if text.starts_with('[') => json(text, "a list of numbers"),
+            Self::Numbers => json(&format!("[{text}]"), "a list of numbers"),
+            Self::Pairs => json(text, "a JSON object of names and values"),
             Self::Switch | Self::Opposite => {
                 let read = text.to_ascii_lowercase().parse().map(Value::Boolean);
-                read.map_err(|_| format!("\"{text}\" is neither true nor false"))
+                read.map_err(|_| invalid("true or false"))
             }
-            Self::Table => Err("it stands only in the file".to_owned()),
+            Self::Table => Err(ConfigError::FileOnly),
         }
     }
 
@@ -91,7 +91,7 @@ impl Setting {
     ///
     /// # Errors
     /// What it should have been.
-    pub(super) fn of_variable(&self, text: &str) -> Result<Value, String> {
+    pub(super) fn of_variable(&self, text: &str) -> Result<Value, ConfigError> {
         match (self.kind, self.kind.read(text)?) {
             (Opposite, Value::Boolean(is_off)) => Ok(Value::Boolean(!is_off)),
             (_, value) => Ok(value),

@@ -15,6 +15,7 @@ fn told(file: &str, ecs_config: &str, variables: &[&str], flags: &[&str]) -> Res
         variables.iter().find_map(of_name)
     };
     read(Some(&path), &ecs_path, environment, &parse(flags).map_err(|error| error.to_string())?)
+        .map_err(|error| error.to_string())
 }
 
 fn parse(flags: &[&str]) -> Result<Flags, clap::Error> {
@@ -120,10 +121,10 @@ fn a_variable_that_makes_no_sense_is_passed_over_and_said() {
 #[test]
 fn a_file_or_a_flag_that_makes_no_sense_is_an_error() {
     for (file, flags, says) in [
-        ("zone = \"z\"\n", &[][..], "nobody has said `masters`"),
-        (FILE, &["--cpu-units", "many"], "\"many\" is no number"),
-        (FILE, &["--cpu-units", "1024"], "go together"),
-        (FILE, &["--timeouts-stop", "0s"], "timeouts.stop: it is at least 1 s"),
+        ("zone = \"z\"\n", &[][..], "`masters` is required"),
+        (FILE, &["--cpu-units", "many"], "expected a number, found \"many\""),
+        (FILE, &["--cpu-units", "1024"], "must be set together"),
+        (FILE, &["--timeouts-stop", "0s"], "timeouts.stop must be at least 1 s"),
         (&format!("{FILE}[timeouts]\nstop = \"soon\"\n"), &[], "line 4"),
         (&format!("{FILE}[cleanup]\nimages_per_cycle = 0\n"), &[], "agent.toml: cleanup.images_per_cycle"),
         (FILE, &["--join-token", "x"], "unexpected argument"),

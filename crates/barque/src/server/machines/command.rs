@@ -1,12 +1,25 @@
 //! Machines by a program of the owner.
 
-use barque_controller::{FleetOrder, Machines};
+use barque_controller::{FleetOrder, Machines, ProviderError};
 use barque_model::fargate::Machine;
-use futures::FutureExt;
 use futures::future::BoxFuture;
-use std::process::Stdio;
+use futures::{FutureExt, TryFutureExt};
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::process::Command;
+
+/// The command that scales a fleet failed.
+#[derive(Debug, thiserror::Error)]
+enum CommandError {
+    #[error("`command` in [machines] is empty")]
+    Empty,
+    #[error("{0} timed out after {seconds} s", seconds = TIME_MAX.as_secs())]
+    Timeout(String),
+    #[error("failed to run {executable}: {source}")]
+    Spawn { executable: String, source: std::io::Error },
+    #[error("{executable} failed with {status}: {stderr}")]
+    Failed { executable: String, status: ExitStatus, stderr: String },
+}
 
 /// How long the program may take. It should ask for machines, not wait for them.
 const TIME_MAX: Duration = Duration::from_secs(120);
@@ -20,14 +33,14 @@ pub(super) struct Program {
 }
 
 impl Machines for Program {
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), String>> {
-        self.run(order).boxed()
+    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
+        self.run(order).err_into().boxed()
     }
 }
 
 impl Program {
-    async fn run(&self, order: &FleetOrder) -> Result<(), String> {
-        let (program, arguments) = self.command.split_first().ok_or("`command` of [machines] is empty")?;
+    async fn run(&self, order: &FleetOrder) -> Result<(), CommandError> {
+        let (program, arguments) = self.command.split_first().ok_or(CommandError::Empty)?;
         let mut command = Command::new(program);
         if let Some(Machine { size, zones }) = &order.machine {
             command
@@ -46,12 +59,13 @@ impl Program {
             .output();
         let output = tokio::time::timeout(TIME_MAX, output)
             .await
-            .map_err(|_| format!("{program} took longer than {} s", TIME_MAX.as_secs()))?
-            .map_err(|error| format!("{program}: {error}"))?;
+            .map_err(|_| CommandError::Timeout(program.clone()))?
+            .map_err(|source| CommandError::Spawn { executable: program.clone(), source })?;
         if output.status.success() {
             return Ok(());
         }
-        Err(format!("{program}: {}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(CommandError::Failed { executable: program.clone(), status: output.status, stderr })
     }
 }
 
@@ -85,7 +99,7 @@ mod tests {
             std::fs::read_to_string(&file).unwrap(),
             "workers default 3 256 512 us-east-1a us-east-1b\n"
         );
-        let error = run("echo no quota >&2; exit 3".into()).bring(&order).await.unwrap_err();
+        let error = run("echo no quota >&2; exit 3".into()).bring(&order).await.unwrap_err().to_string();
         assert!(error.ends_with("exit status: 3: no quota"), "{error}");
     }
 }

@@ -1,14 +1,29 @@
 //! Machines by a service of the owner.
 
-use barque_controller::{FleetOrder, Machines};
+use barque_controller::{FleetOrder, Machines, ProviderError};
 use barque_model::fargate::Machine;
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use hmac::{Hmac, Mac};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::time::Duration;
+
+/// The webhook that scales a fleet could not be called, or rejected the request.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum WebhookError {
+    #[error("failed to create the HTTP client for [machines]: {0}")]
+    Client(#[source] reqwest::Error),
+    #[error("failed to serialize the webhook request: {0}")]
+    Serialize(#[from] serde_json::Error),
+    #[error("`secret` in [machines] is not a valid HMAC key")]
+    Secret,
+    #[error("failed to call webhook {url}: {source}")]
+    Request { url: String, source: reqwest::Error },
+    #[error("webhook {url} returned {status}: {body}")]
+    Status { url: String, status: reqwest::StatusCode, body: String },
+}
 
 /// How long one call may take. The service should ask for machines, not wait for them.
 const CALL_TIME_MAX: Duration = Duration::from_secs(30);
@@ -76,25 +91,25 @@ impl fmt::Debug for Webhook {
 }
 
 impl Machines for Webhook {
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), String>> {
-        self.run(order).boxed()
+    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
+        self.run(order).err_into().boxed()
     }
 }
 
 impl Webhook {
-    pub(super) fn new(url: String, secret: String) -> Result<Self, String> {
+    pub(super) fn new(url: String, secret: String) -> Result<Self, WebhookError> {
         // Another part of this program may have chosen it already.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::builder().timeout(CALL_TIME_MAX).build();
-        let client = client.map_err(|error| format!("`url` of [machines]: {error}"))?;
+        let client = client.map_err(WebhookError::Client)?;
         Ok(Self { client, url, secret })
     }
 
-    async fn run(&self, order: &FleetOrder) -> Result<(), String> {
-        let body = serde_json::to_vec(&Wish::of(order)).map_err(|error| error.to_string())?;
+    async fn run(&self, order: &FleetOrder) -> Result<(), WebhookError> {
+        let body = serde_json::to_vec(&Wish::of(order))?;
         let signature = signature(&self.secret, &body)?;
         let key = hex::encode(&Sha256::digest(&body)[..16]);
-        let mut failure = String::new();
+        let mut outcome = Ok(());
         for round in 0..TRIES {
             if round > 0 {
                 tokio::time::sleep(PAUSE * 2_u32.pow(round - 1)).await;
@@ -112,21 +127,25 @@ impl Webhook {
                     let status = answer.status();
                     let text: String =
                         answer.text().await.unwrap_or_default().chars().take(ANSWER_MAX).collect();
-                    failure = format!("{}: {status}: {}", self.url, text.trim());
+                    outcome = Err(WebhookError::Status {
+                        url: self.url.clone(),
+                        status,
+                        body: text.trim().to_owned(),
+                    });
                     // What it refuses it will refuse again: the next round may have another wish.
                     if status.is_client_error() {
                         break;
                     }
                 }
-                Err(error) => failure = format!("{}: {error}", self.url),
+                Err(source) => outcome = Err(WebhookError::Request { url: self.url.clone(), source }),
             }
         }
-        Err(failure)
+        outcome
     }
 }
 
-fn signature(secret: &str, body: &[u8]) -> Result<String, String> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).map_err(|error| error.to_string())?;
+fn signature(secret: &str, body: &[u8]) -> Result<String, WebhookError> {
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).map_err(|_| WebhookError::Secret)?;
     mac.update(body);
     Ok(format!("sha256={}", hex::encode(mac.finalize().into_bytes())))
 }
@@ -194,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_refused_is_not_repeated() {
         let (webhook, heard) = serve(vec![StatusCode::FORBIDDEN]).await;
-        let error = webhook.bring(&order()).await.unwrap_err();
+        let error = webhook.bring(&order()).await.unwrap_err().to_string();
         assert!(error.ends_with("403 Forbidden: so it is"), "{error}");
         assert_eq!(heard.lock().unwrap().len(), 1);
     }

@@ -55,18 +55,18 @@ fn documents_that_cannot_be_honoured_are_refused_with_the_reason() {
         Malformed policy document: Invalid action 'RunTask': Action must contain a colon separator or be '*'.
         Malformed policy document: Invalid resource 'prod': Resource must be an ARN or '*'.
         Malformed policy document: arn:aws:*:*:*:cluster/prod: the service of an ARN cannot have wildcards.
-        Malformed policy document: arn:aws:ecs:*:*:cluster/${aws:SourceIp}: the variable aws:SourceIp is not known here; there are aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount and aws:PrincipalTag/KEY.
+        Malformed policy document: arn:aws:ecs:*:*:cluster/${aws:SourceIp}: the variable aws:SourceIp is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or aws:PrincipalTag/KEY.
         Malformed policy document: the condition key aws:SourceVpc is not known here, so the policy cannot be honoured.
         Malformed policy document: the operator StringSounds is not known here.
-        Malformed policy document: condition StringEquals of aws:SourceIp: StringEquals does not go with values of this kind.
-        Malformed policy document: condition IpAddress of aws:SourceIp: '10.0.0.300' cannot be its value.
-        Malformed policy document: condition StringEquals of aws:TagKeys: it has several values: write ForAnyValue:StringEquals or ForAllValues:StringEquals.
-        Malformed policy document: condition ArnEquals of ecs:cluster: 'prod' cannot be its value.
-        Malformed policy document: condition Bool of ecs:privileged: 'no' cannot be its value.
+        Malformed policy document: condition StringEquals of aws:SourceIp: operator StringEquals does not apply to the type of this key.
+        Malformed policy document: condition IpAddress of aws:SourceIp: '10.0.0.300' is not a valid value for this key.
+        Malformed policy document: condition StringEquals of aws:TagKeys: the key is multivalued; use ForAnyValue:StringEquals or ForAllValues:StringEquals.
+        Malformed policy document: condition ArnEquals of ecs:cluster: 'prod' is not a valid value for this key.
+        Malformed policy document: condition Bool of ecs:privileged: 'no' is not a valid value for this key.
         Malformed policy document: Invalid condition 'NumericEquals' for key 'ecs:task-cpu': Numeric operator requires numeric value, found non-numeric string: many.
-        Malformed policy document: condition Null of ecs:cluster: the value of Null is true or false.
+        Malformed policy document: condition Null of ecs:cluster: the value of Null must be true or false.
         Malformed policy document: 'aws:username' stands twice at line 1 column 172.
-        Malformed policy document: condition ArnLike of ecs:cluster: another operator of the statement means the same: use one of them.
+        Malformed policy document: condition ArnLike of ecs:cluster: the statement has an equivalent operator for this key; use only one of them.
         Malformed policy document: A policy has at most 6144 characters without white space: 6298.
     "#]].assert_eq(&text);
 }

@@ -1,8 +1,9 @@
 //! Signed calls of the AWS endpoint.
 
-use super::Operation;
-use crate::peers::{Access, Missing};
+use super::operation::Operation;
+use crate::peers::Access;
 use crate::population::{FAMILY, SERVICE};
+use anyhow::{Context, anyhow};
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
@@ -29,8 +30,8 @@ impl Client {
         number: usize,
         operation: Operation,
         task: &str,
-    ) -> Result<Self, Missing> {
-        let address = access.aws.get(number % access.aws.len().max(1)).ok_or("there is no master")?;
+    ) -> anyhow::Result<Self> {
+        let address = access.aws.get(number % access.aws.len().max(1)).context("there is no master")?;
         let body = match operation {
             Operation::DescribeTasks => json!({ "tasks": [task] }),
             Operation::ListTasks => json!({ "serviceName": SERVICE }),
@@ -47,14 +48,14 @@ impl Client {
         Ok(client)
     }
 
-    pub(super) async fn call(&self) -> Result<(), Missing> {
-        let answer = self.http.request(self.request.clone()).await.map_err(|error| error.to_string())?;
+    pub(super) async fn call(&self) -> anyhow::Result<()> {
+        let answer = self.http.request(self.request.clone()).await?;
         let status = answer.status();
-        let body = answer.into_body().collect().await.map_err(|error| error.to_string())?.to_bytes();
+        let body = answer.into_body().collect().await?.to_bytes();
         if status == StatusCode::OK {
             return Ok(());
         }
-        Err(format!("the AWS endpoint refused a call: {status}: {}", String::from_utf8_lossy(&body)))
+        Err(anyhow!("the AWS endpoint refused a call: {status}: {}", String::from_utf8_lossy(&body)))
     }
 }
 
@@ -63,7 +64,7 @@ fn signed(
     url: &str,
     operation: Operation,
     body: String,
-) -> Result<Request<Full<Bytes>>, Missing> {
+) -> anyhow::Result<Request<Full<Bytes>>> {
     let target = format!("{TARGET}.{operation:?}");
     let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &target)];
     let identity =
@@ -74,16 +75,15 @@ fn signed(
         .name("ecs")
         .time(SystemTime::now())
         .settings(SigningSettings::default())
-        .build()
-        .map_err(|error| error.to_string())?
+        .build()?
         .into();
     let signable =
         SignableRequest::new("POST", url, headers.into_iter(), SignableBody::Bytes(body.as_bytes()));
-    let signed = signable.and_then(|request| sign(request, &params)).map_err(|error| error.to_string())?;
+    let signed = signable.and_then(|request| sign(request, &params))?;
     let (signature, _) = signed.into_parts();
     let mut request = Request::post(url);
     for (name, value) in headers.into_iter().chain(signature.headers()) {
         request = request.header(name, value);
     }
-    request.body(Full::new(body.into())).map_err(|error| error.to_string())
+    request.body(Full::new(body.into())).map_err(anyhow::Error::from)
 }

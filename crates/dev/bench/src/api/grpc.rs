@@ -1,8 +1,7 @@
 //! Calls of the native API.
 
-use super::Operation;
+use super::operation::Operation;
 use crate::control::Control;
-use crate::peers::Missing;
 use crate::population::{FAMILY, SERVICE};
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{GetTaskRequest, ListTasksRequest, RunTaskRequest};
@@ -15,7 +14,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) async fn connect(address: &str, operation: Operation, task: &str) -> Result<Self, Missing> {
+    pub(super) async fn connect(address: &str, operation: Operation, task: &str) -> anyhow::Result<Self> {
         let control = Control::connect(&[address.to_owned()]).await?;
         Ok(Self { control, operation, task: task.to_owned() })
     }

@@ -5,25 +5,20 @@
 
 mod aws;
 mod grpc;
+mod operation;
 
-use crate::Wanted;
+pub(crate) use operation::Operation;
+
 use crate::control::said;
 use crate::load::{Caller, Sample, pace, saturate};
 use crate::measure::{CLIENTS as CLIENTS_COUNTED, Measure, medians};
-use crate::peers::{CLIENTS, Missing, run};
+use crate::options::Wanted;
+use crate::peers::{CLIENTS, run};
 use crate::population::{Population, SERVICE};
 use crate::processes::used_s;
 use clap::ValueEnum;
 use std::time::Duration;
 use tonic::Status;
-
-/// A call of ECS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Operation {
-    DescribeTasks,
-    ListTasks,
-    RunTask,
-}
 
 #[derive(Debug, Clone, Copy)]
 enum Surface {
@@ -38,7 +33,7 @@ enum Client {
 }
 
 impl Caller for Client {
-    async fn call(&self, _number: u64) -> Result<(), Missing> {
+    async fn call(&self, _number: u64) -> anyhow::Result<()> {
         match self {
             Self::Aws(client) => client.call().await,
             Self::Grpc(client) => client.call().await.map_err(said_by_operation),
@@ -46,11 +41,11 @@ impl Caller for Client {
     }
 }
 
-fn said_by_operation(status: Status) -> Missing {
-    format!("gRPC: {}", said(status))
+fn said_by_operation(status: Status) -> anyhow::Error {
+    anyhow::anyhow!("gRPC: {}", said(status))
 }
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let (tasks, lasts) =
         if wanted.quick { (10_000, Duration::from_secs(1)) } else { (100_000, Duration::from_secs(3)) };
     run(async {
@@ -79,7 +74,7 @@ struct Bench {
 }
 
 impl Bench {
-    async fn measure(&self, operation: Operation, surface: Surface) -> Result<Vec<Measure>, Missing> {
+    async fn measure(&self, operation: Operation, surface: Surface) -> anyhow::Result<Vec<Measure>> {
         let surface_name = match surface {
             Surface::Aws => "AWS",
             Surface::Grpc => "gRPC",
@@ -121,7 +116,7 @@ impl Bench {
         operation: Operation,
         surface: Surface,
         count: u32,
-    ) -> Result<Vec<Client>, Missing> {
+    ) -> anyhow::Result<Vec<Client>> {
         let access = self.population.masters.access()?;
         let mut clients = Vec::new();
         for (number, task) in (0..count as usize).zip(self.known.iter().cycle()) {

@@ -3,7 +3,7 @@
 use super::{Fleet, LOST_AFTER, PATIENCE, PROCESSES};
 use crate::control::{Control, said, until};
 use crate::measure::Measure;
-use crate::peers::Missing;
+use anyhow::Context;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_millis(500);
 
 impl Fleet {
     /// Kills the leader in the middle of a rolling update.
-    pub(super) async fn kill_leader(&mut self) -> Result<Vec<Measure>, Missing> {
+    pub(super) async fn kill_leader(&mut self) -> anyhow::Result<Vec<Measure>> {
         let begun = Instant::now();
         let (control, total) = (&self.control, self.total());
         // Of many services the first ones may be done before the last one begins.
@@ -23,7 +23,7 @@ impl Fleet {
             Ok(status.running_task_count + status.pending_task_count > total + total / 10)
         });
         tokio::try_join!(self.redeploy(), under_way)?;
-        let leader = self.masters.leader().await.ok_or("there is no leader")?;
+        let leader = self.masters.leader().await.context("there is no leader")?;
         let mut others = self.masters.addresses();
         others.remove(leader);
         let others = Control::connect(&others).await?;
@@ -35,7 +35,7 @@ impl Fleet {
             let took_s = begun.elapsed().as_secs_f64();
             // A new leader listens for the whole silence before it calls anybody lost.
             sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
-            Ok::<_, Missing>(took_s)
+            anyhow::Ok(took_s)
         };
         let (took_s, lost) = self.counting_lost(updated).await?;
         let mut in_vain: BTreeMap<String, u32> = BTreeMap::new();
@@ -66,8 +66,8 @@ impl Fleet {
     /// What comes of `work`, and the most instances that were called lost at a time meanwhile.
     pub(super) async fn counting_lost<T>(
         &self,
-        work: impl Future<Output = Result<T, Missing>>,
-    ) -> Result<(T, u32), Missing> {
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<(T, u32)> {
         let mut lost = 0;
         let done = tokio::select! {
             done = work => done?,
@@ -87,10 +87,10 @@ impl Fleet {
     }
 
     /// Kills a third of the instances, and waits until all tasks run on the others.
-    pub(super) async fn lose_a_third(&mut self) -> Result<Measure, Missing> {
+    pub(super) async fn lose_a_third(&mut self) -> anyhow::Result<Measure> {
         let begun = Instant::now();
-        let mut third = self.instances.pop().ok_or("there are no instances")?;
-        third.kill().await.map_err(|error| error.to_string())?;
+        let mut third = self.instances.pop().context("there are no instances")?;
+        third.kill().await?;
         let (control, left) = (&self.control, self.count - self.count / PROCESSES);
         until("a third of the instances is missed", PATIENCE, async || {
             Ok(control.status().await?.connected_instance_count == left)

@@ -6,14 +6,12 @@
 mod faults;
 mod shape;
 
-pub(crate) use shape::Growing;
-
-use crate::Wanted;
 use crate::control::{Control, small, until};
 use crate::load::largest;
 use crate::measure::{Measure, medians};
-use crate::peers::{Masters, Missing, run};
-use crate::processes::{resident_max, shares, used_s};
+use crate::options::{Growing, Wanted};
+use crate::peers::{Masters, run};
+use crate::processes::{Memory, shares, used_s};
 use barque_proto::control::v1::CreateServiceRequest;
 use futures::future::try_join_all;
 use shape::Shape;
@@ -44,7 +42,7 @@ struct Service {
     tasks: u32,
 }
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     run(async {
         let mut measures = Vec::new();
         for &growing in &wanted.growing {
@@ -53,7 +51,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
                 let mut of_fleet = Vec::new();
                 // What was measured before something went wrong still counts.
                 if let Err(why) = live(wanted, growing, size, &mut of_fleet).await {
-                    eprintln!("fleet: {size} {}: {why}", growing.name());
+                    eprintln!("fleet: {size} {}: {why:#}", growing.name());
                 }
                 measures.extend(of_fleet.into_iter().map(|measure| measure.with(size, growing.name())));
             }
@@ -67,7 +65,7 @@ async fn live(
     growing: Growing,
     size: u32,
     measures: &mut Vec<Measure>,
-) -> Result<(), Missing> {
+) -> anyhow::Result<()> {
     let rest = Duration::from_secs(if wanted.quick { 3 } else { 10 });
     let mut fleet = Fleet::start(wanted, growing.shape(size), LOST_AFTER).await?;
     let joined = fleet.join().await?;
@@ -87,11 +85,7 @@ async fn live(
     measures.push(
         Measure::new("instances called lost while tasks started or were replaced", lost, "").aiming_at(0.0),
     );
-    measures.push(Measure::new(
-        "memory of the largest master after that",
-        resident_max(&fleet.masters.processes())?,
-        "MiB",
-    ));
+    measures.extend(Memory::largest(&fleet.masters.processes())?.measures("largest master after that", None));
     measures.extend(fleet.kill_leader().await?);
     measures.push(fleet.lose_a_third().await?);
     fleet.stop().await?;
@@ -112,7 +106,7 @@ async fn live(
 }
 
 impl Fleet {
-    async fn start(wanted: &Wanted, shape: Shape, lost_after: Duration) -> Result<Self, Missing> {
+    async fn start(wanted: &Wanted, shape: Shape, lost_after: Duration) -> anyhow::Result<Self> {
         let lost_after_ms = lost_after.as_millis().to_string();
         let options = ["--agents", "0", "--runtime", "sim", "--lost-after-ms", &lost_after_ms];
         let masters = Masters::start_with(wanted.program.clone(), &options).await?;
@@ -123,7 +117,7 @@ impl Fleet {
         Ok(Self { masters, control, instances: Vec::new(), count: shape.instances, services })
     }
 
-    async fn stop(self) -> Result<(), Missing> {
+    async fn stop(self) -> anyhow::Result<()> {
         drop((self.instances, self.control));
         self.masters.stop().await
     }
@@ -133,11 +127,11 @@ impl Fleet {
     }
 
     /// Processor time that all masters have used, in seconds.
-    fn masters_used_s(&self) -> Result<f64, Missing> {
+    fn masters_used_s(&self) -> anyhow::Result<f64> {
         self.masters.processes().into_iter().map(used_s).sum()
     }
 
-    async fn join(&mut self) -> Result<Vec<Measure>, Missing> {
+    async fn join(&mut self) -> anyhow::Result<Vec<Measure>> {
         let (begun, used) = (Instant::now(), self.masters_used_s()?);
         for (number, count) in shape::shares(self.count, PROCESSES).enumerate() {
             self.instances.push(self.masters.simulate(&format!("fleet-{number}"), count)?);
@@ -156,16 +150,16 @@ impl Fleet {
     }
 
     /// Nothing happens but heartbeats.
-    async fn rest(&self, how: &str, lasts: Duration) -> Result<Vec<Measure>, Missing> {
+    async fn rest(&self, how: &str, lasts: Duration) -> anyhow::Result<Vec<Measure>> {
         let masters = self.masters.processes();
         let busiest = largest(shares(&masters, lasts).await?);
-        Ok(vec![
-            Measure::new(format!("busiest master at rest, share of a core: {how}"), busiest, "%"),
-            Measure::new(format!("largest master at rest, memory: {how}"), resident_max(&masters)?, "MiB"),
-        ])
+        let mut measures =
+            vec![Measure::new(format!("busiest master at rest, share of a core: {how}"), busiest, "%")];
+        measures.extend(Memory::largest(&masters)?.measures(&format!("largest idle master, {how}"), None));
+        Ok(measures)
     }
 
-    async fn create(&self) -> Result<Vec<Measure>, Missing> {
+    async fn create(&self) -> anyhow::Result<Vec<Measure>> {
         let (begun, used) = (Instant::now(), self.masters_used_s()?);
         let requests = self.services.iter().map(|service| CreateServiceRequest {
             name: service.name.clone(),
@@ -195,7 +189,7 @@ impl Fleet {
         ])
     }
 
-    async fn update(&self) -> Result<Vec<Measure>, Missing> {
+    async fn update(&self) -> anyhow::Result<Vec<Measure>> {
         let (begun, used) = (Instant::now(), self.masters_used_s()?);
         self.redeploy().await?;
         self.until_steady().await?;
@@ -207,12 +201,12 @@ impl Fleet {
         ])
     }
 
-    async fn redeploy(&self) -> Result<(), Missing> {
+    async fn redeploy(&self) -> anyhow::Result<()> {
         try_join_all(self.services.iter().map(|service| self.control.redeploy(&service.name))).await.map(drop)
     }
 
     /// Waits until each service has all its tasks, of one deployment.
-    async fn until_steady(&self) -> Result<(), Missing> {
+    async fn until_steady(&self) -> anyhow::Result<()> {
         for service in &self.services {
             until("all tasks are replaced", PATIENCE, async || {
                 let view = self.control.service(&service.name).await?;

@@ -1,7 +1,9 @@
 //! Three masters, as `barque dev` runs them.
 
-use super::{Missing, PATIENCE, call};
+use super::call;
+use crate::control::PATIENCE;
 use crate::processes::signal;
+use anyhow::{Context, anyhow};
 use barque_proto::control::v1::{
     ChangeTagsRequest, ChangeTagsResponse, GetStatusRequest, GetStatusResponse, ListTagsRequest,
     ListTagsResponse,
@@ -61,14 +63,14 @@ struct Master {
 }
 
 impl Masters {
-    pub(super) async fn start(program: Option<PathBuf>) -> Result<Self, Missing> {
+    pub(super) async fn start(program: Option<PathBuf>) -> anyhow::Result<Self> {
         Self::start_with(program, &["--agents", "0", "--runtime", "sim"]).await
     }
 
     /// Starts `barque dev` with these arguments and waits until it is ready.
-    pub(crate) async fn start_with(program: Option<PathBuf>, arguments: &[&str]) -> Result<Self, Missing> {
+    pub(crate) async fn start_with(program: Option<PathBuf>, arguments: &[&str]) -> anyhow::Result<Self> {
         let program = program.map_or_else(beside_this, Ok)?;
-        let data = tempfile::tempdir().map_err(|error| error.to_string())?;
+        let data = tempfile::tempdir()?;
         let mut command = Command::new(&program);
         command.arg("dev").args(arguments).args(["--ports-from", PORTS_FROM, "--data-dir"]);
         command
@@ -77,7 +79,7 @@ impl Masters {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .kill_on_drop(true);
-        let dev = command.spawn().map_err(|error| format!("{}: {error}", program.display()))?;
+        let dev = command.spawn().map_err(|error| anyhow!("{}: {error}", program.display()))?;
         let masters = Self { dev, program, data };
         let begun = async {
             while masters.file().is_none() {
@@ -86,12 +88,12 @@ impl Masters {
         };
         tokio::time::timeout(PATIENCE, begun)
             .await
-            .map_err(|_| "`barque dev` does not get ready".to_owned())?;
+            .map_err(|_| anyhow!("`barque dev` does not get ready"))?;
         Ok(masters)
     }
 
     /// Starts one process with so many simulated instances; it ends when it is dropped.
-    pub(crate) fn simulate(&self, name: &str, count: u32) -> Result<Child, Missing> {
+    pub(crate) fn simulate(&self, name: &str, count: u32) -> anyhow::Result<Child> {
         let addresses = self.addresses();
         let masters: Vec<_> = addresses.iter().map(|url| url.trim_start_matches("http://")).collect();
         let config = format!(
@@ -100,11 +102,11 @@ impl Masters {
             self.data.path().join(name)
         );
         let file = self.data.path().join(format!("{name}.toml"));
-        std::fs::write(&file, config).map_err(|error| error.to_string())?;
+        std::fs::write(&file, config)?;
         let mut command = Command::new(&self.program);
         command.arg("agent").arg("--config").arg(file).stdin(Stdio::null());
         command.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-        command.spawn().map_err(|error| format!("{}: {error}", self.program.display()))
+        command.spawn().map_err(|error| anyhow!("{}: {error}", self.program.display()))
     }
 
     fn file(&self) -> Option<DevFile> {
@@ -112,12 +114,10 @@ impl Masters {
     }
 
     /// Ends it as Ctrl-C does, with all containers.
-    pub(crate) async fn stop(mut self) -> Result<(), Missing> {
-        signal(self.dev.id().ok_or("it has ended by itself")?, Signal::SIGINT)?;
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
+        signal(self.dev.id().context("it has ended by itself")?, Signal::SIGINT)?;
         let ended = tokio::time::timeout(PATIENCE, self.dev.wait()).await;
-        ended
-            .map_err(|_| format!("it has not ended within {PATIENCE:?}"))?
-            .map_err(|error| error.to_string())?;
+        ended.map_err(|_| anyhow!("it has not ended within {PATIENCE:?}"))??;
         Ok(())
     }
 
@@ -133,8 +133,8 @@ impl Masters {
     }
 
     /// How large the program is.
-    pub(crate) fn program_bytes(&self) -> Result<f64, Missing> {
-        let metadata = std::fs::metadata(&self.program).map_err(|error| error.to_string())?;
+    pub(crate) fn program_bytes(&self) -> anyhow::Result<f64> {
+        let metadata = std::fs::metadata(&self.program)?;
         #[expect(clippy::cast_precision_loss, reason = "no program is so large")]
         Ok(metadata.len() as f64)
     }
@@ -146,9 +146,9 @@ impl Masters {
     }
 
     /// The process of the first agent.
-    pub(crate) fn agent(&self) -> Result<u32, Missing> {
+    pub(crate) fn agent(&self) -> anyhow::Result<u32> {
         let agents = self.file().map(|file| file.agents).unwrap_or_default();
-        agents.first().map(|agent| agent.pid).ok_or_else(|| "there is no agent".to_owned())
+        agents.first().map(|agent| agent.pid).context("there is no agent")
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
@@ -159,9 +159,9 @@ impl Masters {
             .collect()
     }
 
-    pub(crate) fn access(&self) -> Result<Access, Missing> {
+    pub(crate) fn access(&self) -> anyhow::Result<Access> {
         let DevFile { masters, access_key_id, secret_access_key, region, .. } =
-            self.file().ok_or("there are no masters")?;
+            self.file().context("there are no masters")?;
         let aws = masters.into_iter().map(|master| master.aws).collect();
         Ok(Access { aws, access_key_id, secret_access_key, region })
     }
@@ -183,17 +183,17 @@ impl Masters {
     }
 
     /// `barque dev` starts it again.
-    pub(crate) fn kill(&self, member: usize) -> Result<(), Missing> {
-        signal(*self.processes().get(member).ok_or("there is no such master")?, Signal::SIGKILL)
+    pub(crate) fn kill(&self, member: usize) -> anyhow::Result<()> {
+        signal(*self.processes().get(member).context("there is no such master")?, Signal::SIGKILL)
     }
 }
 
 /// The `barque` that was built with this program.
-pub(crate) fn beside_this() -> Result<PathBuf, Missing> {
-    let own = std::env::current_exe().map_err(|error| error.to_string())?;
+pub(crate) fn beside_this() -> anyhow::Result<PathBuf> {
+    let own = std::env::current_exe()?;
     let program = own.with_file_name("barque");
     let is_there = Path::exists(&program);
-    is_there.then_some(program).ok_or_else(|| {
+    is_there.then_some(program).with_context(|| {
         "there is no `barque` beside this program: cargo build --release --package barque".to_owned()
     })
 }

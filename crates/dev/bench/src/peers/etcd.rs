@@ -2,7 +2,8 @@
 //!
 //! Of its protocol only the few fields that are asked for are named here.
 
-use super::{Missing, call};
+use super::call;
+use anyhow::anyhow;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -59,8 +60,8 @@ impl Drop for Members {
 }
 
 impl Members {
-    pub(super) fn start_all() -> Result<Self, Missing> {
-        let data = tempfile::tempdir().map_err(|error| error.to_string())?;
+    pub(super) fn start_all() -> anyhow::Result<Self> {
+        let data = tempfile::tempdir()?;
         let mut members = Self { data, running: (0..MEMBERS).map(|_| None).collect() };
         for member in 0..usize::from(MEMBERS) {
             members.start(member)?;
@@ -68,7 +69,7 @@ impl Members {
         Ok(members)
     }
 
-    pub(super) fn start(&mut self, member: usize) -> Result<(), Missing> {
+    pub(super) fn start(&mut self, member: usize) -> anyhow::Result<()> {
         let number = u16::try_from(member).unwrap_or(u16::MAX);
         let name = |number: u16| format!("member-{number}");
         let client = format!("http://127.0.0.1:{}", CLIENT_PORTS_FROM + number);
@@ -83,7 +84,7 @@ impl Members {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let child = command
             .spawn()
-            .map_err(|error| format!("etcd: {error} (on Debian: apt-get install etcd-server)"))?;
+            .map_err(|error| anyhow!("etcd: {error} (on Debian: apt-get install etcd-server)"))?;
         if let Some(place) = self.running.get_mut(member) {
             *place = Some(child);
         }
@@ -113,9 +114,9 @@ impl Members {
         None
     }
 
-    pub(super) fn kill(&mut self, member: usize) -> Result<(), Missing> {
+    pub(super) fn kill(&mut self, member: usize) -> anyhow::Result<()> {
         let Some(mut child) = self.running.get_mut(member).and_then(Option::take) else { return Ok(()) };
-        child.kill().and_then(|()| child.wait()).map(drop).map_err(|error| error.to_string())
+        child.kill().and_then(|()| child.wait()).map(drop).map_err(anyhow::Error::from)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Ends the leader and counts how long nothing is written.
 
-use super::{Client, Members, Missing, PATIENCE, Peer, until_ready};
+use super::{Client, Members, Peer, until_ready};
+use crate::control::PATIENCE;
 use crate::load::{largest, median};
 use crate::measure::Measure;
 use crate::processes::{is_running, signal};
 use crate::swarm;
+use anyhow::{Context, anyhow, bail};
 use nix::sys::signal::Signal;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -14,10 +16,10 @@ const TRY_MAX: Duration = Duration::from_millis(100);
 const KILLED: &str = "leader killed to the next write";
 const STOPPED: &str = "leader told to stop, time without a write";
 
-pub(super) async fn measure(all: &mut [(Peer, Members); 2], quick: bool) -> Result<Vec<Measure>, Missing> {
+pub(super) async fn measure(all: &mut [(Peer, Members); 2], quick: bool) -> anyhow::Result<Vec<Measure>> {
     let (rounds, rounds_of_swarm) = if quick { (3, 1) } else { (20, 20) };
     let swarm = swarm::Members::start_all().await;
-    let mut swarm = swarm.inspect_err(|why| eprintln!("failover: without Swarm: {why}")).ok();
+    let mut swarm = swarm.inspect_err(|why| eprintln!("failover: without Swarm: {why:#}")).ok();
     let (mut killed, mut stopped): ([Vec<Duration>; 3], [Vec<Duration>; 2]) = Default::default();
     for round in 0..rounds {
         for (at, (peer, members)) in all.iter_mut().enumerate() {
@@ -28,7 +30,7 @@ pub(super) async fn measure(all: &mut [(Peer, Members); 2], quick: bool) -> Resu
             match kill_leader_of_swarm(members).await {
                 Ok(took) => killed[2].push(took),
                 Err(why) => {
-                    eprintln!("failover: without Swarm after {round} rounds: {why}");
+                    eprintln!("failover: without Swarm after {round} rounds: {why:#}");
                     swarm = None;
                 }
             }
@@ -53,9 +55,9 @@ fn compared(what: &str, took: &[Vec<Duration>], (median_aim, longest_aim): (f64,
 }
 
 /// The longest time in which neither of the others acknowledges a write, from the signal until one that began without the leader.
-async fn end_leader(peer: Peer, members: &mut Members, how: Signal) -> Result<Duration, Missing> {
+async fn end_leader(peer: Peer, members: &mut Members, how: Signal) -> anyhow::Result<Duration> {
     until_ready(peer, members).await?;
-    let leader = members.leader().await.ok_or_else(|| format!("{peer:?} has no leader"))?;
+    let leader = members.leader().await.with_context(|| format!("{peer:?} has no leader"))?;
     let pid = members.processes()[leader];
     let mut others = members.addresses();
     others.remove(leader);
@@ -64,7 +66,7 @@ async fn end_leader(peer: Peer, members: &mut Members, how: Signal) -> Result<Du
     let (begun, mut longest, mut is_gone) = (Instant::now(), Duration::ZERO, false);
     while !is_gone {
         if begun.elapsed() > PATIENCE {
-            return Err(format!("the leader of {peer:?} does not end"));
+            bail!("the leader of {peer:?} does not end");
         }
         is_gone = !is_running(pid);
         longest = longest.max(next_write(async |other| others[other].write(1).await.is_ok()).await?);
@@ -73,7 +75,7 @@ async fn end_leader(peer: Peer, members: &mut Members, how: Signal) -> Result<Du
     Ok(longest)
 }
 
-async fn kill_leader_of_swarm(members: &mut swarm::Members) -> Result<Duration, Missing> {
+async fn kill_leader_of_swarm(members: &mut swarm::Members) -> anyhow::Result<Duration> {
     let leader = members.leader().await?;
     let mut others = members.sockets();
     let socket = others.remove(leader);
@@ -88,7 +90,7 @@ async fn kill_leader_of_swarm(members: &mut swarm::Members) -> Result<Duration, 
 }
 
 /// How long it takes until one of two members, who are both asked again and again, has written something.
-async fn next_write(write: impl AsyncFn(usize) -> bool) -> Result<Duration, Missing> {
+async fn next_write(write: impl AsyncFn(usize) -> bool) -> anyhow::Result<Duration> {
     let begun = Instant::now();
     let tries = async |other| {
         while timeout(TRY_MAX, write(other)).await != Ok(true) {
@@ -98,6 +100,6 @@ async fn next_write(write: impl AsyncFn(usize) -> bool) -> Result<Duration, Miss
     tokio::select! {
         () = tries(0) => Ok(begun.elapsed()),
         () = tries(1) => Ok(begun.elapsed()),
-        () = sleep(2 * PATIENCE) => Err("nothing is written without the leader".to_owned()),
+        () = sleep(2 * PATIENCE) => Err(anyhow!("nothing is written without the leader")),
     }
 }

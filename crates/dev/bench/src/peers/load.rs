@@ -1,10 +1,11 @@
 //! Writes and linearizable reads per second under more and more clients.
 
-use super::{CLIENTS, Client, Members, Missing, Peer};
-use crate::Wanted;
+use super::{CLIENTS, Client, Members, Peer};
 use crate::load::{Caller, Sample, median, saturate};
 use crate::measure::Measure;
-use crate::processes::{resident_max, used_s, written_kib};
+use crate::options::Wanted;
+use crate::processes::{Memory, used_s, written_kib};
+use anyhow::{Context, anyhow};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -34,22 +35,22 @@ struct Cost {
     /// What all members wrote to their disks for one call.
     written_kib: f64,
     /// What the largest member holds afterwards.
-    resident_mib: f64,
+    memory: Memory,
 }
 
 impl Caller for Calling {
-    async fn call(&self, number: u64) -> Result<(), Missing> {
+    async fn call(&self, number: u64) -> anyhow::Result<()> {
         let done = match self.call {
             Call::Write => self.client.write(number).await,
             Call::Read => self.client.read().await,
             Call::Ping => super::barque::ping(&self.client.channel).await,
         };
         self.made.fetch_add(1, Ordering::Relaxed);
-        done.map_err(|status| format!("{:?} refused a call: {status}", self.client.peer))
+        done.map_err(|status| anyhow!("{:?} refused a call: {status}", self.client.peer))
     }
 }
 
-pub(super) async fn measure(all: &[(Peer, Members); 2], wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(super) async fn measure(all: &[(Peer, Members); 2], wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let (rounds, lasts) = (wanted.rounds(), Duration::from_secs(if wanted.quick { 2 } else { 4 }));
     let mut measures = Vec::new();
     for (call, goal) in [(Call::Write, ("writes", 2.0)), (Call::Read, ("linearizable reads", 3.0))] {
@@ -102,9 +103,13 @@ fn compared(
         let written = |it: &Cost| it.written_kib;
         measures.push(Measure::new("written to disks for one write: Barque", of(ours, written), "KiB"));
         measures.push(Measure::new("written to disks for one write: etcd", of(theirs, written), "KiB"));
-        let resident = |it: &Cost| it.resident_mib;
-        measures.push(Measure::new("memory of the largest member: Barque", of(ours, resident), "MiB"));
-        measures.push(Measure::new("memory of the largest member: etcd", of(theirs, resident), "MiB"));
+        for (name, costs) in [("Barque", ours), ("etcd", theirs)] {
+            let memory = Memory {
+                pss_mib: of(costs, |it| it.memory.pss_mib),
+                anonymous_mib: of(costs, |it| it.memory.anonymous_mib),
+            };
+            measures.extend(memory.measures(&format!("largest {name} member"), None));
+        }
     }
     measures.into_iter().map(|measure| measure.with(clients, "clients")).collect()
 }
@@ -115,17 +120,17 @@ async fn load(
     call: Call,
     clients: u32,
     lasts: Duration,
-) -> Result<Cost, Missing> {
+) -> anyhow::Result<Cost> {
     let (addresses, made) = (members.addresses(), Arc::new(AtomicU32::new(0)));
     let mut connected = Vec::new();
     // A single client talks to the leader of either: by way of a follower it would be a matter of luck.
-    let leader = members.leader().await.ok_or_else(|| format!("{peer:?} has no leader"))?;
+    let leader = members.leader().await.with_context(|| format!("{peer:?} has no leader"))?;
     for (address, _) in addresses.iter().cycle().skip(leader).zip(0..clients) {
         let client = Client::connect(peer, address).await?;
         connected.push(Calling { client, call, made: Arc::clone(&made) });
     }
     let pids = members.processes();
-    let taken = || -> Result<(f64, f64), Missing> {
+    let taken = || -> anyhow::Result<(f64, f64)> {
         Ok((
             pids.iter().map(|pid| used_s(*pid)).sum::<Result<f64, _>>()?,
             pids.iter().map(|pid| written_kib(*pid)).sum(),
@@ -139,6 +144,6 @@ async fn load(
         calls,
         processor_us: (used_now_s - used_before_s) * 1e6 / made,
         written_kib: (written_now_kib - written_before_kib) / made,
-        resident_mib: resident_max(&pids)?,
+        memory: Memory::largest(&pids)?,
     })
 }

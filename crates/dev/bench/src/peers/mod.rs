@@ -10,8 +10,10 @@ mod load;
 
 pub(crate) use barque::{Access, CLUSTER, Masters, beside_this};
 
-use crate::Wanted;
+use crate::control::PATIENCE;
 use crate::measure::Measure;
+use crate::options::Wanted;
+use anyhow::{Context, anyhow};
 use std::path::PathBuf;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
@@ -20,13 +22,8 @@ use tonic_prost::ProstCodec;
 
 /// Clients at once.
 pub(crate) const CLIENTS: [u32; 4] = [1, 16, 64, 256];
-/// How long anything may take to be ready.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The value of a write.
 const VALUE_BYTES: usize = 256;
-
-/// What cannot be measured here, and why.
-pub(crate) type Missing = String;
 
 /// Who is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +64,7 @@ impl Members {
     }
 
     /// Starts a killed member again, if nobody else does.
-    fn revive(&mut self, member: usize) -> Result<(), Missing> {
+    fn revive(&mut self, member: usize) -> anyhow::Result<()> {
         match self {
             Self::Barque(_) => Ok(()),
             Self::Etcd(members) => members.kill(member).and_then(|()| members.start(member)),
@@ -83,10 +80,10 @@ struct Client {
 }
 
 impl Client {
-    async fn connect(peer: Peer, address: &str) -> Result<Self, Missing> {
-        let endpoint = Endpoint::from_shared(address.to_owned()).map_err(|error| error.to_string())?;
+    async fn connect(peer: Peer, address: &str) -> anyhow::Result<Self> {
+        let endpoint = Endpoint::from_shared(address.to_owned())?;
         let endpoint = endpoint.connect_timeout(Duration::from_secs(2)).tcp_nodelay(true);
-        let channel = endpoint.connect().await.map_err(|error| format!("{address}: {error}"))?;
+        let channel = endpoint.connect().await.with_context(|| address.to_owned())?;
         Ok(Self { peer, channel })
     }
 
@@ -121,7 +118,7 @@ where
 }
 
 /// Writes and reads per second, and how long they take.
-pub(crate) fn writes(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn writes(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     run(async {
         let all = [
             (Peer::Barque, start(Peer::Barque, wanted.program.clone()).await?),
@@ -132,7 +129,7 @@ pub(crate) fn writes(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
 }
 
 /// How long no write succeeds after the leader was killed.
-pub(crate) fn failover(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn failover(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     run(async {
         let mut all = [
             (Peer::Barque, start(Peer::Barque, wanted.program.clone()).await?),
@@ -143,13 +140,13 @@ pub(crate) fn failover(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
 }
 
 /// Runs `work` to its end, on half of the cores: the others are for whoever is measured.
-pub(crate) fn run<T>(work: impl Future<Output = Result<T, Missing>>) -> Result<T, Missing> {
+pub(crate) fn run<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
-    runtime.map_err(|error| error.to_string())?.block_on(work)
+    runtime?.block_on(work)
 }
 
-async fn start(peer: Peer, program: Option<PathBuf>) -> Result<Members, Missing> {
+async fn start(peer: Peer, program: Option<PathBuf>) -> anyhow::Result<Members> {
     let members = match peer {
         Peer::Barque => Members::Barque(Masters::start(program).await?),
         Peer::Etcd => Members::Etcd(etcd::Members::start_all()?),
@@ -159,7 +156,7 @@ async fn start(peer: Peer, program: Option<PathBuf>) -> Result<Members, Missing>
 }
 
 /// Waits until every member takes writes.
-async fn until_ready(peer: Peer, members: &Members) -> Result<(), Missing> {
+async fn until_ready(peer: Peer, members: &Members) -> anyhow::Result<()> {
     let ready = async {
         for address in members.addresses() {
             while !takes_writes(peer, &address).await {
@@ -169,7 +166,7 @@ async fn until_ready(peer: Peer, members: &Members) -> Result<(), Missing> {
     };
     tokio::time::timeout(PATIENCE, ready)
         .await
-        .map_err(|_| format!("{peer:?} is not ready after {PATIENCE:?}"))
+        .map_err(|_| anyhow!("{peer:?} is not ready after {PATIENCE:?}"))
 }
 
 async fn takes_writes(peer: Peer, address: &str) -> bool {

@@ -1,10 +1,9 @@
 //! One of three machines is gone: how long until its tasks run on the others. Both wait for its silence as long as they usually do.
 
 use super::{Installation, Orchestrator, Swarm};
-use crate::Wanted;
 use crate::control::said;
 use crate::engine::{docker, local};
-use crate::peers::Missing;
+use crate::options::Wanted;
 use crate::processes::signal;
 use crate::start::IMAGE;
 use crate::swarm::Members;
@@ -16,9 +15,9 @@ const SERVICE: &str = "lost";
 const TASKS: u32 = 6;
 
 /// In seconds. The machine is not that of the leader.
-pub(super) async fn of_swarm() -> Result<f64, Missing> {
+pub(super) async fn of_swarm() -> anyhow::Result<f64> {
     let mut members = Members::start_all().await?;
-    let file = tempfile::NamedTempFile::new().map_err(|error| error.to_string())?;
+    let file = tempfile::NamedTempFile::new()?;
     let (image, sockets) = (file.path().display().to_string(), members.sockets());
     docker(&local()?, &["save", "--output", &image, IMAGE]).await?;
     for socket in &sockets {
@@ -30,7 +29,7 @@ pub(super) async fn of_swarm() -> Result<f64, Missing> {
 }
 
 /// In seconds. The agent is frozen, so that it can clear its containers away afterwards: masters go by nothing but its silence.
-pub(super) async fn of_barque(wanted: &Wanted, runtime: &'static str) -> Result<f64, Missing> {
+pub(super) async fn of_barque(wanted: &Wanted, runtime: &'static str) -> anyhow::Result<f64> {
     let installation = Installation::start(wanted, runtime, 3).await?;
     let agent = installation.masters.agent()?;
     let barque = Orchestrator::Barque(Box::new(installation));
@@ -42,8 +41,8 @@ pub(super) async fn of_barque(wanted: &Wanted, runtime: &'static str) -> Result<
 
 async fn until_elsewhere(
     orchestrator: &Orchestrator,
-    loss: impl Future<Output = Result<(), Missing>>,
-) -> Result<f64, Missing> {
+    loss: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<f64> {
     orchestrator.create(SERVICE, TASKS).await?;
     orchestrator.until(SERVICE, TASKS, |_| true).await?;
     let before = orchestrator.running(SERVICE).await.map_err(said)?;

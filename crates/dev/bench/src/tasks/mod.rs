@@ -8,11 +8,11 @@ mod lost;
 mod plain;
 mod swarm;
 
-use crate::Wanted;
 use crate::control::until;
 use crate::load::median;
 use crate::measure::Measure;
-use crate::peers::{Missing, run};
+use crate::options::Wanted;
+use crate::peers::run;
 use crate::start::{forget_image, import};
 use barque::Installation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ enum Step {
     Lose,
 }
 
-pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
+pub(crate) fn measure(wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
     let counts = wanted.sizes(if wanted.quick { &[10] } else { &[10, 50, 100] });
     run(async {
         import().await?;
@@ -65,7 +65,7 @@ pub(crate) fn measure(wanted: &Wanted) -> Result<Vec<Measure>, Missing> {
                 let note = |(step, took_s)| took.entry((step, starter)).or_default().push(took_s);
                 if let Err(why) = starter.take_turn(wanted, &counts, note).await {
                     // The other rounds still count.
-                    eprintln!("tasks: {}, round {round}: {why}", starter.name());
+                    eprintln!("tasks: {}, round {round}: {why:#}", starter.name());
                 }
             }
         }
@@ -112,7 +112,7 @@ impl Starter {
         wanted: &Wanted,
         counts: &[u32],
         mut note: impl FnMut((Step, f64)),
-    ) -> Result<(), Missing> {
+    ) -> anyhow::Result<()> {
         let orchestrator = match self {
             Self::Swarm => Orchestrator::Swarm(Swarm::start().await?),
             Self::Barque(runtime) => {
@@ -140,7 +140,7 @@ impl Starter {
 }
 
 impl Orchestrator {
-    async fn live(&self, counts: &[u32]) -> Result<Vec<(Step, f64)>, Missing> {
+    async fn live(&self, counts: &[u32]) -> anyhow::Result<Vec<(Step, f64)>> {
         let mut took = Vec::new();
         for count in counts {
             let name = format!("bench-{count}");
@@ -173,7 +173,7 @@ impl Orchestrator {
         name: &str,
         count: u32,
         is_right: impl Fn(&BTreeSet<String>) -> bool,
-    ) -> Result<(), Missing> {
+    ) -> anyhow::Result<()> {
         let waited = until(name, PATIENCE, async || {
             let running = self.running(name).await?;
             Ok(u32::try_from(running.len()).is_ok_and(|there| there == count) && is_right(&running))
@@ -181,14 +181,14 @@ impl Orchestrator {
         waited.await.map(drop)
     }
 
-    async fn create(&self, name: &str, count: u32) -> Result<(), Missing> {
+    async fn create(&self, name: &str, count: u32) -> anyhow::Result<()> {
         match self {
             Self::Swarm(swarm) => swarm.create(name, count).await,
             Self::Barque(installation) => installation.create(name, count).await,
         }
     }
 
-    async fn redeploy(&self, name: &str) -> Result<(), Missing> {
+    async fn redeploy(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::Swarm(swarm) => swarm.redeploy(name).await,
             Self::Barque(installation) => installation.control.redeploy(name).await,
@@ -199,7 +199,8 @@ impl Orchestrator {
     async fn running(&self, name: &str) -> Result<BTreeSet<String>, Status> {
         match self {
             Self::Swarm(swarm) => {
-                let tasks = swarm.tasks(name).await.map_err(Status::unavailable)?;
+                let tasks =
+                    swarm.tasks(name).await.map_err(|error| Status::unavailable(format!("{error:#}")))?;
                 Ok(tasks.into_iter().map(|task| task.id).collect())
             }
             Self::Barque(installation) => installation.running(name).await,
@@ -207,14 +208,14 @@ impl Orchestrator {
     }
 
     /// Kills the container of any task. Says when.
-    async fn kill_one(&self, name: &str) -> Result<Instant, Missing> {
+    async fn kill_one(&self, name: &str) -> anyhow::Result<Instant> {
         match self {
             Self::Swarm(swarm) => swarm.kill_one(name).await,
             Self::Barque(installation) => installation.kill_one(name).await,
         }
     }
 
-    async fn stop(self) -> Result<(), Missing> {
+    async fn stop(self) -> anyhow::Result<()> {
         match self {
             Self::Swarm(swarm) => swarm.stop().await,
             Self::Barque(installation) => installation.stop().await,

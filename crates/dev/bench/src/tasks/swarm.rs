@@ -2,9 +2,9 @@
 //! wait for a registry.
 
 use crate::engine::{self, docker};
-use crate::peers::Missing;
 use crate::processes::signal;
 use crate::start::IMAGE;
+use anyhow::Context;
 use nix::sys::signal::Signal;
 use serde::Deserialize;
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ struct ContainerStatus {
 }
 
 impl Swarm {
-    pub(super) async fn start() -> Result<Self, Missing> {
+    pub(super) async fn start() -> anyhow::Result<Self> {
         let socket = engine::local()?;
         let had_bridge = docker(&socket, &["network", "inspect", BRIDGE]).await.is_ok();
         docker(&socket, &["swarm", "init", "--advertise-addr", "127.0.0.1"]).await?;
@@ -52,7 +52,7 @@ impl Swarm {
         Self { socket, had_bridge: true }
     }
 
-    pub(super) async fn create(&self, name: &str, count: u32) -> Result<(), Missing> {
+    pub(super) async fn create(&self, name: &str, count: u32) -> anyhow::Result<()> {
         let count = count.to_string();
         let mut arguments = vec!["service", "create", "--detach", "--no-resolve-image", "--init"];
         arguments.extend(["--network", "host", "--restart-delay", "0s", "--name", name]);
@@ -60,13 +60,13 @@ impl Swarm {
         docker(&self.socket, &arguments).await
     }
 
-    pub(super) async fn redeploy(&self, name: &str) -> Result<(), Missing> {
+    pub(super) async fn redeploy(&self, name: &str) -> anyhow::Result<()> {
         let arguments = ["service", "update", "--detach", "--no-resolve-image", "--force", name];
         docker(&self.socket, &arguments).await
     }
 
     /// Those that run and should.
-    pub(super) async fn tasks(&self, name: &str) -> Result<Vec<Task>, Missing> {
+    pub(super) async fn tasks(&self, name: &str) -> anyhow::Result<Vec<Task>> {
         let filters =
             format!("%7B%22service%22%3A%5B%22{name}%22%5D%2C%22desired-state%22%3A%5B%22running%22%5D%7D");
         let mut tasks: Vec<Task> =
@@ -75,16 +75,16 @@ impl Swarm {
         Ok(tasks)
     }
 
-    pub(super) async fn kill_one(&self, name: &str) -> Result<Instant, Missing> {
+    pub(super) async fn kill_one(&self, name: &str) -> anyhow::Result<Instant> {
         let tasks = self.tasks(name).await?;
         let pids = tasks.into_iter().filter_map(|task| Some(task.status.container_status?.pid));
-        let pid = pids.into_iter().find(|pid| *pid > 1).ok_or("no task runs")?;
+        let pid = pids.into_iter().find(|pid| *pid > 1).context("no task runs")?;
         let begun = Instant::now();
         signal(pid, Signal::SIGKILL).map(|()| begun)
     }
 
     /// Ends it with its services.
-    pub(super) async fn stop(self) -> Result<(), Missing> {
+    pub(super) async fn stop(self) -> anyhow::Result<()> {
         docker(&self.socket, &["swarm", "leave", "--force"]).await?;
         if !self.had_bridge {
             docker(&self.socket, &["network", "rm", BRIDGE]).await?;

@@ -2,10 +2,12 @@
 
 pub mod deploy;
 pub mod docs;
+pub mod errors;
 pub mod files;
 pub mod manifest;
 pub mod purity;
 pub mod size;
+mod source_file;
 pub mod tests_named;
 pub mod tests_wait;
 pub mod words;
@@ -15,52 +17,20 @@ use std::fmt::{self, Display, Formatter};
 use thiserror::Error;
 
 use crate::{Finding, golden, layers};
-
-/// A file of the repository.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SourceFile {
-    /// From the workspace's root, with `/`.
-    pub path: String,
-    /// All of it.
-    pub text: String,
-}
-
-impl SourceFile {
-    /// A file with a text.
-    #[must_use]
-    pub fn new(path: &str, text: &str) -> Self {
-        Self { path: path.into(), text: text.into() }
-    }
-
-    /// Whether it is Rust.
-    #[must_use]
-    pub fn is_rust(&self) -> bool {
-        self.path.ends_with(".rs")
-    }
-
-    /// Whether a program wrote it. Such a file says so near its top.
-    #[must_use]
-    pub fn is_generated(&self) -> bool {
-        self.text.lines().take(10).any(|line| line.contains("@generated"))
-    }
-
-    /// The lines with their numbers, from 1.
-    pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
-        (1..).zip(self.text.lines())
-    }
-}
+pub use source_file::SourceFile;
 
 /// A rule about one file.
 pub type Rule = fn(&SourceFile) -> Vec<Finding>;
 
 /// All rules about one file, with the names that people call them by.
-pub const RULES: [(&str, Rule); 12] = [
+pub const RULES: [(&str, Rule); 13] = [
     ("size", size::check),
     ("header", docs::check_header),
     ("unfinished", words::check_unfinished),
     ("trailing-space", words::check_trailing_space),
     ("name", words::check_name),
     ("allow", words::check_allow),
+    ("typed-errors", errors::check),
     ("waiting", tests_wait::check),
     ("no-std", purity::check_no_std),
     ("extern-std", purity::check_extern_std),

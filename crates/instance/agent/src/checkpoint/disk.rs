@@ -6,7 +6,8 @@
 //! A disk without room neither ends an agent nor holds it up. What is to be remembered stays in memory, and is written down as
 //! soon as there is room. One that starts there has room that was kept for it: it is the agent that clears full disks.
 
-use super::{Records, room};
+use super::room;
+use super::store::Records;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,7 +23,7 @@ const CACHE_BYTES: u64 = 8 * 1024 * 1024;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Who asks for a sync: somebody who waits, or a change that should be on the disk soon.
-type Waiting = Option<oneshot::Sender<Result<(), String>>>;
+type Waiting = Option<oneshot::Sender<Result<(), Arc<io::Error>>>>;
 
 pub(super) struct Disk {
     known: Arc<Mutex<Known>>,
@@ -116,13 +117,13 @@ impl Writer {
                 }
             };
             let waiting: Vec<Waiting> = std::iter::once(first).chain(requests.try_iter()).collect();
-            let outcome = self.write_if_there_is_room().map_err(|error| error.to_string());
+            let outcome = self.write_if_there_is_room().map_err(Arc::new);
             for each in waiting.into_iter().flatten() {
                 // Whoever does not wait any more needs no answer.
                 let _ = each.send(outcome.clone());
             }
             if let Err(error) = outcome {
-                tracing::error!(error, "what the agent remembers cannot be written down");
+                tracing::error!(%error, "what the agent remembers cannot be written down");
                 return;
             }
         }

@@ -2,17 +2,26 @@
 
 use super::visitor::Visitor;
 use crate::clock::wall_ms;
-use crate::introspection::civil;
+use crate::naming::civil;
+use crate::role::of_role;
 use axum::Json;
 use axum::http::StatusCode;
-use barque_model::{TaskId, Timestamp};
+use barque_model::Timestamp;
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
 use barque_proto::agent::v1::{GetRoleCredentialsRequest, GetRoleCredentialsResponse};
-use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::fmt;
+use serde::Serialize;
 use std::time::Duration;
+
+/// The credentials of a task role could not be fetched from a master.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error("The agent is not connected to a master.")]
+    Disconnected,
+    #[error("The request to the master timed out.")]
+    Timeout,
+    #[error("{}", .0.message())]
+    Rpc(#[from] tonic::Status),
+}
 
 /// What is configured is told to hold for so long: clients ask again before, and so learn of another configuration.
 const CONFIGURED_MS: u64 = 60 * 60 * 1000;
@@ -20,39 +29,6 @@ const CONFIGURED_MS: u64 = 60 * 60 * 1000;
 const RENEWED_BEFORE_MS: u64 = 30 * 60 * 1000;
 /// How long a master may take. Clients of AWS wait for two seconds, and then ask again.
 const CALL_TIME_MAX: Duration = Duration::from_secs(2);
-/// The role that stands for all that are not named.
-const ANY_ROLE: &str = "*";
-
-/// A key that tasks of a role sign with.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RoleCredentials {
-    /// The access key.
-    pub access_key_id: String,
-    /// Its secret.
-    pub secret_access_key: String,
-    /// The session token that goes with them; may be empty.
-    #[serde(default)]
-    pub session_token: String,
-}
-
-impl fmt::Debug for RoleCredentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RoleCredentials").field("access_key_id", &self.access_key_id).finish_non_exhaustive()
-    }
-}
-
-/// What is configured for a role, by its ARN.
-pub(crate) fn of_role<'a>(
-    roles: &'a BTreeMap<String, RoleCredentials>,
-    role: &str,
-) -> Option<&'a RoleCredentials> {
-    if role.is_empty() { None } else { roles.get(role).or_else(|| roles.get(ANY_ROLE)) }
-}
-
-/// What masters gave for tasks, until it is over.
-#[derive(Default)]
-pub(crate) struct Given(Mutex<BTreeMap<TaskId, GetRoleCredentialsResponse>>);
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -90,9 +66,9 @@ pub(super) async fn of_task(visitor: Visitor) -> Result<Json<Document>, (StatusC
             session_token: configured.session_token.clone(),
             expires_at_ms: wall_ms() + CONFIGURED_MS,
         },
-        None => given(&visitor)
-            .await
-            .map_err(|why| refusal(StatusCode::INTERNAL_SERVER_ERROR, "CredentialsUninitialized", why))?,
+        None => given(&visitor).await.map_err(|why| {
+            refusal(StatusCode::INTERNAL_SERVER_ERROR, "CredentialsUninitialized", why.to_string())
+        })?,
     };
     Ok(Json(Document {
         role_arn: given.role_arn,
@@ -104,7 +80,7 @@ pub(super) async fn of_task(visitor: Visitor) -> Result<Json<Document>, (StatusC
 }
 
 /// What a master gave for the task before, while enough of its time is left or no master gives anything else.
-async fn given(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, String> {
+async fn given(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, FetchError> {
     let (endpoint, task) = (&visitor.door.endpoint, visitor.view.id);
     let left_ms = |given: &GetRoleCredentialsResponse| given.expires_at_ms.saturating_sub(wall_ms());
     let before = endpoint.given.0.lock().get(&task).cloned().filter(|given| left_ms(given) > 0);
@@ -124,9 +100,9 @@ async fn given(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, String> 
     }
 }
 
-async fn ask(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, String> {
+async fn ask(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, FetchError> {
     let endpoint = &visitor.door.endpoint;
-    let master = endpoint.master.borrow().clone().ok_or("The agent hears no master.")?;
+    let master = endpoint.master.borrow().clone().ok_or(FetchError::Disconnected)?;
     let instance = endpoint.session.lock().identity.instance;
     let request = GetRoleCredentialsRequest {
         instance: instance.map(|id| id.to_string()).unwrap_or_default(),
@@ -134,6 +110,6 @@ async fn ask(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, String> {
     };
     let mut client = TaskServiceClient::new(master.session);
     let asked = tokio::time::timeout(CALL_TIME_MAX, client.get_role_credentials(request)).await;
-    let answer = asked.map_err(|_| "The masters did not answer in time.".to_owned())?;
-    answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
+    let answer = asked.map_err(|_| FetchError::Timeout)?;
+    Ok(answer?.into_inner())
 }

@@ -3,8 +3,8 @@
 //! What is passed on is what the client signed, so the master answers it as any other call; the agent adds nothing of its own.
 //! Containers may leave large answers unread. So their calls have a connection apart from the session's, and none on it waits for another.
 
-use super::visitor::OpenDoor;
-use crate::stream::Way;
+use super::state::OpenDoor;
+use crate::session_view::Way;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::uri::PathAndQuery;
@@ -14,6 +14,15 @@ use barque_identity::gate::AWS_PATH;
 use std::sync::Arc;
 use tonic::transport::Channel;
 use tower::ServiceExt;
+
+/// A request could not be forwarded to a master.
+#[derive(Debug, thiserror::Error)]
+enum RelayError {
+    #[error("invalid request path: {0}")]
+    Uri(#[from] axum::http::uri::InvalidUri),
+    #[error("failed to forward the request to a master: {0}")]
+    Transport(#[from] tonic::transport::Error),
+}
 
 /// What is on its way for one call, in bytes, while nobody reads it.
 const UNREAD_BYTES_MAX: u32 = 64 * 1024;
@@ -39,15 +48,15 @@ pub(super) async fn call(State(door): State<Arc<OpenDoor>>, request: Request) ->
     let Some(master) = door.endpoint.master.borrow().clone() else {
         return unavailable("the agent hears no master\n".to_owned());
     };
-    pass_on(master.calls, request).await.unwrap_or_else(unavailable)
+    pass_on(master.calls, request).await.unwrap_or_else(|error| unavailable(error.to_string()))
 }
 
-async fn pass_on(master: Channel, request: Request) -> Result<Response, String> {
+async fn pass_on(master: Channel, request: Request) -> Result<Response, RelayError> {
     let (mut parts, body) = request.into_parts();
     let path = parts.uri.path_and_query().map_or("/", PathAndQuery::as_str);
-    parts.uri = format!("{AWS_PATH}{path}").parse::<Uri>().map_err(|error| error.to_string())?;
+    parts.uri = format!("{AWS_PATH}{path}").parse::<Uri>()?;
     let request = Request::from_parts(parts, tonic::body::Body::new(body));
-    let answer = master.oneshot(request).await.map_err(|error| error.to_string())?;
+    let answer = master.oneshot(request).await?;
     Ok(answer.map(Body::new))
 }
 

@@ -1,9 +1,20 @@
 //! The configuration of a log router, made of a task definition: what comes in, what is added to it, and where it goes.
 
-use super::{PORT, TAG};
+use super::definition::{PORT, TAG, variable};
 use barque_model::ContainerDefinition;
 use barque_model::container_definition::{FirelensType, LogConfiguration};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
+
+/// Log options cannot be converted to a FireLens configuration.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum OptionError {
+    #[error("the log option {0} must be one line")]
+    Multiline(String),
+    #[error(
+        "unable to apply log options of container {container} to firelens config: missing output key {key}"
+    )]
+    MissingOutput { container: String, key: &'static str },
+}
 
 /// Where the router listens inside its container.
 const SOCKET: &str = "/var/run/fluent.sock";
@@ -22,13 +33,6 @@ pub(super) const fn place(kind: FirelensType) -> &'static str {
     }
 }
 
-/// The variable in which a router finds a secret option of the `nth` container's log: the names of two containers' options do not
-/// meet, and no program trips over its letters.
-pub(super) fn variable(option: &str, nth: usize) -> String {
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '_' };
-    format!("{}_{nth}", option.chars().map(plain).collect::<String>())
-}
-
 /// The whole file. `metadata` are the fields that every record bears unless the definition does not want them.
 ///
 /// # Errors
@@ -37,7 +41,7 @@ pub(super) fn generate(
     spec: &TaskDefinitionSpec,
     router: &ContainerDefinition,
     metadata: &[(&str, String)],
-) -> Result<String, String> {
+) -> Result<String, OptionError> {
     let Some(wanted) = &router.firelens_configuration else { return Ok(String::new()) };
     let mut file = File { kind: wanted.kind, text: String::new() };
     // Where tasks share the machine's network, two routers could not have one port.
@@ -74,9 +78,9 @@ pub(super) fn generate(
 }
 
 /// A value that stays in its line.
-fn plain(option: &str, value: &str) -> Result<String, String> {
+fn plain(option: &str, value: &str) -> Result<String, OptionError> {
     if value.chars().any(char::is_control) {
-        return Err(format!("the log option {option} must be one line"));
+        return Err(OptionError::Multiline(option.to_owned()));
     }
     Ok(value.to_owned())
 }
@@ -168,7 +172,7 @@ impl File {
     }
 
     /// Where the lines of a container go. Without any option that is for the included file to say.
-    fn output(&mut self, nth: usize, container: &str, log: &LogConfiguration) -> Result<(), String> {
+    fn output(&mut self, nth: usize, container: &str, log: &LogConfiguration) -> Result<(), OptionError> {
         let mut settings = Vec::new();
         for (name, value) in &log.options {
             if ![BUFFER_LIMIT, INCLUDED, EXCLUDED].contains(&name.as_str()) {
@@ -189,9 +193,7 @@ impl File {
         let key = if self.kind == FirelensType::Fluentbit { "Name" } else { "@type" };
         let is_output = |(name, _): &(&str, String)| name.eq_ignore_ascii_case(key);
         if !settings.iter().any(is_output) {
-            return Err(format!(
-                "unable to apply log options of container {container} to firelens config: missing output key {key}"
-            ));
+            return Err(OptionError::MissingOutput { container: container.to_owned(), key });
         }
         // Which output it is comes first.
         settings.sort_by_key(|setting| !is_output(setting));
@@ -246,7 +248,7 @@ mod tests {
         let mut spec = TaskDefinitionSpec::new(Family::new("web").unwrap(), vec![router.clone(), app]);
         spec.network_mode = network_mode;
         let metadata = [("ecs_cluster", "default".to_owned()), ("ecs_task_definition", "web:1".to_owned())];
-        let file = generate(&spec, &router, &metadata).unwrap_or_else(|error| error);
+        let file = generate(&spec, &router, &metadata).unwrap_or_else(|error| error.to_string());
         expected.assert_eq(&file);
     }
 

@@ -9,14 +9,16 @@
 //! As with ECS's agent the task definition is all that it takes: the order of the containers, the router's configuration
 //! ([`configuration`]) and its socket follow from it.
 
+mod definition;
+
+pub(crate) use definition::connect;
 mod configuration;
 
-use crate::checkpoint::TaskMemory;
-use crate::config::{AgentConfig, StateLocation};
-use barque_model::container_definition::{ContainerDependency, DependencyCondition, Secret};
-use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
+use crate::checkpoint::{StateLocation, TaskMemory};
+use crate::config::AgentConfig;
 use barque_model::{ContainerDefinition, Scope, TaskId};
 use barque_runtime::{ContainerSpec, Mount, MountSource, RuntimeError, RuntimeErrorKind, TaskKey};
+use definition::TAG;
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -24,53 +26,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tokio::fs;
 
-/// Behind the name of a container in the tags of its records; the task's id follows.
-const TAG: &str = "-firelens";
-/// Where a router listens, on its container's network.
-const PORT: u16 = 24224;
 /// Lines that may wait for a router where nobody says it, as with ECS.
 const BUFFER_LIMIT_DEFAULT: &str = "1048576";
 /// What Linux takes as the address of a socket.
 const SOCKET_PATH_MAX: usize = 107;
-
-/// Adds to a definition what follows from its log router: who writes to it starts after it and ends before it, and is told where it
-/// listens; it gets the secrets of their logs. Done twice, it changes nothing.
-pub(crate) fn connect(spec: &mut TaskDefinitionSpec) {
-    let Some(router) = spec.log_router().map(|router| router.name.clone()) else { return };
-    let network_mode = spec.network_mode;
-    let mut secrets = Vec::new();
-    for (nth, container) in spec.containers.iter_mut().enumerate().filter(|(_, it)| it.logs_to_router()) {
-        if container.depends_on.iter().all(|dependency| dependency.container_name != router) {
-            let condition = DependencyCondition::Start;
-            container.depends_on.push(ContainerDependency { container_name: router.clone(), condition });
-        }
-        let has_network = container.disable_networking != Some(true);
-        let host = match network_mode {
-            // Its name stays when its address changes.
-            NetworkMode::Bridge if has_network => {
-                if !container.links.contains(&router) {
-                    container.links.push(router.clone());
-                }
-                Some(router.as_str())
-            }
-            NetworkMode::Awsvpc if has_network => Some("127.0.0.1"),
-            NetworkMode::Bridge | NetworkMode::Awsvpc | NetworkMode::Host | NetworkMode::None => None,
-        };
-        if let Some(host) = host {
-            container.environment.insert("FLUENT_HOST".to_owned(), host.to_owned());
-            container.environment.insert("FLUENT_PORT".to_owned(), PORT.to_string());
-        }
-        let of_log = container.log_configuration.iter().flat_map(|log| &log.secret_options);
-        secrets.extend(of_log.map(|secret| Secret {
-            name: configuration::variable(&secret.name, nth),
-            value_from: secret.value_from.clone(),
-        }));
-    }
-    if let Some(router) = spec.containers.iter_mut().find(|container| container.name == router) {
-        secrets.retain(|secret| !router.secrets.contains(secret));
-        router.secrets.extend(secrets);
-    }
-}
 
 /// What the log routers of this machine have on it: a directory each, with their socket and their configuration.
 pub(crate) struct LogRouters {
@@ -138,7 +97,8 @@ impl LogRouters {
             ("ecs_task_arn", scope.task(&task.cluster, task.id)),
             ("ecs_task_definition", memory.definition.id.to_string()),
         ];
-        let text = configuration::generate(spec, router, &metadata).map_err(failed)?;
+        let text =
+            configuration::generate(spec, router, &metadata).map_err(|error| failed(error.to_string()))?;
         let (sockets, file) = (self.directory(task.id), self.file(task.id));
         let write = async {
             fs::create_dir_all(&sockets).await?;

@@ -4,6 +4,7 @@
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use super::mount_error::{Denial, MountError};
 use super::mounts::MountTable;
 use super::{TaskPolicy, protected};
 
@@ -17,9 +18,8 @@ impl TaskPolicy {
         asked: &Path,
         read_only: bool,
         mounts: &MountTable,
-    ) -> Result<PathBuf, String> {
-        let real =
-            resolve(asked).map_err(|error| format!("it cannot look at {}: {error}", asked.display()))?;
+    ) -> Result<PathBuf, MountError> {
+        let real = resolve(asked).map_err(|source| MountError::Resolve { path: asked.to_owned(), source })?;
         // Connecting to a socket or writing to a device works through a read-only mount too.
         let read_only = read_only && !real.metadata().is_ok_and(|it| !it.is_dir() && !it.is_file());
         let read_only_paths = self.allowed_read_only_paths.iter().filter(|_| read_only);
@@ -28,17 +28,12 @@ impl TaskPolicy {
         if allowed.contains(&real) {
             return Ok(real);
         }
-        let refuse = |why: String| {
-            let or = if read_only { " or `tasks.allowed_read_only_paths`" } else { "" };
-            let which = if real == asked { String::new() } else { format!(" (which is {})", real.display()) };
-            let asked = asked.display();
-            Err(format!(
-                "without an entry in `tasks.allowed_paths`{or}, it does not let tasks mount {asked}{which}: {why}"
-            ))
+        let refuse = |reason| {
+            Err(MountError::Denied { requested: asked.to_owned(), resolved: real.clone(), read_only, reason })
         };
         let permission = nearest(&allowed, &real).map(depth);
         if permission.is_none() && (self.only_allowed_paths || self.untrusted) {
-            return refuse("only listed paths are allowed".to_owned());
+            return refuse(Denial::NotListed);
         }
         let denied = protected::denied(&real).into_iter().chain(self.denied_paths.iter().cloned());
         if let Some(why) = conflict(&expand(denied, mounts), &real, permission) {
@@ -47,21 +42,21 @@ impl TaskPolicy {
         // Older Docker Engines leave the submounts of a read-only mount writable.
         let is_writable = !read_only || (permission.is_none() && mounts.has_writable_submount(&real));
         match conflict(&expand(protected::write_denied(), mounts), &real, permission) {
-            Some(why) if is_writable => refuse(format!("{why} (the host runs code from there)")),
+            Some(why) if is_writable => refuse(Denial::Writable(Box::new(why))),
             Some(_) | None => Ok(real),
         }
     }
 }
 
 /// Describes the denied path that contains `path` and is deeper than its `permission`, or that lies in it.
-fn conflict(denied: &[PathBuf], path: &Path, permission: Option<usize>) -> Option<String> {
+fn conflict(denied: &[PathBuf], path: &Path, permission: Option<usize>) -> Option<Denial> {
     // The rule for `/` covers only `/` itself.
     let above = nearest(denied, path).filter(|rule| rule.parent().is_some() || *rule == path);
     if let Some(rule) = above.filter(|rule| Some(depth(rule)) > permission) {
-        return Some(format!("{} is denied", rule.display()));
+        return Some(Denial::Below(rule.to_owned()));
     }
     let inside = denied.iter().find(|rule| rule.starts_with(path) && *rule != path)?;
-    Some(format!("{} lies in it", inside.display()))
+    Some(Denial::Contains(inside.clone()))
 }
 
 fn nearest<'a>(rules: &'a [PathBuf], path: &Path) -> Option<&'a Path> {

@@ -1,5 +1,6 @@
 //! Volumes that Docker's own driver mounts as their options say.
 
+use super::mount_error::MountError;
 use barque_runtime::Volume;
 use std::path::{Path, PathBuf};
 
@@ -13,8 +14,8 @@ const FROM_ELSEWHERE: [&str; 5] = ["nfs", "nfs4", "cifs", "smb3", "tmpfs"];
 /// What stands against it.
 pub(super) fn admit(
     volume: &mut Volume,
-    admit_path: impl Fn(&Path) -> Result<PathBuf, String>,
-) -> Result<(), String> {
+    admit_path: impl Fn(&Path) -> Result<PathBuf, MountError>,
+) -> Result<(), MountError> {
     // The options of a plugin are between its operator and its users.
     if !matches!(volume.driver.as_str(), "" | "local") {
         return Ok(());
@@ -29,10 +30,7 @@ pub(super) fn admit(
     if FROM_ELSEWHERE.contains(&kind.as_str()) {
         return Ok(());
     }
-    Err(format!(
-        "it does not let a volume mount {device} as {kind:?}, but only {}",
-        FROM_ELSEWHERE.join(", ")
-    ))
+    Err(MountError::FileSystemType { device: device.clone(), kind, allowed: &FROM_ELSEWHERE })
 }
 
 #[cfg(test)]
@@ -44,7 +42,10 @@ mod tests {
         let mut volume = Volume { options: options.iter().map(text).collect(), ..Volume::default() };
         let admitted = admit(&mut volume, |path| {
             if path.starts_with("/etc") {
-                Err("/etc is denied".into())
+                Err(MountError::Resolve {
+                    path: path.to_owned(),
+                    source: std::io::Error::other("/etc is denied"),
+                })
             } else {
                 Ok(Path::new("/real").join(path.file_name().unwrap()))
             }
@@ -52,7 +53,7 @@ mod tests {
         let device = admitted.map(|()| volume.options.get("device").cloned().unwrap_or_default());
         match (device, expected) {
             (Ok(device), Ok(expected)) => assert_eq!(device, expected, "{options:?}"),
-            (Err(why), Err(part)) => assert!(why.contains(part), "{options:?}: {why}"),
+            (Err(why), Err(part)) => assert!(why.to_string().contains(part), "{options:?}: {why}"),
             (other, _) => panic!("{options:?}: {other:?}"),
         }
     }

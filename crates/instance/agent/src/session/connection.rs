@@ -1,12 +1,12 @@
 //! One session over one connection.
 
-use super::{Connections, Ended, Session};
+use super::{Ended, Session};
 use crate::assignment::Verdict;
 use crate::clock::{since_boot, wall_ms};
 use crate::endpoint::connect_for_calls;
 use crate::engine::Command;
 use crate::error::AgentError;
-use crate::stream::Way;
+use crate::session_view::{Connections, Way};
 use crate::{security_groups, task_network};
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::{
@@ -25,6 +25,19 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
+
+/// A session could not be opened; the agent tries the next master.
+#[derive(Debug, thiserror::Error)]
+enum OpenError {
+    #[error("invalid master address: {0}")]
+    Address(tonic::transport::Error),
+    #[error("{}", barque_identity::root_cause(.0))]
+    Connect(tonic::transport::Error),
+    #[error("{}: {}", .0.code(), .0.message())]
+    Rpc(tonic::Status),
+    #[error("timed out waiting for the master to accept the session")]
+    Timeout,
+}
 
 /// Masters of earlier releases send all assignments of an instance in one message.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -90,7 +103,7 @@ pub(super) async fn hold(session: &mut Session, master: &str) -> Result<Ended, A
     };
     let (channel, way, up, down, welcome) = match opened {
         Ok(opened) => opened,
-        Err(reason) => return Ok(Ended::Refused(reason)),
+        Err(error) => return Ok(Ended::Refused(error.to_string())),
     };
     if let Some(refused) = welcomed(session, master, &welcome).await? {
         return Ok(refused);
@@ -123,7 +136,7 @@ pub(super) async fn hold(session: &mut Session, master: &str) -> Result<Ended, A
 type Opened = (Channel, Way, Up, Streaming<MasterMessage>, Welcome);
 
 /// Connects and exchanges hello and welcome; the reason if that does not succeed.
-async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, String>, AgentError> {
+async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, OpenError>, AgentError> {
     let timing = session.timing;
     let endpoint = match Endpoint::from_shared(format!("http://{master}")) {
         Ok(endpoint) => endpoint
@@ -133,11 +146,11 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Stri
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(2 * STREAM_WINDOW_BYTES),
-        Err(error) => return Ok(Err(format!("not an address: {error}"))),
+        Err(error) => return Ok(Err(OpenError::Address(error))),
     };
     let channel = match session.security.connect(&endpoint).await {
         Ok(channel) => channel,
-        Err(error) => return Ok(Err(barque_identity::root_cause(&error))),
+        Err(error) => return Ok(Err(OpenError::Connect(error))),
     };
     let number = session.next_number().await?;
     let mut client = AgentServiceClient::new(channel.clone())
@@ -175,8 +188,8 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Stri
             let way = Way { security: session.security.clone(), endpoint };
             Ok(Ok((channel, way, up, down, welcome)))
         }
-        Ok(Err(status)) => Ok(Err(format!("{}: {}", status.code(), status.message()))),
-        Err(_) => Ok(Err("no welcome came".to_owned())),
+        Ok(Err(status)) => Ok(Err(OpenError::Rpc(status))),
+        Err(_) => Ok(Err(OpenError::Timeout)),
     }
 }
 

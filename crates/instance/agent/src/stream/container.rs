@@ -1,5 +1,6 @@
 //! The container that a caller wants to reach into, for as long as it runs.
 
+use super::error::StreamError;
 use crate::engine::{ContainerView, Shared, container_id};
 use barque_model::TaskId;
 use barque_runtime::ContainerId;
@@ -13,10 +14,10 @@ pub(super) struct Running<'a> {
 
 impl<'a> Running<'a> {
     /// The container that is meant: the one named, else the only one, else the first essential one.
-    pub(super) fn find(shared: &'a Shared, task: &str, named: &str) -> Result<Self, String> {
-        let task: TaskId = task.parse().map_err(|_| format!("{task} is no task id"))?;
+    pub(super) fn find(shared: &'a Shared, task: &str, named: &str) -> Result<Self, StreamError> {
+        let task: TaskId = task.parse().map_err(|_| StreamError::InvalidTaskId(task.to_owned()))?;
         let view = shared.views.get(task);
-        let view = view.ok_or_else(|| format!("task {task} is not on this instance (any more)"))?;
+        let view = view.ok_or(StreamError::TaskNotFound(task))?;
         Ok(Self { shared, task, name: choose(&view.containers, named)? })
     }
 
@@ -29,12 +30,12 @@ impl<'a> Running<'a> {
     }
 
     /// What is said to whoever is still inside when it ends.
-    pub(super) fn has_ended(&self) -> String {
-        format!("container {} of task {} has ended", self.name, self.task)
+    pub(super) fn has_ended(&self) -> StreamError {
+        StreamError::ContainerExited { task: self.task, name: self.name.clone() }
     }
 }
 
-fn choose(containers: &[ContainerView], named: &str) -> Result<String, String> {
+fn choose(containers: &[ContainerView], named: &str) -> Result<String, StreamError> {
     let found = match (named, containers) {
         ("", [only]) => Some(only),
         ("", _) => containers.iter().find(|container| container.essential),
@@ -42,10 +43,10 @@ fn choose(containers: &[ContainerView], named: &str) -> Result<String, String> {
     };
     match found {
         Some(container) if container.is_running => Ok(container.name.clone()),
-        Some(container) => Err(format!("container {} does not run", container.name)),
+        Some(container) => Err(StreamError::ContainerNotRunning(container.name.clone())),
         None => {
-            let names: Vec<&str> = containers.iter().map(|container| container.name.as_str()).collect();
-            Err(format!("the task has no container {named}: it has {}", names.join(", ")))
+            let known = containers.iter().map(|container| container.name.clone()).collect();
+            Err(StreamError::ContainerNotFound { name: named.to_owned(), known })
         }
     }
 }

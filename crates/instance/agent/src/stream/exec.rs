@@ -1,7 +1,8 @@
 //! A command in a container: input and signals one way, output and the exit code the other.
 
 use super::container::Running;
-use super::{Outcome, ToCaller};
+use super::error::StreamError;
+use super::frames::{Outcome, ToCaller};
 use crate::engine::Shared;
 use barque_proto::agent::v1::{ExecWanted, Output, StreamFrame, stream_frame::Frame};
 use barque_runtime::{ExecInput, ExecOutput, ExecSpec};
@@ -20,7 +21,7 @@ pub(super) async fn serve(
 ) -> Outcome {
     let container = Running::find(shared, &wanted.task, &wanted.container)?;
     if wanted.command.is_empty() {
-        return Err("no command was given".to_owned());
+        return Err(StreamError::EmptyCommand);
     }
     let spec = ExecSpec {
         command: wanted.command,
@@ -29,7 +30,7 @@ pub(super) async fn serve(
         rows: size(wanted.rows),
         ..ExecSpec::default()
     };
-    let session = shared.runtime.exec(&container.id(), spec).await.map_err(|error| error.to_string())?;
+    let session = shared.runtime.exec(&container.id(), spec).await?;
     // It dies with its container, and its exit code says so. Should it not, its session ends all the same.
     let outlived = async {
         container.until_ended().await;
@@ -40,7 +41,7 @@ pub(super) async fn serve(
         outcome = outputs(session.output, caller) => outcome,
         broken = inputs(input, session.input) => Err(broken),
         () = outlived => Err(container.has_ended()),
-        () = caller.gone() => Err("the caller has gone".to_owned()),
+        () = caller.gone() => Err(StreamError::CallerDisconnected),
     }
 }
 
@@ -52,11 +53,11 @@ async fn outputs(mut from_command: mpsc::Receiver<ExecOutput>, caller: &ToCaller
             ExecOutput::Exited { exit_code } => return Ok(exit_code),
         }
     }
-    Err("the command ended without an exit code".to_owned())
+    Err(StreamError::NoExitCode)
 }
 
 /// Passes input on until the caller breaks off: that is the only end it has.
-async fn inputs(input: &mut Streaming<StreamFrame>, to_command: mpsc::Sender<ExecInput>) -> String {
+async fn inputs(input: &mut Streaming<StreamFrame>, to_command: mpsc::Sender<ExecInput>) -> StreamError {
     loop {
         match input.message().await {
             Ok(Some(frame)) => pass(frame, &to_command).await,
@@ -65,7 +66,7 @@ async fn inputs(input: &mut Streaming<StreamFrame>, to_command: mpsc::Sender<Exe
                 drop(to_command);
                 return std::future::pending().await;
             }
-            Err(_) => return "the caller has gone".to_owned(),
+            Err(_) => return StreamError::CallerDisconnected,
         }
     }
 }
@@ -94,7 +95,7 @@ async fn pass(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>) {
     let _ = to_command.send(input).await;
 }
 
-async fn say(caller: &ToCaller, data: Vec<u8>, stderr: bool) -> Result<(), String> {
+async fn say(caller: &ToCaller, data: Vec<u8>, stderr: bool) -> Result<(), StreamError> {
     Ok(caller.send(Frame::Output(Output { data: data.into(), stderr })).await?)
 }
 

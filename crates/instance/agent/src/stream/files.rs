@@ -1,7 +1,8 @@
 //! Files of a container: looked at, sent out and taken in as archives.
 
 use super::container::Running;
-use super::{Outcome, ToCaller};
+use super::error::StreamError;
+use super::frames::{Outcome, ToCaller};
 use crate::engine::Shared;
 use barque_files::{Archive, BYTES_MAX, FileKind, FileStat, FilesError, Piece, archive};
 use barque_proto::agent::v1::file::Kind;
@@ -23,32 +24,30 @@ pub(super) async fn serve(
 ) -> Outcome {
     let container = Running::find(shared, &wanted.task, &wanted.container)?;
     let (id, path) = (container.id(), wanted.path.as_str());
-    let words = |error: FilesError| error.to_string();
+
     let work = async {
         match wanted.action() {
             Action::Look => {
-                if let Some(stat) = shared.runtime.stat_file(&id, path).await.map_err(words)? {
+                if let Some(stat) = shared.runtime.stat_file(&id, path).await? {
                     caller.send(Frame::File(file(stat))).await?;
                 }
                 Ok(0)
             }
-            Action::Read => send(shared.runtime.read_files(&id, path).await.map_err(words)?, caller).await,
+            Action::Read => send(shared.runtime.read_files(&id, path).await?, caller).await,
             Action::Write => {
                 let (pieces, archive) = mpsc::channel(archive::PIECES_MAX);
                 tokio::select! {
-                    written = shared.runtime.write_files(&id, path, archive) => written.map(|()| 0).map_err(words),
+                    written = shared.runtime.write_files(&id, path, archive) => written.map(|()| 0).map_err(StreamError::Files),
                     broken = take(input, pieces) => Err(broken),
                 }
             }
-            Action::Unspecified => {
-                Err("this agent does not know what is wanted: it is of an older release".to_owned())
-            }
+            Action::Unspecified => Err(StreamError::Unsupported),
         }
     };
     tokio::select! {
         outcome = work => outcome,
         () = container.until_ended() => Err(container.has_ended()),
-        () = caller.gone() => Err("the caller has gone".to_owned()),
+        () = caller.gone() => Err(StreamError::CallerDisconnected),
     }
 }
 
@@ -56,27 +55,27 @@ pub(super) async fn serve(
 async fn send(mut archive: Archive, caller: &ToCaller) -> Outcome {
     let mut left = BYTES_MAX;
     loop {
-        let piece = within_pause(archive.recv(), "the container's files were not read").await?;
-        let mut piece = piece.unwrap_or(Err(FilesError::BrokenOff)).map_err(|error| error.to_string())?;
+        let piece = within_pause(archive.recv(), "reading from the container").await?;
+        let mut piece = piece.unwrap_or(Err(FilesError::BrokenOff))?;
         if piece.is_empty() {
             return Ok(0);
         }
-        left = left.checked_sub(piece.len() as u64).ok_or_else(|| FilesError::TooLarge.to_string())?;
+        left = left.checked_sub(piece.len() as u64).ok_or(FilesError::TooLarge)?;
         while !piece.is_empty() {
             let data = piece.split_to(piece.len().min(archive::PIECE_BYTES));
             let output = Frame::Output(Output { data, stderr: false });
-            within_pause(caller.send(output), "nobody took the files").await??;
+            within_pause(caller.send(output), "sending to the caller").await??;
         }
     }
 }
 
 /// Passes an archive on until its end. Comes back only if it breaks off: what became of it says who unpacks it.
-async fn take(input: &mut Streaming<StreamFrame>, pieces: mpsc::Sender<Piece>) -> String {
+async fn take(input: &mut Streaming<StreamFrame>, pieces: mpsc::Sender<Piece>) -> StreamError {
     let mut left = BYTES_MAX;
     loop {
-        let frame = match within_pause(input.message(), "nothing came of the files").await {
+        let frame = match within_pause(input.message(), "receiving from the caller").await {
             Ok(Ok(Some(frame))) => frame.frame,
-            Ok(Ok(None) | Err(_)) => return FilesError::BrokenOff.to_string(),
+            Ok(Ok(None) | Err(_)) => return FilesError::BrokenOff.into(),
             Err(late) => return late,
         };
         let piece = match frame {
@@ -87,10 +86,10 @@ async fn take(input: &mut Streaming<StreamFrame>, pieces: mpsc::Sender<Piece>) -
         };
         let is_last = piece.is_empty();
         let Some(less) = left.checked_sub(piece.len() as u64) else {
-            return FilesError::TooLarge.to_string();
+            return FilesError::TooLarge.into();
         };
         left = less;
-        match within_pause(pieces.send(Ok(piece)), "the container's disk took nothing").await {
+        match within_pause(pieces.send(Ok(piece)), "writing to the container").await {
             // Whoever unpacks has given up and is about to say why; or has all.
             Ok(sent) if sent.is_err() || is_last => return std::future::pending().await,
             Ok(_) => {}
@@ -99,8 +98,8 @@ async fn take(input: &mut Streaming<StreamFrame>, pieces: mpsc::Sender<Piece>) -
     }
 }
 
-async fn within_pause<T>(wait: impl Future<Output = T>, what: &str) -> Result<T, String> {
-    let late = |_| format!("{what} for {} seconds: the copy was given up", PAUSE_MAX.as_secs());
+async fn within_pause<T>(wait: impl Future<Output = T>, operation: &'static str) -> Result<T, StreamError> {
+    let late = |_| StreamError::CopyTimeout { operation, seconds: PAUSE_MAX.as_secs() };
     tokio::time::timeout(PAUSE_MAX, wait).await.map_err(late)
 }
 

@@ -1,6 +1,7 @@
 //! Log lines of a task: those of all its containers in the order of time, then, if wanted, new ones as they come.
 
-use super::{Outcome, ToCaller, gone};
+use super::error::StreamError;
+use super::frames::{Outcome, ToCaller, gone};
 use crate::engine::{Shared, container_id};
 use barque_log_driver::Progress;
 use barque_model::TaskId;
@@ -25,13 +26,13 @@ pub(super) async fn serve(
     let reads = read(shared, wanted, caller);
     tokio::select! {
         outcome = reads => outcome,
-        () = gone(input) => Err("the caller has gone".to_owned()),
-        () = caller.gone() => Err("the caller has gone".to_owned()),
+        () = gone(input) => Err(StreamError::CallerDisconnected),
+        () = caller.gone() => Err(StreamError::CallerDisconnected),
     }
 }
 
 async fn read(shared: &Shared, wanted: LogsWanted, caller: &ToCaller) -> Outcome {
-    let task: TaskId = wanted.task.parse().map_err(|_| format!("{} is no task id", wanted.task))?;
+    let task: TaskId = wanted.task.parse().map_err(|_| StreamError::InvalidTaskId(wanted.task.clone()))?;
     let containers = containers(shared, task, &wanted.container)?;
     for note in notes(shared, task, &containers) {
         caller.send(note).await?;
@@ -46,7 +47,7 @@ async fn read(shared: &Shared, wanted: LogsWanted, caller: &ToCaller) -> Outcome
             Ok(lines) => heads.push(Head { name, line: None, lines }),
             // A container that never came to be has said nothing.
             Err(error) if error.kind == RuntimeErrorKind::NotFound => {}
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         }
     }
     for head in &mut heads {
@@ -73,14 +74,13 @@ struct Head {
     lines: mpsc::Receiver<LogLine>,
 }
 
-fn containers(shared: &Shared, task: TaskId, container: &str) -> Result<Vec<String>, String> {
-    let view =
-        shared.views.get(task).ok_or_else(|| format!("task {task} is not on this instance (any more)"))?;
+fn containers(shared: &Shared, task: TaskId, container: &str) -> Result<Vec<String>, StreamError> {
+    let view = shared.views.get(task).ok_or(StreamError::TaskNotFound(task))?;
     let names: Vec<String> = view.containers.iter().map(|container| container.name.clone()).collect();
     match container {
         "" => Ok(names),
         name if names.iter().any(|known| known == name) => Ok(vec![name.to_owned()]),
-        name => Err(format!("task {task} has no container {name}: it has {}", names.join(", "))),
+        name => Err(StreamError::ContainerNotFound { name: name.to_owned(), known: names }),
     }
 }
 
@@ -108,7 +108,7 @@ async fn follow(
                             // One that has not ended may come yet.
                             still.extend(Some(name).filter(|name| !shared.views.has_ended(task, name)));
                         }
-                        Err(error) => return Err(error.to_string()),
+                        Err(error) => return Err(error.into()),
                     }
                 }
                 waiting = still;

@@ -3,8 +3,10 @@
 //! reader leaves unread would fill the common window of a connection, and then neither heartbeats nor other streams came through.
 
 mod container;
+mod error;
 mod exec;
 mod files;
+mod frames;
 mod image;
 mod logs;
 pub(crate) mod machine;
@@ -12,15 +14,17 @@ mod port;
 mod pull;
 mod spool;
 
+use crate::checkpoint::StateLocation;
 use crate::cleanup::Cleaner;
-use crate::config::{AgentConfig, ImageLoader, StateLocation};
+use crate::config::{AgentConfig, ImageLoader};
 use crate::engine::Shared;
-use crate::session::SessionView;
-use barque_identity::Security;
+use crate::session_view::{SessionView, Way};
+use crate::stream::machine::MachineAccess;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::stream_open::Want;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame, StreamOpen, stream_frame::Frame};
-use machine::MachineAccess;
+use error::StreamError;
+use frames::{Gone, Outcome, ToCaller};
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +32,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::TaskTracker;
-use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
 /// Streams at a time, without logs and ports: people with terminals, not machines.
@@ -58,24 +61,6 @@ pub(crate) struct Streams {
     port_places: Arc<Semaphore>,
     tasks: TaskTracker,
 }
-
-/// The way to a master.
-#[derive(Debug, Clone)]
-pub(crate) struct Way {
-    pub(crate) security: Security,
-    pub(crate) endpoint: Endpoint,
-}
-
-/// Frames to the caller.
-#[derive(Clone)]
-struct ToCaller(mpsc::Sender<StreamFrame>);
-
-/// The caller has gone.
-#[derive(Debug)]
-struct Gone;
-
-/// How a stream ended well: with an exit code; or why it did not.
-type Outcome = Result<i32, String>;
 
 impl Streams {
     pub(crate) fn new(
@@ -144,11 +129,11 @@ impl Streams {
         let mut update = None;
         let outcome = match places.try_acquire() {
             Ok(_place) => self.serve(want, &mut input, &caller, &mut update).await,
-            Err(_) => Err(format!("this agent serves {max} streams of this kind already: end some first")),
+            Err(_) => Err(StreamError::TooManyStreams(max)),
         };
         let end = match outcome {
             Ok(exit_code) => StreamEnd { exit_code, error: String::new() },
-            Err(error) => StreamEnd { exit_code: -1, error },
+            Err(error) => StreamEnd { exit_code: -1, error: error.to_string() },
         };
         let through = async {
             // Who has gone needs no end.
@@ -183,18 +168,7 @@ impl Streams {
                 machine::update(&self.access, wanted, input, caller, update).await
             }
             Some(Want::ImagePull(wanted)) => pull::serve(&self.shared, wanted, input, caller).await,
-            None => Err("this agent does not know what is wanted: it is of an older release".to_owned()),
-        }
-    }
-}
-
-/// Waits until the caller breaks the stream off. That it has nothing to say is no reason to end.
-async fn gone(input: &mut Streaming<StreamFrame>) {
-    loop {
-        match input.message().await {
-            Ok(Some(_)) => {}
-            Ok(None) => return std::future::pending().await,
-            Err(_) => return,
+            None => Err(StreamError::Unsupported),
         }
     }
 }
@@ -207,18 +181,8 @@ fn spool(config: &AgentConfig) -> PathBuf {
     }
 }
 
-impl ToCaller {
-    async fn send(&self, frame: Frame) -> Result<(), Gone> {
-        self.0.send(StreamFrame { frame: Some(frame) }).await.map_err(|_| Gone)
-    }
-
-    async fn gone(&self) {
-        self.0.closed().await;
-    }
-}
-
-impl From<Gone> for String {
+impl From<Gone> for StreamError {
     fn from(_: Gone) -> Self {
-        "the caller has gone".to_owned()
+        Self::CallerDisconnected
     }
 }

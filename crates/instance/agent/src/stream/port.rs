@@ -1,7 +1,8 @@
 //! A connection to a port inside a container's network: bytes both ways, and an end for each.
 
 use super::container::Running;
-use super::{Outcome, ToCaller};
+use super::error::StreamError;
+use super::frames::{Outcome, ToCaller};
 use crate::engine::Shared;
 use barque_proto::agent::v1::{Connected, Output, OutputEnd, PortWanted, StreamFrame, stream_frame::Frame};
 use barque_runtime::PortStream;
@@ -21,12 +22,12 @@ pub(super) async fn serve(
     let container = Running::find(shared, &wanted.task, &wanted.container)?;
     let id = container.id();
     let port = u16::try_from(wanted.port).ok().filter(|port| *port > 0);
-    let port = port.ok_or_else(|| format!("{} is no port", wanted.port))?;
+    let port = port.ok_or(StreamError::InvalidPort(wanted.port))?;
     let connected = shared.runtime.connect(&id, port).await.map_err(|error| {
         if error.kind() == ErrorKind::ConnectionRefused {
-            return format!("nobody listens on port {port} in container {}", id.name);
+            return StreamError::PortClosed { port, container: id.name.clone() };
         }
-        format!("port {port} in container {} cannot be reached: {error}", id.name)
+        StreamError::PortUnreachable { port, container: id.name.clone(), source: error }
     })?;
     caller.send(Frame::Connected(Connected {})).await?;
     let (from_port, to_port) = tokio::io::split(connected);
@@ -34,15 +35,14 @@ pub(super) async fn serve(
     tokio::select! {
         ended = both => ended.map(|_| 0),
         () = container.until_ended() => Err(container.has_ended()),
-        () = caller.gone() => Err("the caller has gone".to_owned()),
+        () = caller.gone() => Err(StreamError::CallerDisconnected),
     }
 }
 
-async fn outputs(mut from_port: ReadHalf<PortStream>, caller: &ToCaller) -> Result<(), String> {
+async fn outputs(mut from_port: ReadHalf<PortStream>, caller: &ToCaller) -> Result<(), StreamError> {
     let mut buffer = vec![0; READ_BYTES];
     loop {
-        let count =
-            from_port.read(&mut buffer).await.map_err(|error| format!("the connection broke: {error}"))?;
+        let count = from_port.read(&mut buffer).await.map_err(StreamError::PortRead)?;
         if count == 0 {
             return Ok(caller.send(Frame::OutputEnd(OutputEnd {})).await?);
         }
@@ -54,7 +54,7 @@ async fn outputs(mut from_port: ReadHalf<PortStream>, caller: &ToCaller) -> Resu
 async fn inputs(
     input: &mut Streaming<StreamFrame>,
     mut to_port: WriteHalf<PortStream>,
-) -> Result<(), String> {
+) -> Result<(), StreamError> {
     loop {
         match input.message().await {
             Ok(Some(StreamFrame { frame: Some(Frame::Input(data)) })) => {
@@ -69,7 +69,7 @@ async fn inputs(
                 return Ok(());
             }
             Ok(Some(_)) => {}
-            Ok(None) | Err(_) => return Err("the caller has gone".to_owned()),
+            Ok(None) | Err(_) => return Err(StreamError::CallerDisconnected),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! An image that somebody wants here before a task does.
 
-use super::{Outcome, ToCaller, gone};
+use super::error::StreamError;
+use super::frames::{Outcome, ToCaller, gone};
 use crate::engine::Shared;
 use barque_proto::agent::v1::{ImageLoaded, ImagePullWanted, StreamFrame, stream_frame::Frame};
 use tonic::Streaming;
@@ -15,12 +16,11 @@ pub(super) async fn serve(
     let pull = async {
         let _turn = shared.pulls.turn(&reference).await;
         let credentials = shared.registry_users.of_image(&reference);
-        let pulled = shared.runtime.pull(&reference, shared.pull_behavior, credentials).await;
-        pulled.map_err(|error| error.to_string())
+        shared.runtime.pull(&reference, shared.pull_behavior, credentials).await
     };
     let image = tokio::select! {
         image = pull => image?,
-        () = gone(input) => return Err("the caller has gone".to_owned()),
+        () = gone(input) => return Err(StreamError::CallerDisconnected),
     };
     caller.send(Frame::ImageLoaded(ImageLoaded { reference, image_id: image.image_id })).await?;
     Ok(0)

@@ -1,5 +1,6 @@
 //! Files that come in over a stream.
 
+use super::error::StreamError;
 use barque_proto::agent::v1::{StreamFrame, stream_frame::Frame};
 use std::path::Path;
 use tempfile::TempPath;
@@ -12,22 +13,21 @@ pub(super) async fn receive(
     prefix: &str,
     suffix: &str,
     input: &mut Streaming<StreamFrame>,
-) -> Result<TempPath, String> {
-    let cannot_keep = |error: std::io::Error| format!("the file cannot be kept here: {error}");
+) -> Result<TempPath, StreamError> {
     let path = tempfile::Builder::new().prefix(prefix).suffix(suffix).tempfile_in(directory);
-    let path = path.map_err(cannot_keep)?.into_temp_path();
-    let mut file = tokio::fs::File::create(&path).await.map_err(cannot_keep)?;
+    let path = path.map_err(StreamError::Spool)?.into_temp_path();
+    let mut file = tokio::fs::File::create(&path).await.map_err(StreamError::Spool)?;
     loop {
         match input.message().await {
             Ok(Some(StreamFrame { frame: Some(Frame::Input(data)) })) => {
-                file.write_all(&data).await.map_err(cannot_keep)?;
+                file.write_all(&data).await.map_err(StreamError::Spool)?;
             }
             Ok(Some(StreamFrame { frame: Some(Frame::InputEnd(_)) })) => break,
             Ok(Some(_)) => {}
-            Ok(None) => return Err("the file ended before its end".to_owned()),
-            Err(status) => return Err(format!("the file broke off: {}", status.message())),
+            Ok(None) => return Err(StreamError::UploadTruncated),
+            Err(status) => return Err(StreamError::Upload(status)),
         }
     }
-    file.flush().await.map_err(cannot_keep)?;
+    file.flush().await.map_err(StreamError::Spool)?;
     Ok(path)
 }

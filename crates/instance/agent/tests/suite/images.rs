@@ -45,8 +45,7 @@ async fn a_secret_that_is_not_here_is_the_reason_of_the_container() {
     bench.control.assign(with_containers(TASK, vec![container("app", "r.example/app:1", "registry")]));
     bench.stopped(TASK).await;
     let report = bench.control.look(|state| state.report(TASK).cloned()).expect("a report");
-    let reason =
-        "CannotPullContainerError: unable to pull secrets: there is no registry on this container instance";
+    let reason = "CannotPullContainerError: unable to pull secrets: secret registry was not found on this container instance";
     assert_eq!(report.containers[0].reason, reason);
 }
 

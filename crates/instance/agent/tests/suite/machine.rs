@@ -2,6 +2,7 @@
 
 use crate::fixture::{Bench, assignment};
 use crate::streams::{all, text};
+use barque_agent::ProviderError;
 use barque_agent::{Candidate, OperatorPolicy, Program};
 use barque_model::TaskId;
 use barque_proto::agent::v1::machine_command::Action;
@@ -53,7 +54,7 @@ async fn commands_are_refused_until_the_owner_lets_them() {
     bench.control.until("a session", |state| state.heartbeats > 0).await;
     let (from, _to) = bench.control.open(wanted(shell("echo no"))).await;
     let (frames, end) = all(from).await;
-    assert!(frames.is_empty() && end.error.contains("`commands = true` below `[operators]`"), "{end:?}");
+    assert!(frames.is_empty() && end.error.contains("`commands = true` under `[operators]`"), "{end:?}");
     let (from, _to) = bench.control.open(Want::AgentUpdate(AgentUpdateWanted::default())).await;
     assert!(all(from).await.1.error.contains("`updates = true`"));
 }
@@ -75,7 +76,7 @@ async fn a_command_has_its_input_and_gives_its_output_and_code() {
     assert!(said.contains("/bin") && said.ends_with("::\n"), "{said}");
     let missing = MachineCommand { command: vec!["/no/such/program".into()], ..shell("") };
     let (from, _to) = bench.control.open(wanted(missing)).await;
-    assert!(all(from).await.1.error.contains("cannot run /no/such/program"));
+    assert!(all(from).await.1.error.contains("failed to run /no/such/program"));
 }
 
 #[tokio::test]
@@ -87,7 +88,7 @@ async fn a_command_ends_with_all_that_it_has_started() {
     let command = MachineCommand { time_limit_s: 5, ..shell("sleep 1000 & echo $!; wait") };
     let (from, _to) = bench.control.open(wanted(command)).await;
     let (frames, end) = all(from).await;
-    assert!(end.error.contains("killed after 5 s"), "{end:?}");
+    assert!(end.error.contains("time limit of 5 s"), "{end:?}");
     gone(text(&frames).trim()).await;
 
     // It is done, and leaves something behind that holds its output.
@@ -143,8 +144,8 @@ impl Program for Pretender {
         self.dir.path()
     }
 
-    async fn examine(&self, file: &Path) -> Result<Candidate, String> {
-        let version = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
+    async fn examine(&self, file: &Path) -> Result<Candidate, ProviderError> {
+        let version = std::fs::read_to_string(file)?;
         Ok(Candidate { is_same: version == "1", version })
     }
 

@@ -1,6 +1,7 @@
 //! Logs, commands in containers and images, over attached streams.
 
 use crate::fixture::{Bench, assignment, with_containers};
+use barque_agent::ProviderError;
 use barque_agent::{ImageLoader, LoadedImage};
 use barque_model::{ContainerDefinition, TaskId};
 use barque_proto::agent::v1::file::Kind;
@@ -84,7 +85,7 @@ async fn the_logs_of_all_containers_come_merged() {
         bench.control.open(Want::Logs(LogsWanted { container: "two".into(), ..wanted.clone() })).await;
     assert_eq!(text(&all(from).await.0), "two: you\n");
     let (from, _to) = bench.control.open(Want::Logs(LogsWanted { container: "none".into(), ..wanted })).await;
-    assert!(all(from).await.1.error.contains("has no container none: it has app, one, two"));
+    assert!(all(from).await.1.error.contains("has no container none; its containers are: app, one, two"));
 }
 
 #[tokio::test]
@@ -125,7 +126,7 @@ async fn a_command_gets_input_and_gives_output_and_its_code() {
         .control
         .open(Want::Exec(ExecWanted { task: TaskId(9).to_string(), ..ExecWanted::default() }))
         .await;
-    assert!(all(from).await.1.error.contains("is not on this instance"));
+    assert!(all(from).await.1.error.contains("was not found on this instance"));
 }
 
 #[derive(Debug)]
@@ -133,8 +134,8 @@ struct Weigher;
 
 #[async_trait::async_trait]
 impl ImageLoader for Weigher {
-    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, String> {
-        let size = std::fs::metadata(archive).map_err(|error| error.to_string())?.len();
+    async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
+        let size = std::fs::metadata(archive)?.len();
         Ok(vec![LoadedImage { reference: format!("weighs:{size}"), image_id: "sha256:1".into() }])
     }
 }
@@ -230,12 +231,12 @@ async fn a_port_speaks_until_its_container_ends() {
     assert_eq!(all(from).await, (vec![Frame::OutputEnd(OutputEnd {})], StreamEnd::default()));
 
     let (from, _to) = bench.control.open(port(81)).await;
-    assert_eq!(all(from).await.1.error, "nobody listens on port 81 in container app");
+    assert_eq!(all(from).await.1.error, "no process is listening on port 81 in container app");
 
     let (mut from, _to) = bench.control.open(port(80)).await;
     assert_eq!(next(&mut from).await, Frame::Connected(Connected {}));
     bench.control.assign(crate::fixture::stop(serves));
-    assert!(all(from).await.1.error.ends_with("has ended"));
+    assert!(all(from).await.1.error.ends_with("has exited"));
 }
 
 #[tokio::test]

@@ -3,19 +3,20 @@
 #[path = "../../../replica/tests/fixture/mod.rs"]
 mod fixture;
 
+use barque_controller::ProviderError;
 use barque_controller::{AlarmSource, Controller, Headless, Hearsay, Retention, Traffic};
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
     DeploymentStrategy, DesiredStatus, HealthStatus, InstanceId, LaunchType, Rollout, RolloutChange,
-    SchedulingStrategy, ServiceDeploymentStatus, ServiceStatus, TaskDefinitionId, TaskId, TaskStatus,
-    Timestamp,
+    SchedulingStrategy, ServiceDeploymentStatus, ServiceStatus, TaskDefinitionId, TaskId, TaskReport,
+    TaskStatus, Timestamp,
 };
 use barque_reconcile::TrafficShift;
 use barque_replica::Replica;
 use barque_state::Command;
 use barque_state::command::{
-    CreateService, DeleteService, DeregisterInstance, ReportTasks, ServiceChanges, TaskReport, UpdateService,
+    CreateService, DeleteService, DeregisterInstance, ReportTasks, ServiceChanges, UpdateService,
 };
 use fixture::{Masters, PATIENCE, accept, create_cluster, define, name, register_instance, spec, until};
 use futures::future::BoxFuture;
@@ -267,7 +268,7 @@ struct Balancer {
 }
 
 impl Traffic for Balancer {
-    fn direct<'a>(&'a self, shift: &'a TrafficShift) -> BoxFuture<'a, Result<(), String>> {
+    fn direct<'a>(&'a self, shift: &'a TrafficShift) -> BoxFuture<'a, Result<(), ProviderError>> {
         let percent = shift.production.thousandths() / 1000;
         let is_ready = percent == 0 || self.is_open.load(Ordering::SeqCst);
         if is_ready {
@@ -275,7 +276,7 @@ impl Traffic for Balancer {
         } else {
             self.has_refused.store(true, Ordering::SeqCst);
         }
-        Box::pin(std::future::ready(if is_ready { Ok(()) } else { Err("not now".to_owned()) }))
+        Box::pin(std::future::ready(if is_ready { Ok(()) } else { Err("not now".into()) }))
     }
 }
 
@@ -314,7 +315,7 @@ struct Panel {
 }
 
 impl AlarmSource for Panel {
-    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, String>> {
+    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
         let state = if self.is_on.load(Ordering::SeqCst) { AlarmState::Alarm } else { AlarmState::Ok };
         let alarm = |name: &String| {
             let (name, reason) = (name.clone(), "5 of 5 datapoints".to_owned());
@@ -369,8 +370,8 @@ async fn a_service_with_the_largest_tags_starts() {
 struct Unreachable;
 
 impl Traffic for Unreachable {
-    fn direct<'a>(&'a self, _: &'a TrafficShift) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async { Err("connection refused".to_owned()) })
+    fn direct<'a>(&'a self, _: &'a TrafficShift) -> BoxFuture<'a, Result<(), ProviderError>> {
+        Box::pin(async { Err("connection refused".into()) })
     }
 }
 

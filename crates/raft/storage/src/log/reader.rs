@@ -166,7 +166,7 @@ fn read_engine<F: FileSystem>(
     records.into_iter().map(|record| record::decode(record, sealer).map_err(invalid)).collect()
 }
 
-fn invalid(reason: String) -> io::Error {
+fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 

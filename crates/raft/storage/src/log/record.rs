@@ -6,11 +6,24 @@
 use crate::types::{DirectoryIdentity, Entry, LogId, Vote};
 use crate::wire;
 use barque_proto::raft::v1 as proto;
-use barque_seal::{OVERHEAD_BYTES, Sealer};
+use barque_seal::{OVERHEAD_BYTES, SealError, Sealer};
 use bytes::Bytes;
 use prost::Message as _;
 use protobuf::well_known_types::BytesValue;
 use raft_engine::{LogBatch, MessageExt};
+
+/// A stored record cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RecordError {
+    #[error("the {0} record is too short")]
+    Truncated(&'static str),
+    #[error(transparent)]
+    Seal(#[from] SealError),
+    #[error(transparent)]
+    Protobuf(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Malformed(#[from] wire::Malformed),
+}
 
 /// The engine can hold many Raft groups; Barque has one.
 pub(super) const REGION: u64 = 1;
@@ -53,15 +66,15 @@ pub(super) fn encode(entry: &Entry, sealer: &Sealer) -> BytesValue {
 }
 
 /// Decodes an entry; says what does not fit.
-pub(super) fn decode(record: BytesValue, sealer: &Sealer) -> Result<Entry, String> {
+pub(super) fn decode(record: BytesValue, sealer: &Sealer) -> Result<Entry, RecordError> {
     let mut value = record.value;
     let Some((index, sealed)) = value.split_first_chunk_mut::<INDEX_BYTES>() else {
-        return Err("a log record is too short".to_owned());
+        return Err(RecordError::Truncated("log"));
     };
-    let text = sealer.open(sealed, index).map_err(|error| error.to_string())?;
+    let text = sealer.open(sealed, index)?;
     let bytes = Bytes::from(value).slice(INDEX_BYTES + text.start..INDEX_BYTES + text.end);
-    let message = proto::LogEntry::decode(bytes).map_err(|error| error.to_string())?;
-    wire::read_entry(message).map_err(|error| error.to_string())
+    let message = proto::LogEntry::decode(bytes)?;
+    Ok(wire::read_entry(message)?)
 }
 
 /// Adds a key with a vote to a batch.
@@ -75,15 +88,15 @@ pub(super) fn put_log_id(batch: &mut LogBatch, key: &[u8], id: &LogId) -> raft_e
 }
 
 /// Decodes a vote.
-pub(super) fn read_vote(bytes: &[u8]) -> Result<Vote, String> {
-    let message = proto::HardVote::decode(bytes).map_err(|error| error.to_string())?;
-    wire::read_vote(Some(message)).map_err(|error| error.to_string())
+pub(super) fn read_vote(bytes: &[u8]) -> Result<Vote, RecordError> {
+    let message = proto::HardVote::decode(bytes)?;
+    Ok(wire::read_vote(Some(message))?)
 }
 
 /// Decodes a log id.
-pub(super) fn read_log_id(bytes: &[u8]) -> Result<LogId, String> {
-    let message = proto::LogId::decode(bytes).map_err(|error| error.to_string())?;
-    wire::read_log_id(message).map_err(|error| error.to_string())
+pub(super) fn read_log_id(bytes: &[u8]) -> Result<LogId, RecordError> {
+    let message = proto::LogId::decode(bytes)?;
+    Ok(wire::read_log_id(message)?)
 }
 
 /// Adds the identity of the directory to a batch.
@@ -93,9 +106,9 @@ pub(super) fn put_identity(batch: &mut LogBatch, identity: DirectoryIdentity) ->
 }
 
 /// Decodes the identity of the directory.
-pub(super) fn read_identity(bytes: &[u8]) -> Result<DirectoryIdentity, String> {
+pub(super) fn read_identity(bytes: &[u8]) -> Result<DirectoryIdentity, RecordError> {
     let Some((id, [is_established, ..])) = bytes.split_first_chunk::<8>() else {
-        return Err("the identity record is too short".to_owned());
+        return Err(RecordError::Truncated("identity"));
     };
     Ok(DirectoryIdentity { id: u64::from_le_bytes(*id), is_established: *is_established != 0 })
 }

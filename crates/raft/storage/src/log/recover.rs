@@ -1,6 +1,6 @@
 //! Opens the log: checks its files, lets the engine read them, and reads every entry once.
 
-use super::record::{self, COMMITTED, IDENTITY, PURGED, REGION, VOID_FROM, VOTE};
+use super::record::{self, COMMITTED, IDENTITY, PURGED, REGION, RecordError, VOID_FROM, VOTE};
 use super::scan;
 use super::tail::{self, Tail};
 use super::writer::panic_text;
@@ -13,6 +13,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// An inconsistency found in the log during recovery.
+#[derive(Debug, thiserror::Error)]
+enum Corruption {
+    #[error("entries {first} to {last} are missing")]
+    Gap { first: u64, last: u64 },
+    #[error("entry {index}: {source}")]
+    Read { index: u64, source: raft_engine::Error },
+    #[error("entry {index}: {source}")]
+    Decode { index: u64, source: RecordError },
+    #[error("expected entry {expected}, found entry {found}")]
+    OutOfOrder { expected: u64, found: u64 },
+}
 
 /// Small files, so that purging gives space back soon.
 const FILE_BYTES: u64 = 32 << 20;
@@ -44,7 +57,8 @@ fn recover<F: FileSystem>(
 ) -> Result<(Engine<F>, Tail), OpenError> {
     scan::verify(file_system.as_ref(), dir)?;
     let engine = open_engine(dir, file_system)?;
-    let corrupt = |reason: String| OpenError::Corrupt { file: dir.to_owned(), offset: 0, reason };
+    let corrupt_log = |reason: String| OpenError::Corrupt { file: dir.to_owned(), offset: 0, reason };
+    let corrupt = |error: RecordError| corrupt_log(error.to_string());
     let log_id = |key: &[u8]| -> Result<Option<LogId>, OpenError> {
         let bytes = engine.get(REGION, key);
         bytes.map(|bytes| record::read_log_id(&bytes)).transpose().map_err(corrupt)
@@ -56,9 +70,10 @@ fn recover<F: FileSystem>(
         bytes
             .first_chunk::<8>()
             .map(|bytes| u64::from_le_bytes(*bytes))
-            .ok_or_else(|| corrupt("void_from".to_owned()))
+            .ok_or_else(|| corrupt(RecordError::Truncated("void_from")))
     })?;
-    let last = check_entries(&engine, sealer, purged.as_ref(), void_from).map_err(corrupt)?;
+    let last = check_entries(&engine, sealer, purged.as_ref(), void_from)
+        .map_err(|error| corrupt_log(error.to_string()))?;
     let start = engine.first_index(REGION).unwrap_or(0).max(tail::end(purged.as_ref()));
     // Earlier releases could store a committed index ahead of the log. It is only a hint, so fall back to one that is certain: the
     // last entry is not, because the missing range may have been a snapshot that supersedes it.
@@ -103,25 +118,26 @@ fn check_entries<F: FileSystem>(
     sealer: &Sealer,
     purged: Option<&LogId>,
     void_from: u64,
-) -> Result<Option<LogId>, String> {
+) -> Result<Option<LogId>, Corruption> {
     let (Some(first), Some(last)) = (engine.first_index(REGION), engine.last_index(REGION)) else {
         return Ok(None);
     };
     let end = void_from.min(last + 1);
     let mut next = first.max(tail::end(purged));
     if purged.is_some() && next < end && first > tail::end(purged) {
-        return Err(format!("entries {} to {} are missing", tail::end(purged), first - 1));
+        return Err(Corruption::Gap { first: tail::end(purged), last: first - 1 });
     }
     let mut found = None;
     while next < end {
         let mut records = Vec::new();
         engine
             .fetch_entries_to::<record::Record>(REGION, next, end, Some(CHECK_BYTES), &mut records)
-            .map_err(|error| format!("entry {next}: {error}"))?;
+            .map_err(|source| Corruption::Read { index: next, source })?;
         for record in records {
-            let entry = record::decode(record, sealer).map_err(|reason| format!("entry {next}: {reason}"))?;
+            let entry = record::decode(record, sealer)
+                .map_err(|source| Corruption::Decode { index: next, source })?;
             if entry.log_id.index != next {
-                return Err(format!("entry {} stands where entry {next} belongs", entry.log_id.index));
+                return Err(Corruption::OutOfOrder { expected: next, found: entry.log_id.index });
             }
             found = Some(entry.log_id);
             next += 1;

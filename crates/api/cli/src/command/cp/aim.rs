@@ -5,6 +5,17 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+/// The destination of a copy does not fit its source.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DestinationError {
+    #[error("cannot overwrite file {0} with a directory")]
+    IsFile(PathBuf),
+    #[error("{0} is not a directory")]
+    NotADirectory(PathBuf),
+    #[error("directory {0} does not exist; create it first")]
+    NoSuchDirectory(PathBuf),
+}
+
 /// What is to be copied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Source {
@@ -23,21 +34,24 @@ impl Source {
 }
 
 /// The directory that it comes into, and under which name. `there` is what stands at `to`: whether it is a directory.
-pub(super) fn aim(source: &Source, to: &Path, there: Option<bool>) -> Result<(PathBuf, Top), String> {
-    let shown = to.display();
+pub(super) fn aim(
+    source: &Source,
+    to: &Path,
+    there: Option<bool>,
+) -> Result<(PathBuf, Top), DestinationError> {
     let wants_directory = to.as_os_str().as_bytes().ends_with(b"/");
     match there {
         Some(true) => return Ok((to.into(), source.name.clone().map_or(Top::Dropped, Top::Called))),
         Some(false) if source.is_directory => {
-            return Err(format!("{shown} is a file: a directory does not take its place"));
+            return Err(DestinationError::IsFile(to.into()));
         }
-        Some(false) if wants_directory => return Err(format!("{shown} is no directory")),
+        Some(false) if wants_directory => return Err(DestinationError::NotADirectory(to.into())),
         None if wants_directory && !source.is_directory => {
-            return Err(format!("{shown} is not there: make the directory first"));
+            return Err(DestinationError::NoSuchDirectory(to.into()));
         }
         Some(false) | None => {}
     }
-    let name = to.file_name().ok_or_else(|| format!("{shown} is not there"))?;
+    let name = to.file_name().ok_or_else(|| DestinationError::NoSuchDirectory(to.into()))?;
     let directory = to.parent().filter(|parent| !parent.as_os_str().is_empty());
     Ok((directory.unwrap_or(Path::new(".")).into(), Top::Called(name.into())))
 }
@@ -78,8 +92,8 @@ mod tests {
             "/x/to/",
             expect![[r#"
             dir: /x/to/f
-            file: no, /x/to/ is no directory
-            nothing: no, /x/to/ is not there: make the directory first"#]],
+            file: no, /x/to/ is not a directory
+            nothing: no, directory /x/to/ does not exist; create it first"#]],
         );
     }
 
@@ -91,7 +105,7 @@ mod tests {
             "/x/to",
             expect![[r#"
             dir: /x/to/d
-            file: no, /x/to is a file: a directory does not take its place
+            file: no, cannot overwrite file /x/to with a directory
             nothing: /x/to"#]],
         );
         check(
@@ -100,7 +114,7 @@ mod tests {
             "to/",
             expect![[r#"
             dir: to/d
-            file: no, to/ is a file: a directory does not take its place
+            file: no, cannot overwrite file to/ with a directory
             nothing: ./to"#]],
         );
     }
@@ -113,7 +127,7 @@ mod tests {
             "/x/to",
             expect![[r#"
             dir: what is below, into /x/to
-            file: no, /x/to is a file: a directory does not take its place
+            file: no, cannot overwrite file /x/to with a directory
             nothing: /x/to"#]],
         );
         check(
@@ -122,8 +136,8 @@ mod tests {
             ".",
             expect![[r#"
             dir: what is below, into .
-            file: no, . is a file: a directory does not take its place
-            nothing: no, . is not there"#]],
+            file: no, cannot overwrite file . with a directory
+            nothing: no, directory . does not exist; create it first"#]],
         );
     }
 }

@@ -30,7 +30,7 @@ impl Remote {
         // Its name is the one that was asked for, wherever it leads.
         let source = Source::new(Path::new(&self.inside.path), is_directory);
         let there = to.metadata().ok().map(|found| found.is_dir());
-        let (directory, top) = aim(&source, to, there).map_err(Error::Input)?;
+        let (directory, top) = aim(&source, to, there).map_err(|error| Error::Input(error.to_string()))?;
         let directory = std::env::current_dir()?.join(directory);
         let mut files = self.read(&path).await?;
         let (pieces, archive) = mpsc::channel(archive::PIECES_MAX);

@@ -1,5 +1,6 @@
 //! The two ends of a copy.
 
+use crate::argument::ArgumentError;
 use crate::container::{ARN, ContainerName};
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -27,10 +28,10 @@ pub(super) struct Inside {
 }
 
 impl FromStr for Place {
-    type Err = String;
+    type Err = ArgumentError;
 
     /// As docker's `cp`: what begins with `.` or `/` is here, whatever follows.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ArgumentError> {
         if text == "-" {
             return Ok(Self::Stream);
         }
@@ -39,7 +40,7 @@ impl FromStr for Place {
             Some((at, _)) if !text.starts_with(['.', '/']) => {
                 let (name, path) = (text[..at].parse()?, &text[at + 1..]);
                 if path.is_empty() {
-                    return Err(format!("'{text}' says no path: {text}/ is the root of the container"));
+                    return Err(ArgumentError::MissingPath(text.to_owned()));
                 }
                 Ok(Self::Inside(Inside { name, path: path.into() }))
             }

@@ -27,7 +27,8 @@ impl Remote {
         let path = path.map_err(unreadable)?;
         let (to, there) = self.follow(&self.inside.path.clone()).await?;
         let there = there.map(|file| file.kind() == Kind::Directory);
-        let (directory, top) = aim(&source, Path::new(&to), there).map_err(Error::Input)?;
+        let (directory, top) =
+            aim(&source, Path::new(&to), there).map_err(|error| Error::Input(error.to_string()))?;
         self.send(&directory, pack(super::download::root()?, path, top, owners)).await
     }
 

@@ -19,6 +19,22 @@ use std::process::ExitCode;
 use std::time::Instant;
 use tonic::transport::Channel;
 
+/// A command returned no exit code on an instance.
+#[derive(Debug, thiserror::Error)]
+enum RunError {
+    #[error("the agent is not connected")]
+    Disconnected,
+    #[error("{}", .0.message())]
+    Rpc(#[from] tonic::Status),
+    #[error(transparent)]
+    Output(#[from] std::io::Error),
+    /// The error that the agent reported.
+    #[error("{0}")]
+    Agent(String),
+    #[error("the connection closed before the command finished")]
+    ConnectionClosed,
+}
+
 /// Instances at a time: enough for a fleet, and what they say can still be read.
 const PARALLEL: u16 = 16;
 
@@ -128,10 +144,8 @@ impl Run {
             _ => Ok(Sink::lines(format!("{name:width$} | "))),
         };
         let (ended, sink) = match sink {
-            Err(error) => (Err(error), Sink::kept()),
-            Ok(_) if !selection::is_connected(view) => {
-                (Err("its agent is not connected".into()), Sink::kept())
-            }
+            Err(error) => (Err(error.into()), Sink::kept()),
+            Ok(_) if !selection::is_connected(view) => (Err(RunError::Disconnected), Sink::kept()),
             Ok(mut sink) => {
                 let request = RunCommandRequest {
                     cluster: self.selection.cluster.clone(),
@@ -144,24 +158,23 @@ impl Run {
         let (stdout, stderr) = sink.finish();
         let (exit_code, error) = match ended {
             Ok(code) => (Some(code), String::new()),
-            Err(error) => (None, error),
+            Err(error) => (None, error.to_string()),
         };
         Done { instance, name, exit_code, error, seconds: begun.elapsed().as_secs_f32(), stdout, stderr }
     }
 }
 
 /// Runs it on one instance; its exit code, or why it has none.
-async fn follow(channel: Channel, request: RunCommandRequest, sink: &mut Sink) -> Result<i32, String> {
-    let said = |status: tonic::Status| status.message().to_owned();
-    let mut answers = MachinesClient::new(channel).run_command(request).await.map_err(said)?.into_inner();
+async fn follow(channel: Channel, request: RunCommandRequest, sink: &mut Sink) -> Result<i32, RunError> {
+    let mut answers = MachinesClient::new(channel).run_command(request).await?.into_inner();
     loop {
-        match answers.message().await.map_err(said)?.and_then(|answer| answer.message) {
+        match answers.message().await?.and_then(|answer| answer.message) {
             Some(Message::Output(output)) => {
-                sink.take(&output.data, output.stderr).map_err(|error| error.to_string())?;
+                sink.take(&output.data, output.stderr)?;
             }
             Some(Message::End(end)) if end.error.is_empty() => return Ok(end.exit_code),
-            Some(Message::End(end)) => return Err(end.error),
-            None => return Err("the connection ended before the command".into()),
+            Some(Message::End(end)) => return Err(RunError::Agent(end.error)),
+            None => return Err(RunError::ConnectionClosed),
         }
     }
 }

@@ -30,14 +30,15 @@ impl Sink {
     }
 
     /// An archive in `dir` that is called after the machine.
-    pub(super) fn file(dir: &Path, name: &str, id: &str) -> Result<Self, String> {
+    pub(super) fn file(dir: &Path, name: &str, id: &str) -> io::Result<Self> {
         // The name is the machine's own word.
         let plain =
             |letter: char| if letter.is_ascii_alphanumeric() || ".-".contains(letter) { letter } else { '_' };
         let name: String = name.chars().map(plain).collect();
         let path = dir.join(format!("{name}-{}.tar.gz", crate::output::short(id)));
-        let file =
-            File::create(&path).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        let file = File::create(&path).map_err(|error| {
+            io::Error::new(error.kind(), format!("failed to create {}: {error}", path.display()))
+        })?;
         Ok(Self::File { file, path })
     }
 

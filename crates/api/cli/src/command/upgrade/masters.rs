@@ -89,7 +89,7 @@ impl Masters {
             Ok(match self.look().await {
                 Ok(seen) => match seen.check() {
                     Ok(()) => Progress::Reached(seen),
-                    Err(why) => Progress::NotYet(why),
+                    Err(error) => Progress::NotYet(error.to_string()),
                 },
                 Err(error) => Progress::NotYet(error.to_string()),
             })
@@ -165,5 +165,5 @@ fn is_back(seen: &Seen, name: &str, program: &Program, update: Option<&str>) -> 
     if !master.runs(program) {
         return not_yet(format!("{name} still is of release {}", master.version()));
     }
-    seen.check().map_or_else(not_yet, |()| Ok(Progress::Reached(())))
+    seen.check().map_or_else(|error| not_yet(error.to_string()), |()| Ok(Progress::Reached(())))
 }

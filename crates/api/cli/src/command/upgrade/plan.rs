@@ -1,7 +1,21 @@
 //! Which masters change their program, in which order, and what speaks against it. Pure.
 
 use super::program::Program;
+use barque_model_codec::UpgradeError;
 use barque_proto::control::v1::Release;
+
+/// An upgrade cannot proceed safely.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PlanError {
+    #[error(transparent)]
+    Incompatible(#[from] UpgradeError),
+    #[error("master {name} not found; the masters are: {}", known.join(", "))]
+    UnknownMaster { name: String, known: Vec<String> },
+    #[error("master {0} is unreachable; start it, or remove it with `barque master rm {0}`")]
+    Unreachable(String),
+    #[error("master {name} is {entries} entries behind; wait until it has caught up")]
+    Lagging { name: String, entries: u64 },
+}
 
 /// A master that lacks more entries than this is behind. While it is written to, the last ones are always on their way.
 const ENTRIES_BEHIND_MAX: u64 = 1000;
@@ -46,16 +60,14 @@ impl Seen {
     }
 
     /// Why no master may be taken away now, if that is so.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), PlanError> {
         for Master { name, is_reachable, matched_index, release, .. } in &self.masters {
             if !is_reachable || release.is_none() {
-                return Err(format!(
-                    "{name} does not answer: start it first, or take it out with `barque master rm {name}`"
-                ));
+                return Err(PlanError::Unreachable(name.clone()));
             }
             let behind = self.last_log_index.saturating_sub(*matched_index);
             if *name != self.leader && behind > ENTRIES_BEHIND_MAX {
-                return Err(format!("{name} is {behind} entries behind: wait until it has caught up"));
+                return Err(PlanError::Lagging { name: name.clone(), entries: behind });
             }
         }
         Ok(())
@@ -63,11 +75,11 @@ impl Seen {
 }
 
 /// The masters that are to change to the program, in their order; of all, or of those that are named.
-pub(super) fn steps(seen: &Seen, program: &Program, only: &[String]) -> Result<Vec<String>, String> {
+pub(super) fn steps(seen: &Seen, program: &Program, only: &[String]) -> Result<Vec<String>, PlanError> {
     program.release.check_upgrade(seen.level)?;
     if let Some(unknown) = only.iter().find(|name| seen.master(name).is_none()) {
-        let names: Vec<&str> = seen.masters.iter().map(|master| master.name.as_str()).collect();
-        return Err(format!("there is no master {unknown}; the masters are: {}", names.join(", ")));
+        let known = seen.masters.iter().map(|master| master.name.clone()).collect();
+        return Err(PlanError::UnknownMaster { name: unknown.clone(), known });
     }
     seen.check()?;
     let is_meant = |master: &&Master| only.is_empty() || only.contains(&master.name);

@@ -78,10 +78,10 @@ fn links_sockets_and_denied_paths_are_refused() {
         ("/srv/../etc", "there is a \"..\" in it"),
         ("data/new", ""),
         ("real/agent/oci/tasks", "/agent is denied"),
-        ("real", "/agent lies in it"),
-        ("links", "/agent lies in it"),
+        ("real", "/agent is inside it"),
+        ("links", "/agent is inside it"),
         ("link/passwd", "(which is /etc/passwd): /etc is denied"),
-        ("dangling", "cannot look at"),
+        ("dangling", "failed to resolve"),
         ("daemon.sock", "daemon.sock is denied"),
     ];
     check(&policy, &root, WRITABLE, &expected);
@@ -100,10 +100,10 @@ async fn data_directories_of_other_processes_are_recognized() {
     fs::create_dir_all(root.join("c/master/raft")).unwrap();
     fs::write(root.join("c/master/raft/node.json"), "{}").unwrap();
     let expected = [
-        ("a", "/agent lies in it"),
+        ("a", "/agent is inside it"),
         ("a/b/agent/oci", "/agent is denied"),
         ("a/b/other", ""),
-        ("c", "/master lies in it"),
+        ("c", "/master is inside it"),
         ("c/master/raft/log", "/master is denied"),
     ];
     check(&TaskPolicy::default(), &root, READ_ONLY, &expected);

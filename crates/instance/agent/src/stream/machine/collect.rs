@@ -1,8 +1,10 @@
 //! What an agent has logged and how it, its tasks and its machine are, as one archive.
 
-use super::{MachineAccess, OUTPUT_BYTES_MAX, Outcome, ToCaller, say};
+use super::access::{MachineAccess, OUTPUT_BYTES_MAX, say};
 use crate::engine::Shared;
-use crate::introspection;
+use crate::stream::error::StreamError;
+use crate::stream::frames::{Outcome, ToCaller};
+use crate::{introspection, naming};
 use barque_runtime::ObservedContainer;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -14,12 +16,14 @@ pub(super) async fn serve(shared: &Shared, access: &MachineAccess, caller: &ToCa
         Some(program) => program.report().await,
         None => Vec::new(),
     };
-    let state = serde_json::to_vec_pretty(&state(shared, access).await).map_err(|error| error.to_string())?;
+    let state = serde_json::to_vec_pretty(&state(shared, access).await)
+        .map_err(|error| StreamError::Archive(error.into()))?;
     files.push(("state.json".to_owned(), state));
     // Some megabytes of logs are work for a processor.
-    let packed =
-        tokio::task::spawn_blocking(move || pack(&files)).await.map_err(|error| error.to_string())?;
-    let archive = packed.map_err(|error| format!("the archive cannot be made: {error}"))?;
+    let packed = tokio::task::spawn_blocking(move || pack(&files))
+        .await
+        .map_err(|error| StreamError::Archive(error.into()))?;
+    let archive = packed.map_err(StreamError::Archive)?;
     for piece in archive.chunks(OUTPUT_BYTES_MAX) {
         say(caller, piece).await?;
     }
@@ -41,7 +45,7 @@ async fn state(shared: &Shared, access: &MachineAccess) -> Value {
         "master": session.master,
         "masters": session.identity.masters,
         "fullDisk": *shared.full_disk.borrow(),
-        "tasks": introspection::tasks_of(&introspection::scope(&session.identity), &shared.views),
+        "tasks": introspection::tasks_of(&naming::scope(&session.identity), &shared.views),
         "containers": containers,
     })
 }

@@ -1,8 +1,9 @@
 //! A command on the machine: its output as it comes, then its exit code. It ends with its caller, and with its time.
 
+use super::access::OUTPUT_BYTES_MAX;
 use super::group::Group;
-use super::{OUTPUT_BYTES_MAX, Outcome, ToCaller};
-use crate::stream::gone;
+use crate::stream::error::StreamError;
+use crate::stream::frames::{Outcome, ToCaller, gone};
 use barque_proto::agent::v1::{MachineCommand, Output, StreamFrame, stream_frame::Frame};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -22,24 +23,24 @@ pub(super) async fn serve(
     tokio::select! {
         outcome = run(group, &command.input, caller) => outcome,
         () = tokio::time::sleep(time_limit) => {
-            Err(format!("it was killed after {} s, its time limit", command.time_limit_s))
+            Err(StreamError::CommandTimeout(command.time_limit_s))
         }
-        () = gone(input) => Err("the caller has gone".to_owned()),
-        () = caller.gone() => Err("the caller has gone".to_owned()),
+        () = gone(input) => Err(StreamError::CallerDisconnected),
+        () = caller.gone() => Err(StreamError::CallerDisconnected),
     }
 }
 
 async fn run(mut group: Group, input: &[u8], caller: &ToCaller) -> Outcome {
     let pipes = (group.leader.stdin.take(), group.leader.stdout.take(), group.leader.stderr.take());
     let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
-        return Err("the command has no pipes".to_owned());
+        return Err(StreamError::MissingPipes);
     };
     let over = CancellationToken::new();
     let feed = async {
         // A command need not read all that it is given.
         let _ = over.run_until_cancelled(stdin.write_all(input)).await;
         drop(stdin);
-        Ok::<(), String>(())
+        Ok::<(), StreamError>(())
     };
     let talk = async {
         tokio::try_join!(feed, pump(stdout, false, &over, caller), pump(stderr, true, &over, caller))
@@ -65,7 +66,7 @@ async fn pump(
     stderr: bool,
     over: &CancellationToken,
     caller: &ToCaller,
-) -> Result<(), String> {
+) -> Result<(), StreamError> {
     let mut buffer = vec![0; OUTPUT_BYTES_MAX];
     loop {
         let read = tokio::select! {

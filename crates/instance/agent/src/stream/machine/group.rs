@@ -1,5 +1,6 @@
 //! A command with everything that it starts.
 
+use crate::stream::error::StreamError;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::ffi::OsString;
@@ -21,15 +22,15 @@ pub(super) struct Group {
 
 impl Group {
     /// Starts a command with pipes to all its ends.
-    pub(super) fn start(words: &[String]) -> Result<Self, String> {
-        let [program, arguments @ ..] = words else { return Err("no command was given".to_owned()) };
-        let failed = |error: std::io::Error| format!("cannot run {program}: {error}");
+    pub(super) fn start(words: &[String]) -> Result<Self, StreamError> {
+        let [program, arguments @ ..] = words else { return Err(StreamError::EmptyCommand) };
+        let failed = |source| StreamError::Run { executable: program.clone(), source };
         let mut command = Command::new(program);
         command.args(arguments).env_clear().env("PATH", PATH).envs(environment()).current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let leader = command.process_group(0).kill_on_drop(true).spawn().map_err(failed)?;
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let id = id.ok_or_else(|| format!("{program} has no process"))?;
+        let id = id.ok_or_else(|| failed(std::io::Error::other("the process has no PID")))?;
         // The agent may be the last to go when memory runs out; what a person types is not.
         let _ = std::fs::write(format!("/proc/{}/oom_score_adj", id.as_raw_pid()), "0");
         Ok(Self { leader, id, is_over: false })
@@ -45,9 +46,9 @@ impl Group {
     }
 
     /// Kills all that is left, and gives the leader's code.
-    pub(super) async fn finish(mut self) -> Result<i32, String> {
+    pub(super) async fn finish(mut self) -> Result<i32, StreamError> {
         self.kill();
-        let status = self.leader.wait().await.map_err(|error| error.to_string())?;
+        let status = self.leader.wait().await.map_err(StreamError::Wait)?;
         self.is_over = true;
         Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
     }

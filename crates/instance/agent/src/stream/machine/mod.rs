@@ -1,54 +1,23 @@
 //! What operators want of the machine itself: commands, what every agent can do, another agent.
 
+mod access;
 mod collect;
 mod command;
 mod group;
 mod update;
 
+pub(crate) use access::MachineAccess;
+
 pub(super) use update::{Ready, serve as update};
 
-use super::{Outcome, ToCaller};
+use super::frames::{Outcome, ToCaller};
 use crate::cleanup::Cleaner;
-use crate::config::AgentConfig;
 use crate::engine::Shared;
-use crate::operator::OperatorPolicy;
-use crate::program::Program;
-use crate::session::SessionView;
+use crate::stream::error::StreamError;
+use access::say;
 use barque_proto::agent::v1::machine_command::Action;
-use barque_proto::agent::v1::{
-    MachineCommand, MachineCommandWanted, Output, StreamFrame, stream_frame::Frame,
-};
-use parking_lot::Mutex;
-use std::sync::Arc;
-use tokio::sync::Semaphore;
+use barque_proto::agent::v1::{MachineCommand, MachineCommandWanted, StreamFrame};
 use tonic::Streaming;
-
-/// Bytes of one frame of output: small enough that others get between.
-const OUTPUT_BYTES_MAX: usize = 64 * 1024;
-
-/// What it takes to serve operators.
-pub(crate) struct MachineAccess {
-    policy: OperatorPolicy,
-    program: Option<Arc<dyn Program>>,
-    cleaner: Arc<Cleaner>,
-    session: Arc<Mutex<SessionView>>,
-    version: String,
-    /// One update at a time. Who has succeeded keeps the place: the agent ends.
-    updates: Semaphore,
-}
-
-impl MachineAccess {
-    pub(crate) fn new(config: &AgentConfig, cleaner: Arc<Cleaner>, session: Arc<Mutex<SessionView>>) -> Self {
-        Self {
-            policy: config.operators.clone(),
-            program: config.program.clone(),
-            cleaner,
-            session,
-            version: config.agent_version.clone(),
-            updates: Semaphore::new(1),
-        }
-    }
-}
 
 /// Serves a command or an action. Who wants it goes into the agent's log first.
 pub(super) async fn serve(
@@ -65,7 +34,7 @@ pub(super) async fn serve(
             let MachineCommand { command: words, .. } = &command;
             if let Err(refusal) = access.policy.admit_command() {
                 tracing::warn!(who, command = ?words, "refused to run a command on this machine");
-                return Err(refusal);
+                return Err(refusal.into());
             }
             tracing::info!(who, command = ?words, "an operator runs a command on this machine");
             command::serve(command, input, caller).await
@@ -78,7 +47,7 @@ pub(super) async fn serve(
             tracing::info!(who, "an operator collects what this agent has logged");
             collect::serve(shared, access, caller).await
         }
-        Err(_) => Err("this agent does not know what is wanted: it is of an older release".to_owned()),
+        Err(_) => Err(StreamError::Unsupported),
     }
 }
 
@@ -90,8 +59,4 @@ async fn prune(cleaner: &Cleaner, caller: &ToCaller) -> Outcome {
     let bytes: u64 = removed.iter().map(|image| image.size_bytes).sum();
     say(caller, format!("{} images removed, {} MiB\n", removed.len(), bytes.div_ceil(1 << 20))).await?;
     Ok(0)
-}
-
-async fn say(caller: &ToCaller, text: impl Into<Vec<u8>>) -> Result<(), String> {
-    Ok(caller.send(Frame::Output(Output { data: text.into().into(), stderr: false })).await?)
 }

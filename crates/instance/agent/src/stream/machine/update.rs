@@ -1,6 +1,8 @@
 //! Another program that comes in, to be the agent in the place of this one.
 
-use super::{MachineAccess, Outcome, ToCaller, say};
+use super::access::{MachineAccess, say};
+use crate::stream::error::StreamError;
+use crate::stream::frames::{Outcome, ToCaller};
 use crate::stream::spool::receive;
 use barque_proto::agent::v1::{AgentUpdateWanted, StreamFrame};
 use tempfile::TempPath;
@@ -36,12 +38,10 @@ pub(in crate::stream) async fn serve(
 ) -> Outcome {
     let AgentUpdateWanted { caller: who, update } = wanted;
     access.policy.admit_update()?;
-    let program = access.program.as_ref().ok_or(
-        "this agent cannot be updated from afar: its containers are simulated, or it shares its process with others",
-    )?;
+    let program = access.program.as_ref().ok_or(StreamError::UpdateUnsupported)?;
     let Ok(place) = access.updates.try_acquire() else { return Ok(IN_PROGRESS) };
     let file = receive(program.directory(), ".barque-", "", input).await?;
-    let candidate = program.examine(&file).await?;
+    let candidate = program.examine(&file).await.map_err(StreamError::Provider)?;
     say(caller, candidate.version.as_str()).await?;
     if candidate.is_same {
         return Ok(IS_SAME);

@@ -3,7 +3,7 @@ use expect_test::{Expect, expect};
 use std::ops::RangeInclusive;
 
 fn program(levels: RangeInclusive<u32>) -> Program {
-    let release = barque_codec::Release { version: "0.2.0".into(), levels };
+    let release = barque_model_codec::Release { version: "0.2.0".into(), levels };
     Program { path: "new".into(), release, sha256: "new".into() }
 }
 
@@ -61,15 +61,20 @@ fn what_is_unsafe_is_refused() {
         1,
         "a b- c",
         1..=2,
-        &expect!["refused: b does not answer: start it first, or take it out with `barque master rm b`"],
+        &expect!["refused: master b is unreachable; start it, or remove it with `barque master rm b`"],
     );
-    check(1, "a b~ c", 1..=2, &expect!["refused: b is 4990 entries behind: wait until it has caught up"]);
+    check(
+        1,
+        "a b~ c",
+        1..=2,
+        &expect!["refused: master b is 4990 entries behind; wait until it has caught up"],
+    );
     check(
         2,
         "a b c",
         1..=1,
         &expect![
-            "refused: The masters are at feature level 2, and release 0.2.0 knows no higher one than 1: there is no way back to it."
+            "refused: Cannot downgrade to release 0.2.0: it supports feature levels up to 1, and the masters are at level 2."
         ],
     );
     check(
@@ -77,7 +82,7 @@ fn what_is_unsafe_is_refused() {
         "a b c",
         1..=3,
         &expect![
-            "refused: Release 0.2.0 knows the feature levels 1 to 3, and the masters are at 1: that is too far for one step. Finish the last upgrade first (`barque upgrade --finalize`), or go over to a release between."
+            "refused: Cannot upgrade directly to release 0.2.0: it supports feature levels 1 to 3, and the masters are at level 1. Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first."
         ],
     );
 }
@@ -86,5 +91,7 @@ fn what_is_unsafe_is_refused() {
 fn one_can_go_first() {
     let (seen, program) = (seen(1, "a b c"), program(1..=2));
     assert_eq!(steps(&seen, &program, &["c".into()]).unwrap(), ["c"]);
-    assert!(steps(&seen, &program, &["x".into()]).unwrap_err().contains("the masters are: a, b, c"));
+    assert!(
+        steps(&seen, &program, &["x".into()]).unwrap_err().to_string().contains("the masters are: a, b, c")
+    );
 }
