@@ -1,6 +1,7 @@
 //! The program under test.
 
-use barque_codec::{FEATURE_LEVEL, Release};
+use barque_codec::FEATURE_LEVEL;
+use barque_model_codec::Release;
 use nix::fcntl::{Flock, FlockArg};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -1,5 +1,5 @@
-use barque_codec::ToProto;
 use barque_model::AccountSettingName;
+use barque_model_codec::ToProto;
 use barque_operations::account_setting::AccountSettingFilter;
 use barque_operations::{Consistency, Page};
 use barque_proto::control::v1::account_settings_server::AccountSettings;

@@ -1,5 +1,5 @@
-use barque_codec::ToProto;
 use barque_model::AlarmState;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_proto::control::v1::alarms_server::Alarms;
 use barque_proto::control::v1::{

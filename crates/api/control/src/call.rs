@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_codec::batch;
+use barque_model_codec::batch;
 use barque_operations::access::Principal;
 use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged};
 use prost::Message;

@@ -1,6 +1,6 @@
 //! The one place where errors become gRPC statuses.
 
-use barque_codec::DecodeError;
+use barque_model_codec::DecodeError;
 use barque_operations::{ErrorKind, OperationError};
 use barque_state::{CapacityRejection, Rejection};
 use tonic::metadata::{MetadataMap, MetadataValue};

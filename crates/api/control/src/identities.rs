@@ -1,4 +1,4 @@
-use barque_codec::ToProto;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_proto::control::v1::identities_server::Identities;
 use barque_proto::control::v1::{

@@ -1,9 +1,9 @@
 //! Requests, made ready for operations: empty means absent, and what a person need not write gets ECS's default.
 
-use barque_codec::FromProto;
 use barque_model::limits;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{Invalid, LaunchType, NetworkConfiguration, Tag, TaskOverride};
+use barque_model_codec::FromProto;
 use barque_operations::OperationError;
 use barque_operations::capacity_provider::Capacity;
 use barque_operations::security_group::security_group_id;

@@ -1,7 +1,7 @@
 //! What happened, from the archive of this master.
 
-use barque_codec::ToProto;
 use barque_model::Timestamp;
+use barque_model_codec::ToProto;
 use barque_operations::past_event::PastEventFilter;
 use barque_proto::control::v1::{ListPastEventsRequest, ListPastEventsResponse};
 use tonic::Status;

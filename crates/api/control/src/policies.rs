@@ -1,4 +1,4 @@
-use barque_codec::ToProto;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_proto::control::v1::policies_server::Policies;
 use barque_proto::control::v1::{

@@ -1,5 +1,5 @@
-use barque_codec::ToProto;
 use barque_model::security_group::{Direction, Traffic};
+use barque_model_codec::ToProto;
 use barque_operations::security_group::WrittenRule;
 use barque_operations::{Consistency, OperationError};
 use barque_proto::control::v1::security_groups_server::SecurityGroups;

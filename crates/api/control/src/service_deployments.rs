@@ -1,7 +1,7 @@
 //! Deployments of services: the part of `Services` that looks back.
 
-use barque_codec::ToProto;
 use barque_model::HookAction;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::service_deployment::{ServiceDeploymentFilter, ServiceDeploymentView, StopType};
 use barque_proto::control::v1::{

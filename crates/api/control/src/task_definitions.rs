@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use barque_codec::ToProto;
 use barque_model::{TaskDefinition, TaskDefinitionStatus};
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::task_definition::{FamilyFilter, TaskDefinitionFilter};
 use barque_proto::control::v1::task_definitions_server::TaskDefinitions;

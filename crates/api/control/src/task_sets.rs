@@ -1,5 +1,5 @@
-use barque_codec::ToProto;
 use barque_model::Share;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::task_set::{TaskSetRequest, TaskSetView};
 use barque_proto::control::v1 as wire;

@@ -1,5 +1,5 @@
-use barque_codec::ToProto;
 use barque_model::User;
+use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::access::Principal;
 use barque_proto::control::v1::users_server::Users;

@@ -1,6 +1,6 @@
 //! Answers: what operations give, as messages.
 
-use barque_codec::ToProto;
+use barque_model_codec::ToProto;
 use barque_operations::capacity_provider::CapacityProviderView;
 use barque_operations::cluster::ClusterView;
 use barque_operations::instance::InstanceView;
@@ -138,8 +138,8 @@ pub(crate) fn usage(usage: ClusterUsage) -> wire::GetUsageResponse {
     wire::GetUsageResponse {
         cpu_reservation_percent: usage.reservation.cpu_percent,
         memory_reservation_percent: usage.reservation.memory_percent,
-        services: barque_codec::batch::take(&mut services, crate::call::ANSWER_BYTES_MAX / 4),
-        tasks: barque_codec::batch::take(&mut tasks, crate::call::ANSWER_BYTES_MAX / 4 * 3),
+        services: barque_model_codec::batch::take(&mut services, crate::call::ANSWER_BYTES_MAX / 4),
+        tasks: barque_model_codec::batch::take(&mut tasks, crate::call::ANSWER_BYTES_MAX / 4 * 3),
         omitted_service_count: u32::try_from(services.len()).unwrap_or(u32::MAX),
         omitted_task_count: u32::try_from(tasks.len()).unwrap_or(u32::MAX),
     }

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::time::Duration;
 
-use barque_codec::{ToProto, batch};
 use barque_model::id::ClusterName;
+use barque_model_codec::{ToProto, batch};
 use barque_operations::Operations;
 use barque_operations::watch::Watch;
 use barque_proto::control::v1::change::Value;

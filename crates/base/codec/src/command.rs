@@ -20,13 +20,13 @@ mod task_definition;
 mod task_set;
 mod user;
 
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::Command;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for Command {
+impl ToProto<Replicated> for Command {
     type Proto = log::entry::Command;
 
     fn to_proto(&self) -> log::entry::Command {
@@ -91,7 +91,7 @@ impl ToProto for Command {
     }
 }
 
-impl FromProto for Command {
+impl FromProto<Replicated> for Command {
     type Proto = log::entry::Command;
 
     fn from_proto(proto: log::entry::Command) -> Result<Self, DecodeError> {

@@ -1,16 +1,14 @@
 //! Entries of the log.
 
 use barque_model::{AuditRecord, Timestamp};
+use barque_model_codec::id::number;
+use barque_model_codec::{DecodeError, FromProto, Release, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::{Command, Entry, RequestId};
 use bytes::Bytes;
 use prost::Message;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
 use crate::feature_level::level_of;
-use crate::id::number;
-use crate::release::Release;
 
 /// What a proposer hands to consensus. Its index is Raft's to give.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,11 +16,10 @@
 
 use std::ops::RangeInclusive;
 
+use barque_model_codec::Release;
 use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
-
-use crate::release::Release;
 
 /// The levels of the state that this release can run at.
 pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=3;
@@ -131,4 +130,15 @@ pub enum LevelError {
         /// The level.
         level: u32,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_says_what_it_can_run_at() {
+        let own = Release::own();
+        assert_eq!((own.version.as_str(), &own.levels), (env!("CARGO_PKG_VERSION"), &FEATURE_LEVEL));
+    }
 }

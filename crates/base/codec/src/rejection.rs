@@ -2,16 +2,19 @@ mod access;
 mod capacity;
 mod network;
 
+use barque_model::Invalid;
 use barque_model::id::ServiceKey;
-use barque_model::{Invalid, TaskDefinitionId};
+use barque_model_codec::DecodeError;
+use barque_model_codec::FromProto;
+use barque_model_codec::ToProto;
+use barque_model_codec::convert::required;
+use barque_model_codec::id::{self, id};
 use barque_proto::snapshot::v1 as wire;
 use barque_state::Rejection;
 
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
-use crate::id::{self, id};
+use crate::marker::Replicated;
 
-impl ToProto for Rejection {
+impl ToProto<Replicated> for Rejection {
     type Proto = wire::Rejection;
 
     fn to_proto(&self) -> wire::Rejection {
@@ -73,7 +76,7 @@ impl ToProto for Rejection {
     }
 }
 
-impl FromProto for Rejection {
+impl FromProto<Replicated> for Rejection {
     type Proto = wire::Rejection;
 
     fn from_proto(proto: wire::Rejection) -> Result<Self, DecodeError> {
@@ -141,38 +144,6 @@ impl FromProto for Rejection {
             Reason::Network(rejection) => Self::Network(FromProto::from_proto(rejection)?),
             Reason::Access(rejection) => Self::Access(FromProto::from_proto(rejection)?),
         })
-    }
-}
-
-impl ToProto for TaskDefinitionId {
-    type Proto = wire::Revision;
-
-    fn to_proto(&self) -> wire::Revision {
-        wire::Revision { family: self.family.to_string(), revision: self.revision }
-    }
-}
-
-impl FromProto for TaskDefinitionId {
-    type Proto = wire::Revision;
-
-    fn from_proto(proto: wire::Revision) -> Result<Self, DecodeError> {
-        id::task_definition(&proto.family, proto.revision)
-    }
-}
-
-impl ToProto for ServiceKey {
-    type Proto = wire::ServiceKey;
-
-    fn to_proto(&self) -> wire::ServiceKey {
-        wire::ServiceKey { cluster: self.cluster.to_string(), name: self.name.to_string() }
-    }
-}
-
-impl FromProto for ServiceKey {
-    type Proto = wire::ServiceKey;
-
-    fn from_proto(proto: wire::ServiceKey) -> Result<Self, DecodeError> {
-        id::service_key(&proto.cluster, &proto.name)
     }
 }
 

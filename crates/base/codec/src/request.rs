@@ -1,16 +1,17 @@
 //! Tokens and requests that the state remembers.
 
-use barque_model::{Failure, TaskId, Timestamp};
+use barque_model::{TaskId, Timestamp};
+use barque_model_codec::DecodeError;
+use barque_model_codec::FromProto;
+use barque_model_codec::ToProto;
+use barque_model_codec::convert::required;
+use barque_model_codec::id::{self, id, number};
 use barque_proto::snapshot::v1 as wire;
 use barque_state::{Rejection, RequestId, RequestOutcome, RequestUse, TokenUse};
 
-use crate::convert::{FromProto, ToProto, required, same_fields};
-use crate::error::DecodeError;
-use crate::id::{self, id, number};
+use crate::marker::Replicated;
 
-same_fields!(Failure { arn, reason, detail });
-
-impl ToProto for (String, TokenUse) {
+impl ToProto<Replicated> for (String, TokenUse) {
     type Proto = wire::TokenUse;
 
     fn to_proto(&self) -> wire::TokenUse {
@@ -25,7 +26,7 @@ impl ToProto for (String, TokenUse) {
     }
 }
 
-impl FromProto for (String, TokenUse) {
+impl FromProto<Replicated> for (String, TokenUse) {
     type Proto = wire::TokenUse;
 
     fn from_proto(proto: wire::TokenUse) -> Result<Self, DecodeError> {
@@ -39,7 +40,7 @@ impl FromProto for (String, TokenUse) {
     }
 }
 
-impl ToProto for (RequestId, RequestUse) {
+impl ToProto<Replicated> for (RequestId, RequestUse) {
     type Proto = wire::RequestUse;
 
     fn to_proto(&self) -> wire::RequestUse {
@@ -66,7 +67,7 @@ impl ToProto for (RequestId, RequestUse) {
     }
 }
 
-impl FromProto for (RequestId, RequestUse) {
+impl FromProto<Replicated> for (RequestId, RequestUse) {
     type Proto = wire::RequestUse;
 
     fn from_proto(proto: wire::RequestUse) -> Result<Self, DecodeError> {
@@ -88,7 +89,7 @@ impl FromProto for (RequestId, RequestUse) {
     }
 }
 
-impl ToProto for (TaskId, Rejection) {
+impl ToProto<Replicated> for (TaskId, Rejection) {
     type Proto = wire::RefusedTask;
 
     fn to_proto(&self) -> wire::RefusedTask {
@@ -96,7 +97,7 @@ impl ToProto for (TaskId, Rejection) {
     }
 }
 
-impl FromProto for (TaskId, Rejection) {
+impl FromProto<Replicated> for (TaskId, Rejection) {
     type Proto = wire::RefusedTask;
 
     fn from_proto(proto: wire::RefusedTask) -> Result<Self, DecodeError> {

@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use barque_model::id::ServiceKey;
 use barque_model::{AuditHead, Timestamp};
+use barque_model_codec::convert::required;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::snapshot::v1 as wire;
 use barque_proto::snapshot::v1::record::Value;
 use barque_state::StateParts;
 use prost::Message;
 use thiserror::Error;
 
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
 use crate::feature_level;
+use crate::marker::Replicated;
 
 mod read;
 
@@ -114,7 +115,7 @@ pub fn decode_snapshot(reader: &mut dyn Read) -> Result<StateParts, SnapshotErro
 
 /// One closure per value: made when written, so that the messages of all values are never in memory at once.
 fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value + '_>> {
-    fn each<'a, T: ToProto + 'a>(
+    fn each<'a, Marker: 'a, T: ToProto<Marker> + 'a>(
         values: impl IntoIterator<Item = &'a T> + 'a,
         wrap: fn(T::Proto) -> Value,
     ) -> impl Iterator<Item = Box<dyn FnOnce() -> Value + 'a>> {
@@ -147,14 +148,14 @@ type Addition = Box<dyn FnOnce(&mut StateParts) + Send>;
 
 /// The reverse of [`records`] for one value: all that takes time happens here, and not when it is added.
 fn addition(value: Value) -> Result<Addition, DecodeError> {
-    fn one<T: FromProto + Send + 'static>(
+    fn one<Marker, T: FromProto<Marker> + Send + 'static>(
         proto: T::Proto,
         add: fn(&mut StateParts, T),
     ) -> Result<Addition, DecodeError> {
         let value = T::from_proto(proto)?;
         Ok(Box::new(move |parts| add(parts, value)))
     }
-    fn shared<T: FromProto + Send + Sync + 'static>(
+    fn shared<Marker, T: FromProto<Marker> + Send + Sync + 'static>(
         proto: T::Proto,
         all: fn(&mut StateParts) -> &mut Vec<Arc<T>>,
     ) -> Result<Addition, DecodeError> {
@@ -183,7 +184,7 @@ fn addition(value: Value) -> Result<Addition, DecodeError> {
     }
 }
 
-impl ToProto for (Timestamp, ServiceKey) {
+impl ToProto<Replicated> for (Timestamp, ServiceKey) {
     type Proto = wire::ClosedService;
 
     fn to_proto(&self) -> wire::ClosedService {
@@ -191,7 +192,7 @@ impl ToProto for (Timestamp, ServiceKey) {
     }
 }
 
-impl FromProto for (Timestamp, ServiceKey) {
+impl FromProto<Replicated> for (Timestamp, ServiceKey) {
     type Proto = wire::ClosedService;
 
     fn from_proto(proto: wire::ClosedService) -> Result<Self, DecodeError> {

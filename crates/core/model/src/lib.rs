@@ -46,6 +46,7 @@ pub mod on_disconnect;
 pub mod past_event;
 pub mod placement;
 pub mod rebalancing;
+pub mod report;
 pub mod resource;
 pub mod revocation;
 pub mod rollout;
@@ -81,6 +82,7 @@ pub use network::{Network, NetworkConfiguration, NetworkInterface, SecurityGroup
 pub use on_disconnect::OnDisconnect;
 pub use past_event::PastEvent;
 pub use placement::{PlacementConstraint, PlacementStrategy, PlacementWish};
+pub use report::{ContainerReport, TaskReport};
 pub use resource::{Port, Protocol, Resources};
 pub use revocation::Revocation;
 pub use rollout::{AlarmGuard, EarlySuccess, LifecycleHook, Pause, Progress, Rollout, RolloutChange, Steps};

@@ -27,7 +27,7 @@
 //! **Not here**: Docker, clocks, disks and the network (`barque-agent`); which tasks there should be (`barque-state`).
 //!
 //! Map: [`run`] the memory of one task, [`fact`] and [`action`] its two sides, `observe` and `adopt` what facts change,
-//! `step` what to do next with `graph`, `health`, `restart`, `stop` and `retry`, [`report`] what is told, [`settings`] the numbers.
+//! `step` what to do next with `graph`, `health`, `restart`, `stop` and `retry`, `report` what is told, [`settings`] the numbers.
 #![no_std]
 #![warn(missing_docs)]
 
@@ -39,7 +39,7 @@ pub mod fact;
 mod graph;
 mod health;
 mod observe;
-pub mod report;
+mod report;
 mod restart;
 mod retry;
 pub mod run;
@@ -49,6 +49,5 @@ mod stop;
 
 pub use action::{Action, Step};
 pub use fact::{Fact, Failure, FailureKind, Observed, ObservedState, Started};
-pub use report::{ContainerReport, Report};
 pub use run::{ContainerProgress, Phase, Progress, StopCause, TaskRun};
 pub use settings::Settings;

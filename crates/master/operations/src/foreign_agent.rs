@@ -8,9 +8,12 @@ use crate::{Caller, Consistency, OperationError, Operations, resolve};
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::task::NetworkBinding;
-use barque_model::{Attribute, ContainerState, Port, Resources, Tag, TaskStatus, Timestamp, limits, tag};
+use barque_model::{
+    Attribute, ContainerReport, ContainerState, Port, Resources, Tag, TaskReport, TaskStatus, Timestamp,
+    limits, tag,
+};
 use barque_state::Command;
-use barque_state::command::{ContainerReport, RegisterInstance, ReportTasks, TaskReport};
+use barque_state::command::{RegisterInstance, ReportTasks};
 
 /// Attributes of an instance at the most, as in a session.
 const ATTRIBUTES_MAX: usize = 256;

@@ -3,8 +3,8 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::print;
-use barque_codec::{DecodeError, FromProto};
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, Timestamp};
+use barque_model_codec::{DecodeError, FromProto};
 use barque_proto::control::v1::ListCallsRequest;
 use barque_proto::control::v1::audit_client::AuditClient;
 use clap::Subcommand;

@@ -1,11 +1,12 @@
 use barque_model::AccountSettingName;
+use barque_model_codec::convert::word;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::SetAccountSetting;
 
-use crate::convert::{FromProto, ToProto, word};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for SetAccountSetting {
+impl ToProto<Replicated> for SetAccountSetting {
     type Proto = log::SetAccountSetting;
 
     fn to_proto(&self) -> log::SetAccountSetting {
@@ -17,7 +18,7 @@ impl ToProto for SetAccountSetting {
     }
 }
 
-impl FromProto for SetAccountSetting {
+impl FromProto<Replicated> for SetAccountSetting {
     type Proto = log::SetAccountSetting;
 
     fn from_proto(proto: log::SetAccountSetting) -> Result<Self, DecodeError> {

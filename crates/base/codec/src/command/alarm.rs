@@ -1,11 +1,12 @@
 use barque_model::AlarmState;
+use barque_model_codec::convert::{maybe_word, time_from_proto, time_to_proto};
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::SetAlarmState;
 
-use crate::convert::{FromProto, ToProto, maybe_word, time_from_proto, time_to_proto};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for SetAlarmState {
+impl ToProto<Replicated> for SetAlarmState {
     type Proto = log::SetAlarmState;
 
     fn to_proto(&self) -> log::SetAlarmState {
@@ -18,7 +19,7 @@ impl ToProto for SetAlarmState {
     }
 }
 
-impl FromProto for SetAlarmState {
+impl FromProto<Replicated> for SetAlarmState {
     type Proto = log::SetAlarmState;
 
     fn from_proto(proto: log::SetAlarmState) -> Result<Self, DecodeError> {

@@ -1,12 +1,13 @@
 use barque_model::{Attribute, InstanceId};
+use barque_model_codec::convert::required;
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{DeleteAttributes, PutAttributes};
 
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for PutAttributes {
+impl ToProto<Replicated> for PutAttributes {
     type Proto = log::PutAttributes;
 
     fn to_proto(&self) -> log::PutAttributes {
@@ -21,7 +22,7 @@ impl ToProto for PutAttributes {
     }
 }
 
-impl FromProto for PutAttributes {
+impl FromProto<Replicated> for PutAttributes {
     type Proto = log::PutAttributes;
 
     fn from_proto(proto: log::PutAttributes) -> Result<Self, DecodeError> {
@@ -35,7 +36,7 @@ impl FromProto for PutAttributes {
     }
 }
 
-impl ToProto for DeleteAttributes {
+impl ToProto<Replicated> for DeleteAttributes {
     type Proto = log::DeleteAttributes;
 
     fn to_proto(&self) -> log::DeleteAttributes {
@@ -50,7 +51,7 @@ impl ToProto for DeleteAttributes {
     }
 }
 
-impl FromProto for DeleteAttributes {
+impl FromProto<Replicated> for DeleteAttributes {
     type Proto = log::DeleteAttributes;
 
     fn from_proto(proto: log::DeleteAttributes) -> Result<Self, DecodeError> {

@@ -1,10 +1,10 @@
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::RecordCalls;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for RecordCalls {
+impl ToProto<Replicated> for RecordCalls {
     type Proto = log::RecordCalls;
 
     fn to_proto(&self) -> log::RecordCalls {
@@ -12,7 +12,7 @@ impl ToProto for RecordCalls {
     }
 }
 
-impl FromProto for RecordCalls {
+impl FromProto<Replicated> for RecordCalls {
     type Proto = log::RecordCalls;
 
     fn from_proto(proto: log::RecordCalls) -> Result<Self, DecodeError> {

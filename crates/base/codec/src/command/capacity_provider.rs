@@ -1,14 +1,15 @@
+use barque_model_codec::capacity_provider::instances;
+use barque_model_codec::convert::required;
+use barque_model_codec::id::{id, texts};
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
     CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider,
 };
 
-use crate::capacity_provider::instances;
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
-use crate::id::{id, texts};
+use crate::marker::Replicated;
 
-impl ToProto for CreateCapacityProvider {
+impl ToProto<Replicated> for CreateCapacityProvider {
     type Proto = log::CreateCapacityProvider;
 
     fn to_proto(&self) -> log::CreateCapacityProvider {
@@ -21,7 +22,7 @@ impl ToProto for CreateCapacityProvider {
     }
 }
 
-impl FromProto for CreateCapacityProvider {
+impl FromProto<Replicated> for CreateCapacityProvider {
     type Proto = log::CreateCapacityProvider;
 
     fn from_proto(proto: log::CreateCapacityProvider) -> Result<Self, DecodeError> {
@@ -34,7 +35,7 @@ impl FromProto for CreateCapacityProvider {
     }
 }
 
-impl ToProto for UpdateCapacityProvider {
+impl ToProto<Replicated> for UpdateCapacityProvider {
     type Proto = log::UpdateCapacityProvider;
 
     fn to_proto(&self) -> log::UpdateCapacityProvider {
@@ -42,7 +43,7 @@ impl ToProto for UpdateCapacityProvider {
     }
 }
 
-impl FromProto for UpdateCapacityProvider {
+impl FromProto<Replicated> for UpdateCapacityProvider {
     type Proto = log::UpdateCapacityProvider;
 
     fn from_proto(proto: log::UpdateCapacityProvider) -> Result<Self, DecodeError> {
@@ -50,7 +51,7 @@ impl FromProto for UpdateCapacityProvider {
     }
 }
 
-impl ToProto for DeleteCapacityProvider {
+impl ToProto<Replicated> for DeleteCapacityProvider {
     type Proto = log::DeleteCapacityProvider;
 
     fn to_proto(&self) -> log::DeleteCapacityProvider {
@@ -58,7 +59,7 @@ impl ToProto for DeleteCapacityProvider {
     }
 }
 
-impl FromProto for DeleteCapacityProvider {
+impl FromProto<Replicated> for DeleteCapacityProvider {
     type Proto = log::DeleteCapacityProvider;
 
     fn from_proto(proto: log::DeleteCapacityProvider) -> Result<Self, DecodeError> {
@@ -66,7 +67,7 @@ impl FromProto for DeleteCapacityProvider {
     }
 }
 
-impl ToProto for ScaleFleet {
+impl ToProto<Replicated> for ScaleFleet {
     type Proto = log::ScaleFleet;
 
     fn to_proto(&self) -> log::ScaleFleet {
@@ -78,7 +79,7 @@ impl ToProto for ScaleFleet {
     }
 }
 
-impl FromProto for ScaleFleet {
+impl FromProto<Replicated> for ScaleFleet {
     type Proto = log::ScaleFleet;
 
     fn from_proto(proto: log::ScaleFleet) -> Result<Self, DecodeError> {

@@ -1,12 +1,12 @@
+use barque_model_codec::cluster::{insights_from_proto, insights_to_proto};
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{CreateCluster, DeleteCluster, UpdateCluster};
 
-use crate::cluster::{insights_from_proto, insights_to_proto};
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for CreateCluster {
+impl ToProto<Replicated> for CreateCluster {
     type Proto = log::CreateCluster;
 
     fn to_proto(&self) -> log::CreateCluster {
@@ -14,7 +14,7 @@ impl ToProto for CreateCluster {
     }
 }
 
-impl FromProto for CreateCluster {
+impl FromProto<Replicated> for CreateCluster {
     type Proto = log::CreateCluster;
 
     fn from_proto(proto: log::CreateCluster) -> Result<Self, DecodeError> {
@@ -22,7 +22,7 @@ impl FromProto for CreateCluster {
     }
 }
 
-impl ToProto for UpdateCluster {
+impl ToProto<Replicated> for UpdateCluster {
     type Proto = log::UpdateCluster;
 
     fn to_proto(&self) -> log::UpdateCluster {
@@ -35,7 +35,7 @@ impl ToProto for UpdateCluster {
     }
 }
 
-impl FromProto for UpdateCluster {
+impl FromProto<Replicated> for UpdateCluster {
     type Proto = log::UpdateCluster;
 
     fn from_proto(proto: log::UpdateCluster) -> Result<Self, DecodeError> {
@@ -48,7 +48,7 @@ impl FromProto for UpdateCluster {
     }
 }
 
-impl ToProto for DeleteCluster {
+impl ToProto<Replicated> for DeleteCluster {
     type Proto = log::DeleteCluster;
 
     fn to_proto(&self) -> log::DeleteCluster {
@@ -56,7 +56,7 @@ impl ToProto for DeleteCluster {
     }
 }
 
-impl FromProto for DeleteCluster {
+impl FromProto<Replicated> for DeleteCluster {
     type Proto = log::DeleteCluster;
 
     fn from_proto(proto: log::DeleteCluster) -> Result<Self, DecodeError> {

@@ -1,13 +1,14 @@
 use barque_model::{DeploymentId, FailureCause, LifecycleStage, Timestamp};
+use barque_model_codec::convert::word;
+use barque_model_codec::task_set::share;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_proto::log::v1::advance_deployment::Step;
 use barque_state::command::DeploymentStep;
 
-use crate::convert::{FromProto, ToProto, word};
-use crate::error::DecodeError;
-use crate::task_set::share;
+use crate::marker::Replicated;
 
-impl ToProto for DeploymentStep {
+impl ToProto<Replicated> for DeploymentStep {
     type Proto = Step;
 
     fn to_proto(&self) -> Step {
@@ -50,7 +51,7 @@ impl ToProto for DeploymentStep {
     }
 }
 
-impl FromProto for DeploymentStep {
+impl FromProto<Replicated> for DeploymentStep {
     type Proto = Step;
 
     fn from_proto(proto: Step) -> Result<Self, DecodeError> {

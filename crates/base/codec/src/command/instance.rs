@@ -1,12 +1,13 @@
 use barque_model::InstanceStatus;
+use barque_model_codec::convert::{required, word};
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
 
-use crate::convert::{FromProto, ToProto, required, word};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for RegisterInstance {
+impl ToProto<Replicated> for RegisterInstance {
     type Proto = log::RegisterInstance;
 
     fn to_proto(&self) -> log::RegisterInstance {
@@ -24,7 +25,7 @@ impl ToProto for RegisterInstance {
     }
 }
 
-impl FromProto for RegisterInstance {
+impl FromProto<Replicated> for RegisterInstance {
     type Proto = log::RegisterInstance;
 
     fn from_proto(proto: log::RegisterInstance) -> Result<Self, DecodeError> {
@@ -42,7 +43,7 @@ impl FromProto for RegisterInstance {
     }
 }
 
-impl ToProto for SetInstanceStatus {
+impl ToProto<Replicated> for SetInstanceStatus {
     type Proto = log::SetInstanceStatus;
 
     fn to_proto(&self) -> log::SetInstanceStatus {
@@ -54,7 +55,7 @@ impl ToProto for SetInstanceStatus {
     }
 }
 
-impl FromProto for SetInstanceStatus {
+impl FromProto<Replicated> for SetInstanceStatus {
     type Proto = log::SetInstanceStatus;
 
     fn from_proto(proto: log::SetInstanceStatus) -> Result<Self, DecodeError> {
@@ -66,7 +67,7 @@ impl FromProto for SetInstanceStatus {
     }
 }
 
-impl ToProto for SetInstancesConnected {
+impl ToProto<Replicated> for SetInstancesConnected {
     type Proto = log::SetInstancesConnected;
 
     fn to_proto(&self) -> log::SetInstancesConnected {
@@ -78,7 +79,7 @@ impl ToProto for SetInstancesConnected {
     }
 }
 
-impl FromProto for SetInstancesConnected {
+impl FromProto<Replicated> for SetInstancesConnected {
     type Proto = log::SetInstancesConnected;
 
     fn from_proto(proto: log::SetInstancesConnected) -> Result<Self, DecodeError> {
@@ -88,7 +89,7 @@ impl FromProto for SetInstancesConnected {
     }
 }
 
-impl ToProto for DeregisterInstance {
+impl ToProto<Replicated> for DeregisterInstance {
     type Proto = log::DeregisterInstance;
 
     fn to_proto(&self) -> log::DeregisterInstance {
@@ -100,7 +101,7 @@ impl ToProto for DeregisterInstance {
     }
 }
 
-impl FromProto for DeregisterInstance {
+impl FromProto<Replicated> for DeregisterInstance {
     type Proto = log::DeregisterInstance;
 
     fn from_proto(proto: log::DeregisterInstance) -> Result<Self, DecodeError> {

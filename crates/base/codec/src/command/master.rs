@@ -1,10 +1,10 @@
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::RecordMasterEvent;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for RecordMasterEvent {
+impl ToProto<Replicated> for RecordMasterEvent {
     type Proto = log::RecordMasterEvent;
 
     fn to_proto(&self) -> log::RecordMasterEvent {
@@ -12,7 +12,7 @@ impl ToProto for RecordMasterEvent {
     }
 }
 
-impl FromProto for RecordMasterEvent {
+impl FromProto<Replicated> for RecordMasterEvent {
     type Proto = log::RecordMasterEvent;
 
     fn from_proto(proto: log::RecordMasterEvent) -> Result<Self, DecodeError> {

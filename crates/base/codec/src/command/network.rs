@@ -1,11 +1,11 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::SetNetworkRange;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for SetNetworkRange {
+impl ToProto<Replicated> for SetNetworkRange {
     type Proto = log::SetNetworkRange;
 
     fn to_proto(&self) -> log::SetNetworkRange {
@@ -13,7 +13,7 @@ impl ToProto for SetNetworkRange {
     }
 }
 
-impl FromProto for SetNetworkRange {
+impl FromProto<Replicated> for SetNetworkRange {
     type Proto = log::SetNetworkRange;
 
     fn from_proto(proto: log::SetNetworkRange) -> Result<Self, DecodeError> {

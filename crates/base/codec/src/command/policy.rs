@@ -1,11 +1,11 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{DeletePolicy, PutPolicy};
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for PutPolicy {
+impl ToProto<Replicated> for PutPolicy {
     type Proto = log::PutPolicy;
 
     fn to_proto(&self) -> log::PutPolicy {
@@ -13,7 +13,7 @@ impl ToProto for PutPolicy {
     }
 }
 
-impl FromProto for PutPolicy {
+impl FromProto<Replicated> for PutPolicy {
     type Proto = log::PutPolicy;
 
     fn from_proto(proto: log::PutPolicy) -> Result<Self, DecodeError> {
@@ -21,7 +21,7 @@ impl FromProto for PutPolicy {
     }
 }
 
-impl ToProto for DeletePolicy {
+impl ToProto<Replicated> for DeletePolicy {
     type Proto = log::DeletePolicy;
 
     fn to_proto(&self) -> log::DeletePolicy {
@@ -29,7 +29,7 @@ impl ToProto for DeletePolicy {
     }
 }
 
-impl FromProto for DeletePolicy {
+impl FromProto<Replicated> for DeletePolicy {
     type Proto = log::DeletePolicy;
 
     fn from_proto(proto: log::DeletePolicy) -> Result<Self, DecodeError> {

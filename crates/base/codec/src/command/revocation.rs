@@ -1,10 +1,10 @@
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::RevokeIdentity;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
+use crate::marker::Replicated;
 
-impl ToProto for RevokeIdentity {
+impl ToProto<Replicated> for RevokeIdentity {
     type Proto = log::RevokeIdentity;
 
     fn to_proto(&self) -> log::RevokeIdentity {
@@ -12,7 +12,7 @@ impl ToProto for RevokeIdentity {
     }
 }
 
-impl FromProto for RevokeIdentity {
+impl FromProto<Replicated> for RevokeIdentity {
     type Proto = log::RevokeIdentity;
 
     fn from_proto(proto: log::RevokeIdentity) -> Result<Self, DecodeError> {

@@ -1,11 +1,11 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for CreateSecurityGroup {
+impl ToProto<Replicated> for CreateSecurityGroup {
     type Proto = log::CreateSecurityGroup;
 
     fn to_proto(&self) -> log::CreateSecurityGroup {
@@ -13,7 +13,7 @@ impl ToProto for CreateSecurityGroup {
     }
 }
 
-impl FromProto for CreateSecurityGroup {
+impl FromProto<Replicated> for CreateSecurityGroup {
     type Proto = log::CreateSecurityGroup;
 
     fn from_proto(proto: log::CreateSecurityGroup) -> Result<Self, DecodeError> {
@@ -21,7 +21,7 @@ impl FromProto for CreateSecurityGroup {
     }
 }
 
-impl ToProto for ChangeSecurityGroupRules {
+impl ToProto<Replicated> for ChangeSecurityGroupRules {
     type Proto = log::ChangeSecurityGroupRules;
 
     fn to_proto(&self) -> log::ChangeSecurityGroupRules {
@@ -33,7 +33,7 @@ impl ToProto for ChangeSecurityGroupRules {
     }
 }
 
-impl FromProto for ChangeSecurityGroupRules {
+impl FromProto<Replicated> for ChangeSecurityGroupRules {
     type Proto = log::ChangeSecurityGroupRules;
 
     fn from_proto(proto: log::ChangeSecurityGroupRules) -> Result<Self, DecodeError> {
@@ -45,7 +45,7 @@ impl FromProto for ChangeSecurityGroupRules {
     }
 }
 
-impl ToProto for DeleteSecurityGroup {
+impl ToProto<Replicated> for DeleteSecurityGroup {
     type Proto = log::DeleteSecurityGroup;
 
     fn to_proto(&self) -> log::DeleteSecurityGroup {
@@ -53,7 +53,7 @@ impl ToProto for DeleteSecurityGroup {
     }
 }
 
-impl FromProto for DeleteSecurityGroup {
+impl FromProto<Replicated> for DeleteSecurityGroup {
     type Proto = log::DeleteSecurityGroup;
 
     fn from_proto(proto: log::DeleteSecurityGroup) -> Result<Self, DecodeError> {

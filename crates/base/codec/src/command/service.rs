@@ -1,15 +1,15 @@
 use barque_model::{DeploymentId, LaunchType, SchedulingStrategy};
+use barque_model_codec::convert::{required, word};
+use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
     AdvanceDeployment, CloseService, CreateService, DeleteService, RecordServiceEvents, ServiceChanges,
     UpdateService,
 };
 
-use crate::convert::{FromProto, ToProto, required, word};
-use crate::error::DecodeError;
-use crate::id;
+use crate::marker::Replicated;
 
-impl ToProto for CreateService {
+impl ToProto<Replicated> for CreateService {
     type Proto = log::CreateService;
 
     fn to_proto(&self) -> log::CreateService {
@@ -36,7 +36,7 @@ impl ToProto for CreateService {
     }
 }
 
-impl FromProto for CreateService {
+impl FromProto<Replicated> for CreateService {
     type Proto = log::CreateService;
 
     fn from_proto(proto: log::CreateService) -> Result<Self, DecodeError> {
@@ -64,7 +64,7 @@ impl FromProto for CreateService {
     }
 }
 
-impl ToProto for UpdateService {
+impl ToProto<Replicated> for UpdateService {
     type Proto = log::UpdateService;
 
     fn to_proto(&self) -> log::UpdateService {
@@ -91,7 +91,7 @@ impl ToProto for UpdateService {
     }
 }
 
-impl FromProto for UpdateService {
+impl FromProto<Replicated> for UpdateService {
     type Proto = log::UpdateService;
 
     fn from_proto(proto: log::UpdateService) -> Result<Self, DecodeError> {
@@ -127,7 +127,7 @@ impl FromProto for UpdateService {
     }
 }
 
-impl ToProto for DeleteService {
+impl ToProto<Replicated> for DeleteService {
     type Proto = log::DeleteService;
 
     fn to_proto(&self) -> log::DeleteService {
@@ -139,7 +139,7 @@ impl ToProto for DeleteService {
     }
 }
 
-impl FromProto for DeleteService {
+impl FromProto<Replicated> for DeleteService {
     type Proto = log::DeleteService;
 
     fn from_proto(proto: log::DeleteService) -> Result<Self, DecodeError> {
@@ -147,7 +147,7 @@ impl FromProto for DeleteService {
     }
 }
 
-impl ToProto for AdvanceDeployment {
+impl ToProto<Replicated> for AdvanceDeployment {
     type Proto = log::AdvanceDeployment;
 
     fn to_proto(&self) -> log::AdvanceDeployment {
@@ -161,7 +161,7 @@ impl ToProto for AdvanceDeployment {
     }
 }
 
-impl FromProto for AdvanceDeployment {
+impl FromProto<Replicated> for AdvanceDeployment {
     type Proto = log::AdvanceDeployment;
 
     fn from_proto(proto: log::AdvanceDeployment) -> Result<Self, DecodeError> {
@@ -174,7 +174,7 @@ impl FromProto for AdvanceDeployment {
     }
 }
 
-impl ToProto for CloseService {
+impl ToProto<Replicated> for CloseService {
     type Proto = log::CloseService;
 
     fn to_proto(&self) -> log::CloseService {
@@ -182,7 +182,7 @@ impl ToProto for CloseService {
     }
 }
 
-impl FromProto for CloseService {
+impl FromProto<Replicated> for CloseService {
     type Proto = log::CloseService;
 
     fn from_proto(proto: log::CloseService) -> Result<Self, DecodeError> {
@@ -190,7 +190,7 @@ impl FromProto for CloseService {
     }
 }
 
-impl ToProto for RecordServiceEvents {
+impl ToProto<Replicated> for RecordServiceEvents {
     type Proto = log::RecordServiceEvents;
 
     fn to_proto(&self) -> log::RecordServiceEvents {
@@ -202,7 +202,7 @@ impl ToProto for RecordServiceEvents {
     }
 }
 
-impl FromProto for RecordServiceEvents {
+impl FromProto<Replicated> for RecordServiceEvents {
     type Proto = log::RecordServiceEvents;
 
     fn from_proto(proto: log::RecordServiceEvents) -> Result<Self, DecodeError> {

@@ -1,11 +1,11 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::ChangeTags;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for ChangeTags {
+impl ToProto<Replicated> for ChangeTags {
     type Proto = log::ChangeTags;
 
     fn to_proto(&self) -> log::ChangeTags {
@@ -17,7 +17,7 @@ impl ToProto for ChangeTags {
     }
 }
 
-impl FromProto for ChangeTags {
+impl FromProto<Replicated> for ChangeTags {
     type Proto = log::ChangeTags;
 
     fn from_proto(proto: log::ChangeTags) -> Result<Self, DecodeError> {

@@ -1,16 +1,19 @@
 use barque_model::{InstanceId, LaunchType, PlacementWish, StopCode, TaskId, Timestamp};
+use barque_model_codec::DecodeError;
+use barque_model_codec::FromProto;
+use barque_model_codec::ToProto;
+use barque_model_codec::convert::{required, word};
+use barque_model_codec::id::{self, id};
+use barque_model_codec::task::service_to_proto;
 use barque_proto::log::v1 as log;
 use barque_state::command::{
     ClientToken, CompleteCall, ForgetStoppedTasks, NewTask, PlaceTasks, ProtectTasks, ReportTasks,
     StartTasks, StopTasks,
 };
 
-use crate::convert::{FromProto, ToProto, required, word};
-use crate::error::DecodeError;
-use crate::id::{self, id};
-use crate::task::service_to_proto;
+use crate::marker::Replicated;
 
-impl ToProto for StartTasks {
+impl ToProto<Replicated> for StartTasks {
     type Proto = log::StartTasks;
 
     fn to_proto(&self) -> log::StartTasks {
@@ -22,7 +25,7 @@ impl ToProto for StartTasks {
     }
 }
 
-impl FromProto for StartTasks {
+impl FromProto<Replicated> for StartTasks {
     type Proto = log::StartTasks;
 
     fn from_proto(proto: log::StartTasks) -> Result<Self, DecodeError> {
@@ -34,7 +37,7 @@ impl FromProto for StartTasks {
     }
 }
 
-impl ToProto for NewTask {
+impl ToProto<Replicated> for NewTask {
     type Proto = log::NewTask;
 
     fn to_proto(&self) -> log::NewTask {
@@ -61,7 +64,7 @@ impl ToProto for NewTask {
     }
 }
 
-impl FromProto for NewTask {
+impl FromProto<Replicated> for NewTask {
     type Proto = log::NewTask;
 
     fn from_proto(proto: log::NewTask) -> Result<Self, DecodeError> {
@@ -87,7 +90,7 @@ impl FromProto for NewTask {
     }
 }
 
-impl ToProto for PlaceTasks {
+impl ToProto<Replicated> for PlaceTasks {
     type Proto = log::PlaceTasks;
 
     fn to_proto(&self) -> log::PlaceTasks {
@@ -99,7 +102,7 @@ impl ToProto for PlaceTasks {
     }
 }
 
-impl FromProto for PlaceTasks {
+impl FromProto<Replicated> for PlaceTasks {
     type Proto = log::PlaceTasks;
 
     fn from_proto(proto: log::PlaceTasks) -> Result<Self, DecodeError> {
@@ -111,7 +114,7 @@ impl FromProto for PlaceTasks {
     }
 }
 
-impl ToProto for ClientToken {
+impl ToProto<Replicated> for ClientToken {
     type Proto = log::ClientToken;
 
     fn to_proto(&self) -> log::ClientToken {
@@ -122,7 +125,7 @@ impl ToProto for ClientToken {
     }
 }
 
-impl FromProto for ClientToken {
+impl FromProto<Replicated> for ClientToken {
     type Proto = log::ClientToken;
 
     fn from_proto(proto: log::ClientToken) -> Result<Self, DecodeError> {
@@ -133,7 +136,7 @@ impl FromProto for ClientToken {
     }
 }
 
-impl ToProto for CompleteCall {
+impl ToProto<Replicated> for CompleteCall {
     type Proto = log::CompleteCall;
 
     fn to_proto(&self) -> log::CompleteCall {
@@ -142,7 +145,7 @@ impl ToProto for CompleteCall {
     }
 }
 
-impl FromProto for CompleteCall {
+impl FromProto<Replicated> for CompleteCall {
     type Proto = log::CompleteCall;
 
     fn from_proto(proto: log::CompleteCall) -> Result<Self, DecodeError> {
@@ -154,7 +157,7 @@ impl FromProto for CompleteCall {
     }
 }
 
-impl ToProto for StopTasks {
+impl ToProto<Replicated> for StopTasks {
     type Proto = log::StopTasks;
 
     fn to_proto(&self) -> log::StopTasks {
@@ -167,7 +170,7 @@ impl ToProto for StopTasks {
     }
 }
 
-impl FromProto for StopTasks {
+impl FromProto<Replicated> for StopTasks {
     type Proto = log::StopTasks;
 
     fn from_proto(proto: log::StopTasks) -> Result<Self, DecodeError> {
@@ -180,7 +183,7 @@ impl FromProto for StopTasks {
     }
 }
 
-impl ToProto for ProtectTasks {
+impl ToProto<Replicated> for ProtectTasks {
     type Proto = log::ProtectTasks;
 
     fn to_proto(&self) -> log::ProtectTasks {
@@ -192,7 +195,7 @@ impl ToProto for ProtectTasks {
     }
 }
 
-impl FromProto for ProtectTasks {
+impl FromProto<Replicated> for ProtectTasks {
     type Proto = log::ProtectTasks;
 
     fn from_proto(proto: log::ProtectTasks) -> Result<Self, DecodeError> {
@@ -204,7 +207,7 @@ impl FromProto for ProtectTasks {
     }
 }
 
-impl ToProto for ReportTasks {
+impl ToProto<Replicated> for ReportTasks {
     type Proto = log::ReportTasks;
 
     fn to_proto(&self) -> log::ReportTasks {
@@ -212,7 +215,7 @@ impl ToProto for ReportTasks {
     }
 }
 
-impl FromProto for ReportTasks {
+impl FromProto<Replicated> for ReportTasks {
     type Proto = log::ReportTasks;
 
     fn from_proto(proto: log::ReportTasks) -> Result<Self, DecodeError> {
@@ -220,7 +223,7 @@ impl FromProto for ReportTasks {
     }
 }
 
-impl ToProto for ForgetStoppedTasks {
+impl ToProto<Replicated> for ForgetStoppedTasks {
     type Proto = log::ForgetStoppedTasks;
 
     fn to_proto(&self) -> log::ForgetStoppedTasks {
@@ -228,7 +231,7 @@ impl ToProto for ForgetStoppedTasks {
     }
 }
 
-impl FromProto for ForgetStoppedTasks {
+impl FromProto<Replicated> for ForgetStoppedTasks {
     type Proto = log::ForgetStoppedTasks;
 
     fn from_proto(proto: log::ForgetStoppedTasks) -> Result<Self, DecodeError> {

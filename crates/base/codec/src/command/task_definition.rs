@@ -1,14 +1,14 @@
 use barque_model::TaskDefinitionId;
+use barque_model_codec::convert::required;
+use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
     DeleteTaskDefinition, DeregisterTaskDefinition, ForgetTaskDefinitions, RegisterTaskDefinition,
 };
 
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
-use crate::id;
+use crate::marker::Replicated;
 
-impl ToProto for RegisterTaskDefinition {
+impl ToProto<Replicated> for RegisterTaskDefinition {
     type Proto = log::RegisterTaskDefinition;
 
     fn to_proto(&self) -> log::RegisterTaskDefinition {
@@ -21,7 +21,7 @@ impl ToProto for RegisterTaskDefinition {
     }
 }
 
-impl FromProto for RegisterTaskDefinition {
+impl FromProto<Replicated> for RegisterTaskDefinition {
     type Proto = log::RegisterTaskDefinition;
 
     fn from_proto(proto: log::RegisterTaskDefinition) -> Result<Self, DecodeError> {
@@ -34,7 +34,7 @@ impl FromProto for RegisterTaskDefinition {
     }
 }
 
-impl ToProto for DeregisterTaskDefinition {
+impl ToProto<Replicated> for DeregisterTaskDefinition {
     type Proto = log::DeregisterTaskDefinition;
 
     fn to_proto(&self) -> log::DeregisterTaskDefinition {
@@ -42,7 +42,7 @@ impl ToProto for DeregisterTaskDefinition {
     }
 }
 
-impl FromProto for DeregisterTaskDefinition {
+impl FromProto<Replicated> for DeregisterTaskDefinition {
     type Proto = log::DeregisterTaskDefinition;
 
     fn from_proto(proto: log::DeregisterTaskDefinition) -> Result<Self, DecodeError> {
@@ -50,7 +50,7 @@ impl FromProto for DeregisterTaskDefinition {
     }
 }
 
-impl ToProto for DeleteTaskDefinition {
+impl ToProto<Replicated> for DeleteTaskDefinition {
     type Proto = log::DeleteTaskDefinition;
 
     fn to_proto(&self) -> log::DeleteTaskDefinition {
@@ -58,7 +58,7 @@ impl ToProto for DeleteTaskDefinition {
     }
 }
 
-impl FromProto for DeleteTaskDefinition {
+impl FromProto<Replicated> for DeleteTaskDefinition {
     type Proto = log::DeleteTaskDefinition;
 
     fn from_proto(proto: log::DeleteTaskDefinition) -> Result<Self, DecodeError> {
@@ -66,7 +66,7 @@ impl FromProto for DeleteTaskDefinition {
     }
 }
 
-impl ToProto for ForgetTaskDefinitions {
+impl ToProto<Replicated> for ForgetTaskDefinitions {
     type Proto = log::ForgetTaskDefinitions;
 
     fn to_proto(&self) -> log::ForgetTaskDefinitions {
@@ -78,7 +78,7 @@ impl ToProto for ForgetTaskDefinitions {
     }
 }
 
-impl FromProto for ForgetTaskDefinitions {
+impl FromProto<Replicated> for ForgetTaskDefinitions {
     type Proto = log::ForgetTaskDefinitions;
 
     fn from_proto(proto: log::ForgetTaskDefinitions) -> Result<Self, DecodeError> {

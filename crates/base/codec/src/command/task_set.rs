@@ -1,13 +1,13 @@
 use barque_model::DeploymentId;
+use barque_model_codec::convert::required;
+use barque_model_codec::task_set::share;
+use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
 use barque_state::command::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
 
-use crate::convert::{FromProto, ToProto, required};
-use crate::error::DecodeError;
-use crate::id;
-use crate::task_set::share;
+use crate::marker::Replicated;
 
-impl ToProto for CreateTaskSet {
+impl ToProto<Replicated> for CreateTaskSet {
     type Proto = log::CreateTaskSet;
 
     fn to_proto(&self) -> log::CreateTaskSet {
@@ -23,7 +23,7 @@ impl ToProto for CreateTaskSet {
     }
 }
 
-impl FromProto for CreateTaskSet {
+impl FromProto<Replicated> for CreateTaskSet {
     type Proto = log::CreateTaskSet;
 
     fn from_proto(proto: log::CreateTaskSet) -> Result<Self, DecodeError> {
@@ -37,7 +37,7 @@ impl FromProto for CreateTaskSet {
     }
 }
 
-impl ToProto for ScaleTaskSet {
+impl ToProto<Replicated> for ScaleTaskSet {
     type Proto = log::ScaleTaskSet;
 
     fn to_proto(&self) -> log::ScaleTaskSet {
@@ -50,7 +50,7 @@ impl ToProto for ScaleTaskSet {
     }
 }
 
-impl FromProto for ScaleTaskSet {
+impl FromProto<Replicated> for ScaleTaskSet {
     type Proto = log::ScaleTaskSet;
 
     fn from_proto(proto: log::ScaleTaskSet) -> Result<Self, DecodeError> {
@@ -62,7 +62,7 @@ impl FromProto for ScaleTaskSet {
     }
 }
 
-impl ToProto for PromoteTaskSet {
+impl ToProto<Replicated> for PromoteTaskSet {
     type Proto = log::PromoteTaskSet;
 
     fn to_proto(&self) -> log::PromoteTaskSet {
@@ -74,7 +74,7 @@ impl ToProto for PromoteTaskSet {
     }
 }
 
-impl FromProto for PromoteTaskSet {
+impl FromProto<Replicated> for PromoteTaskSet {
     type Proto = log::PromoteTaskSet;
 
     fn from_proto(proto: log::PromoteTaskSet) -> Result<Self, DecodeError> {
@@ -82,7 +82,7 @@ impl FromProto for PromoteTaskSet {
     }
 }
 
-impl ToProto for DeleteTaskSet {
+impl ToProto<Replicated> for DeleteTaskSet {
     type Proto = log::DeleteTaskSet;
 
     fn to_proto(&self) -> log::DeleteTaskSet {
@@ -95,7 +95,7 @@ impl ToProto for DeleteTaskSet {
     }
 }
 
-impl FromProto for DeleteTaskSet {
+impl FromProto<Replicated> for DeleteTaskSet {
     type Proto = log::DeleteTaskSet;
 
     fn from_proto(proto: log::DeleteTaskSet) -> Result<Self, DecodeError> {

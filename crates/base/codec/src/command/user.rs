@@ -1,13 +1,13 @@
+use barque_model_codec::id::{id, ids, texts};
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
     ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
 };
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::{id, ids, texts};
+use crate::marker::Replicated;
 
-impl ToProto for CreateUser {
+impl ToProto<Replicated> for CreateUser {
     type Proto = log::CreateUser;
 
     fn to_proto(&self) -> log::CreateUser {
@@ -15,7 +15,7 @@ impl ToProto for CreateUser {
     }
 }
 
-impl FromProto for CreateUser {
+impl FromProto<Replicated> for CreateUser {
     type Proto = log::CreateUser;
 
     fn from_proto(proto: log::CreateUser) -> Result<Self, DecodeError> {
@@ -23,7 +23,7 @@ impl FromProto for CreateUser {
     }
 }
 
-impl ToProto for DeleteUser {
+impl ToProto<Replicated> for DeleteUser {
     type Proto = log::DeleteUser;
 
     fn to_proto(&self) -> log::DeleteUser {
@@ -31,7 +31,7 @@ impl ToProto for DeleteUser {
     }
 }
 
-impl FromProto for DeleteUser {
+impl FromProto<Replicated> for DeleteUser {
     type Proto = log::DeleteUser;
 
     fn from_proto(proto: log::DeleteUser) -> Result<Self, DecodeError> {
@@ -39,7 +39,7 @@ impl FromProto for DeleteUser {
     }
 }
 
-impl ToProto for ChangeUserPolicies {
+impl ToProto<Replicated> for ChangeUserPolicies {
     type Proto = log::ChangeUserPolicies;
 
     fn to_proto(&self) -> log::ChangeUserPolicies {
@@ -51,7 +51,7 @@ impl ToProto for ChangeUserPolicies {
     }
 }
 
-impl FromProto for ChangeUserPolicies {
+impl FromProto<Replicated> for ChangeUserPolicies {
     type Proto = log::ChangeUserPolicies;
 
     fn from_proto(proto: log::ChangeUserPolicies) -> Result<Self, DecodeError> {
@@ -63,7 +63,7 @@ impl FromProto for ChangeUserPolicies {
     }
 }
 
-impl ToProto for CreateAccessKey {
+impl ToProto<Replicated> for CreateAccessKey {
     type Proto = log::CreateAccessKey;
 
     fn to_proto(&self) -> log::CreateAccessKey {
@@ -72,7 +72,7 @@ impl ToProto for CreateAccessKey {
     }
 }
 
-impl FromProto for CreateAccessKey {
+impl FromProto<Replicated> for CreateAccessKey {
     type Proto = log::CreateAccessKey;
 
     fn from_proto(proto: log::CreateAccessKey) -> Result<Self, DecodeError> {
@@ -81,7 +81,7 @@ impl FromProto for CreateAccessKey {
     }
 }
 
-impl ToProto for SetAccessKeyStatus {
+impl ToProto<Replicated> for SetAccessKeyStatus {
     type Proto = log::SetAccessKeyStatus;
 
     fn to_proto(&self) -> log::SetAccessKeyStatus {
@@ -89,7 +89,7 @@ impl ToProto for SetAccessKeyStatus {
     }
 }
 
-impl FromProto for SetAccessKeyStatus {
+impl FromProto<Replicated> for SetAccessKeyStatus {
     type Proto = log::SetAccessKeyStatus;
 
     fn from_proto(proto: log::SetAccessKeyStatus) -> Result<Self, DecodeError> {
@@ -97,7 +97,7 @@ impl FromProto for SetAccessKeyStatus {
     }
 }
 
-impl ToProto for DeleteAccessKey {
+impl ToProto<Replicated> for DeleteAccessKey {
     type Proto = log::DeleteAccessKey;
 
     fn to_proto(&self) -> log::DeleteAccessKey {
@@ -105,7 +105,7 @@ impl ToProto for DeleteAccessKey {
     }
 }
 
-impl FromProto for DeleteAccessKey {
+impl FromProto<Replicated> for DeleteAccessKey {
     type Proto = log::DeleteAccessKey;
 
     fn from_proto(proto: log::DeleteAccessKey) -> Result<Self, DecodeError> {

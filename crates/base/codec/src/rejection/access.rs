@@ -1,12 +1,12 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::snapshot::v1 as wire;
 use barque_proto::snapshot::v1::access_rejection::Reason;
 use barque_state::AccessRejection;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for AccessRejection {
+impl ToProto<Replicated> for AccessRejection {
     type Proto = wire::AccessRejection;
 
     fn to_proto(&self) -> wire::AccessRejection {
@@ -25,7 +25,7 @@ impl ToProto for AccessRejection {
     }
 }
 
-impl FromProto for AccessRejection {
+impl FromProto<Replicated> for AccessRejection {
     type Proto = wire::AccessRejection;
 
     fn from_proto(proto: wire::AccessRejection) -> Result<Self, DecodeError> {

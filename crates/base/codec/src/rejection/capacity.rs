@@ -1,13 +1,14 @@
 use barque_model::container_definition::ResourceType;
+use barque_model_codec::convert::word;
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::snapshot::v1 as wire;
 use barque_proto::snapshot::v1::capacity_rejection::Reason;
 use barque_state::CapacityRejection;
 
-use crate::convert::{FromProto, ToProto, word};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for CapacityRejection {
+impl ToProto<Replicated> for CapacityRejection {
     type Proto = wire::CapacityRejection;
 
     fn to_proto(&self) -> wire::CapacityRejection {
@@ -32,7 +33,7 @@ impl ToProto for CapacityRejection {
     }
 }
 
-impl FromProto for CapacityRejection {
+impl FromProto<Replicated> for CapacityRejection {
     type Proto = wire::CapacityRejection;
 
     fn from_proto(proto: wire::CapacityRejection) -> Result<Self, DecodeError> {

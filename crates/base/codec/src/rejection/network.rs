@@ -1,12 +1,12 @@
+use barque_model_codec::id::id;
+use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::snapshot::v1 as wire;
 use barque_proto::snapshot::v1::network_rejection::Reason;
 use barque_state::NetworkRejection;
 
-use crate::convert::{FromProto, ToProto};
-use crate::error::DecodeError;
-use crate::id::id;
+use crate::marker::Replicated;
 
-impl ToProto for NetworkRejection {
+impl ToProto<Replicated> for NetworkRejection {
     type Proto = wire::NetworkRejection;
 
     fn to_proto(&self) -> wire::NetworkRejection {
@@ -20,7 +20,7 @@ impl ToProto for NetworkRejection {
     }
 }
 
-impl FromProto for NetworkRejection {
+impl FromProto<Replicated> for NetworkRejection {
     type Proto = wire::NetworkRejection;
 
     fn from_proto(proto: wire::NetworkRejection) -> Result<Self, DecodeError> {

@@ -2,7 +2,7 @@
 
 use super::{Addition, MESSAGE_BYTES_MAX, SnapshotError, addition};
 use crate::entry::decode_whole;
-use crate::error::DecodeError;
+use barque_model_codec::DecodeError;
 use barque_proto::snapshot::v1 as wire;
 use barque_state::StateParts;
 use std::collections::VecDeque;

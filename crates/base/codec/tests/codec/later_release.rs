@@ -5,10 +5,11 @@
 
 use barque_codec::feature_level::{LevelError, check_proposal, supports};
 use barque_codec::{
-    DecodeError, FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry,
+    FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry,
     encode_snapshot, level_of,
 };
 use barque_model::Timestamp;
+use barque_model_codec::DecodeError;
 use barque_proto::log::v1 as log;
 use barque_proto::snapshot::v1 as snapshot;
 use barque_state::{Command, RequestId, StateParts};

@@ -1,10 +1,10 @@
 //! Values survive, damage is noticed, nothing panics.
 
 use barque_codec::{
-    FEATURE_LEVEL, FromProto, ProposedEntry, SnapshotError, ToProto, decode_entry, decode_snapshot,
-    encode_entry, encode_snapshot,
+    FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry, encode_snapshot,
 };
 use barque_model::{Family, PastEvent, Task, TaskDefinitionId, Timestamp};
+use barque_model_codec::{FromProto, ToProto};
 use barque_state::{Entry, Rejection, RequestId, StateParts};
 use proptest::prelude::*;
 

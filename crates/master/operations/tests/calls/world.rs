@@ -4,7 +4,7 @@ use crate::fixture::{Masters, accept, create_cluster, define, name, register_ins
 use barque_model::id::{InstanceId, TaskId};
 use barque_model::{
     DeploymentConfigurationChange, DeploymentController, HealthStatus, LaunchType, PropagateTags,
-    SchedulingStrategy, Scope, StopCode, TaskOverride, TaskStatus,
+    SchedulingStrategy, Scope, StopCode, TaskOverride, TaskReport, TaskStatus,
 };
 use barque_operations::capacity_provider::Capacity;
 use barque_operations::run_task::{Launch, RunTask, Started};
@@ -13,7 +13,7 @@ use barque_operations::{Caller, Described, OperationError, Operations};
 use barque_proto::agent::v1::stream_open::Want;
 use barque_replica::Replica;
 use barque_state::Command;
-use barque_state::command::{ReportTasks, SetInstancesConnected, StopTasks, TaskReport};
+use barque_state::command::{ReportTasks, SetInstancesConnected, StopTasks};
 use barque_streams::{AgentStream, NotConnected, Streams};
 use expect_test::Expect;
 use std::fmt::Debug;

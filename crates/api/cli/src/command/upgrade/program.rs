@@ -1,7 +1,7 @@
 //! The new program.
 
 use crate::error::Error;
-use barque_codec::Release;
+use barque_model_codec::Release;
 use sha2::{Digest, Sha256};
 use std::path::{Path, PathBuf};
 

@@ -2,8 +2,8 @@
 
 use super::Open;
 use crate::archive::key::{self, CallPlace};
-use barque_codec::{FromProto, ToProto};
 use barque_model::{ChainedRecord, Timestamp};
+use barque_model_codec::{FromProto, ToProto};
 use barque_records::{Records, Series};
 use prost::Message;
 use std::io;

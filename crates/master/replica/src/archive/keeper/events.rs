@@ -3,8 +3,8 @@
 use super::{CHUNK, Open, descend};
 use crate::archive::key::{self, FIRST_EVENT, LAST_EVENT};
 use crate::archive::{PastEventPage, PastEventSearch};
-use barque_codec::{FromProto, ToProto};
 use barque_model::{PastEvent, Timestamp};
+use barque_model_codec::{FromProto, ToProto};
 use barque_records::{Records, Series};
 use prost::Message;
 use std::io;

@@ -1,9 +1,7 @@
 use super::*;
-use barque_model::{DeploymentId, InstanceId, TaskId, TaskStatus};
+use barque_model::{DeploymentId, InstanceId, TaskId, TaskReport, TaskStatus};
 use barque_state::builder::{Builder, new_task, task_report};
-use barque_state::command::{
-    RecordServiceEvents, ReportTasks, ServiceChanges, StartTasks, TaskReport, UpdateService,
-};
+use barque_state::command::{RecordServiceEvents, ReportTasks, ServiceChanges, StartTasks, UpdateService};
 use barque_state::{Applied, Command};
 use expect_test::{Expect, expect};
 

@@ -7,6 +7,34 @@ use std::hint::black_box;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
+/// A release cannot run at the installation's current feature level.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UpgradeError {
+    /// The release is older than the current feature level.
+    #[error(
+        "Cannot downgrade to release {}: it supports feature levels up to {}, and the masters are at level {level}.",
+        release.version, release.levels.end()
+    )]
+    Downgrade {
+        /// The rejected release.
+        release: Release,
+        /// The current feature level.
+        level: u32,
+    },
+    /// The release is more than one feature level ahead.
+    #[error(
+        "Cannot upgrade directly to release {}: it supports feature levels {} to {}, and the masters are at level {level}. \
+         Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first.",
+        release.version, release.levels.start(), release.levels.end()
+    )]
+    SkipsLevel {
+        /// The rejected release.
+        release: Release,
+        /// The current feature level.
+        level: u32,
+    },
+}
+
 /// How the text begins. What follows tells it from this very constant, which is in the file as well.
 const BEGINNING: &str = "barque release ";
 /// What stands before the levels.
@@ -14,7 +42,7 @@ const LEVELS: &str = " runs at feature levels ";
 /// The text is shorter.
 const LENGTH_MAX: usize = 128;
 
-/// The levels end with that of [`FEATURE_LEVEL`](crate::FEATURE_LEVEL); a test compares them.
+/// The levels end with that of `barque_codec::FEATURE_LEVEL`; a test compares them.
 static STAMP: &str =
     concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 3.");
 
@@ -51,19 +79,14 @@ impl Release {
     ///
     /// # Errors
     /// Why not, and what to do.
-    pub fn check_upgrade(&self, level: u32) -> Result<(), String> {
-        let (version, level) = (&self.version, level.max(1));
+    pub fn check_upgrade(&self, level: u32) -> Result<(), UpgradeError> {
+        let level = level.max(1);
         let (first, last) = (*self.levels.start(), *self.levels.end());
         if last < level {
-            return Err(format!(
-                "The masters are at feature level {level}, and release {version} knows no higher one than {last}: there is no way back to it."
-            ));
+            return Err(UpgradeError::Downgrade { release: self.clone(), level });
         }
         if first > level || last > level + 1 {
-            return Err(format!(
-                "Release {version} knows the feature levels {first} to {last}, and the masters are at {level}: that is too far for one step. \
-                 Finish the last upgrade first (`barque upgrade --finalize`), or go over to a release between."
-            ));
+            return Err(UpgradeError::SkipsLevel { release: self.clone(), level });
         }
         Ok(())
     }
@@ -87,19 +110,13 @@ impl Release {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_program_says_what_it_can_run_at() {
-        let own = Release::own();
-        assert_eq!((own.version.as_str(), &own.levels), (env!("CARGO_PKG_VERSION"), &crate::FEATURE_LEVEL));
-    }
-
     /// What a release of these levels answers to masters at 1, 2 and 3: `.` for yes, `<` for too old, `>` for too new.
     fn answers(levels: RangeInclusive<u32>) -> String {
         let release = Release { version: "x".into(), levels };
         let answer = |level| match release.check_upgrade(level) {
             Ok(()) => '.',
-            Err(why) if why.contains("no way back") => '<',
-            Err(_) => '>',
+            Err(UpgradeError::Downgrade { .. }) => '<',
+            Err(UpgradeError::SkipsLevel { .. }) => '>',
         };
         (1..=3).map(answer).collect()
     }

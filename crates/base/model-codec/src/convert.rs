@@ -4,8 +4,16 @@ use barque_model::Timestamp;
 
 use crate::error::DecodeError;
 
+/// Marks the conversions that this crate implements.
+///
+/// The orphan rule forbids another crate to implement [`ToProto`] or [`FromProto`] for a foreign type, unless it passes a
+/// local type as `Marker`. `barque-codec` does so for the types of `barque-state`. Callers never name the marker, because
+/// each type has exactly one implementation.
+#[derive(Debug)]
+pub enum Model {}
+
 /// A value that has a message.
-pub trait ToProto {
+pub trait ToProto<Marker = Model> {
     /// The message.
     type Proto;
 
@@ -14,7 +22,7 @@ pub trait ToProto {
 }
 
 /// A value that can be read from a message.
-pub trait FromProto: Sized {
+pub trait FromProto<Marker = Model>: Sized {
     /// The message.
     type Proto;
 
@@ -25,7 +33,7 @@ pub trait FromProto: Sized {
     fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError>;
 }
 
-impl<T: ToProto> ToProto for [T] {
+impl<Marker, T: ToProto<Marker>> ToProto<Marker> for [T] {
     type Proto = Vec<T::Proto>;
 
     fn to_proto(&self) -> Self::Proto {
@@ -33,7 +41,7 @@ impl<T: ToProto> ToProto for [T] {
     }
 }
 
-impl<T: ToProto> ToProto for Option<T> {
+impl<Marker, T: ToProto<Marker>> ToProto<Marker> for Option<T> {
     type Proto = Option<T::Proto>;
 
     fn to_proto(&self) -> Self::Proto {
@@ -41,7 +49,7 @@ impl<T: ToProto> ToProto for Option<T> {
     }
 }
 
-impl<T: FromProto> FromProto for Vec<T> {
+impl<Marker, T: FromProto<Marker>> FromProto<Marker> for Vec<T> {
     type Proto = Vec<T::Proto>;
 
     fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
@@ -49,7 +57,7 @@ impl<T: FromProto> FromProto for Vec<T> {
     }
 }
 
-impl<T: FromProto> FromProto for Option<T> {
+impl<Marker, T: FromProto<Marker>> FromProto<Marker> for Option<T> {
     type Proto = Option<T::Proto>;
 
     fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
@@ -58,12 +66,15 @@ impl<T: FromProto> FromProto for Option<T> {
 }
 
 /// A message that must be there.
-pub(crate) fn required<T: FromProto>(proto: Option<T::Proto>, field: &'static str) -> Result<T, DecodeError> {
+pub fn required<Marker, T: FromProto<Marker>>(
+    proto: Option<T::Proto>,
+    field: &'static str,
+) -> Result<T, DecodeError> {
     T::from_proto(proto.ok_or(DecodeError::Missing { field })?)
 }
 
 /// One word of an enumeration of ECS.
-pub(crate) fn word<T>(
+pub fn word<T>(
     text: &str,
     field: &'static str,
     parse: impl FnOnce(&str) -> Option<T>,
@@ -72,7 +83,7 @@ pub(crate) fn word<T>(
 }
 
 /// One word of an enumeration of ECS, or none if it is empty.
-pub(crate) fn maybe_word<T>(
+pub fn maybe_word<T>(
     text: &str,
     field: &'static str,
     parse: impl FnOnce(&str) -> Option<T>,
@@ -105,11 +116,11 @@ macro_rules! same_fields {
 pub(crate) use same_fields;
 
 /// Milliseconds, 0 for "not yet". A point in time of exactly 0 is therefore "not yet" too: the log knows no 1970.
-pub(crate) fn time_to_proto(time: Option<Timestamp>) -> u64 {
+pub fn time_to_proto(time: Option<Timestamp>) -> u64 {
     time.map_or(0, |time| time.0)
 }
 
 /// The reverse of [`time_to_proto`].
-pub(crate) fn time_from_proto(ms: u64) -> Option<Timestamp> {
+pub fn time_from_proto(ms: u64) -> Option<Timestamp> {
     (ms != 0).then_some(Timestamp(ms))
 }

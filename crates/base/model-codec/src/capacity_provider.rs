@@ -64,7 +64,7 @@ impl FromProto for Machine {
 }
 
 /// Ids of instances that leave.
-pub(crate) fn instances(texts: &[String]) -> Result<Vec<InstanceId>, DecodeError> {
+pub fn instances(texts: &[String]) -> Result<Vec<InstanceId>, DecodeError> {
     texts.iter().map(|text| id(text, "leaving")).collect()
 }
 

@@ -61,12 +61,12 @@ impl FromProto for ClusterSettings {
 }
 
 /// `containerInsights`: empty if it is not set.
-pub(crate) fn insights_to_proto(insights: Option<ContainerInsights>) -> String {
+pub fn insights_to_proto(insights: Option<ContainerInsights>) -> String {
     insights.map(|insights| insights.as_str().to_owned()).unwrap_or_default()
 }
 
 /// The reverse of [`insights_to_proto`].
-pub(crate) fn insights_from_proto(text: &str) -> Result<Option<ContainerInsights>, DecodeError> {
+pub fn insights_from_proto(text: &str) -> Result<Option<ContainerInsights>, DecodeError> {
     if text.is_empty() {
         Ok(None)
     } else {

@@ -1,14 +1,16 @@
 use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::{
-    ContainerState, DesiredStatus, HealthStatus, LaunchType, PlacementWish, StopCode, Task, TaskOverride,
-    TaskStatus, Timestamp,
+    ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementWish, StopCode, Task,
+    TaskOverride, TaskStatus, Timestamp,
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, time_from_proto, time_to_proto, word};
+use crate::convert::{FromProto, ToProto, required, same_fields, time_from_proto, time_to_proto, word};
 use crate::error::DecodeError;
 use crate::id::{self, id, port};
 use crate::resource::protocol;
+
+same_fields!(Failure { arn, reason, detail });
 
 impl ToProto for Task {
     type Proto = wire::Task;
@@ -262,7 +264,7 @@ impl FromProto for ContainerOverride {
 }
 
 /// The service and deployment of a task: an empty name and 0 if it belongs to none.
-pub(crate) fn service_to_proto(
+pub fn service_to_proto(
     service: Option<&(barque_model::ServiceName, barque_model::DeploymentId)>,
 ) -> (String, u64) {
     service.map_or_else(Default::default, |(name, deployment)| (name.to_string(), deployment.0))

@@ -36,6 +36,6 @@ impl FromProto for TaskSet {
 }
 
 /// A part of a whole.
-pub(crate) fn share(thousandths: u32, field: &'static str) -> Result<Share, DecodeError> {
+pub fn share(thousandths: u32, field: &'static str) -> Result<Share, DecodeError> {
     Share::from_thousandths(thousandths).map_err(|invalid| DecodeError::corrupt(field, invalid))
 }

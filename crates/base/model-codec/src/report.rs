@@ -1,9 +1,8 @@
 //! What agents say of tasks: the same in the log and in the agent protocol.
 
-use barque_model::{HealthStatus, TaskStatus};
+use barque_model::{ContainerReport, HealthStatus, TaskReport, TaskStatus};
 use barque_proto::log::v1 as log;
 use barque_proto::types::v1 as wire;
-use barque_state::command::{ContainerReport, TaskReport};
 
 use crate::convert::{FromProto, ToProto, time_from_proto, time_to_proto, word};
 use crate::error::DecodeError;

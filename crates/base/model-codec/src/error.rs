@@ -52,7 +52,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    pub(crate) fn corrupt(field: &'static str, why: impl ToString) -> Self {
+    pub fn corrupt(field: &'static str, why: impl ToString) -> Self {
         Self::Corrupt { field, why: why.to_string() }
     }
 
