@@ -10,8 +10,6 @@ pub const START_TASK_INSTANCES_MAX: usize = 10;
 pub const PLACEMENT_CONSTRAINTS_MAX: usize = 10;
 /// `placementStrategy`: up to 5.
 pub const PLACEMENT_STRATEGIES_MAX: usize = 5;
-/// `memberOf` expressions: up to 2000 characters.
-pub const EXPRESSION_LENGTH_MAX: usize = 2000;
 /// `overrides`: up to 8192 characters with JSON's own.
 pub const OVERRIDES_LENGTH_MAX: usize = 8192;
 /// `RunTask.startedBy`: up to 128 characters.

@@ -3,9 +3,8 @@
 use crate::master::{Down, Up};
 use crate::world::{Event, World};
 use barque_agent::simulation::{Gate, Orders};
-use barque_model::{DesiredStatus, Task, TaskDefinition, TaskId, TaskStatus, Timestamp};
-use barque_state::command::{ContainerReport, TaskReport};
-use barque_task_engine::{Action, Fact, Phase, Progress, Report, Settings, TaskRun};
+use barque_model::{DesiredStatus, Task, TaskDefinition, TaskId, TaskReport, TaskStatus, Timestamp};
+use barque_task_engine::{Action, Fact, Phase, Progress, Settings, TaskRun};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -72,7 +71,7 @@ pub(crate) struct Agent {
 
 struct Run {
     run: TaskRun,
-    reported: Option<Report>,
+    reported: Option<TaskReport>,
     wake_at: Option<u64>,
 }
 
@@ -347,7 +346,7 @@ impl World {
         let is_known = report.last_status == TaskStatus::Stopped && memory.end_is_committed;
         if run.reported.as_ref() != Some(&report) && !is_known {
             agent.number += 1;
-            agent.reports.insert(task, (agent.number, to_command(&report)));
+            agent.reports.insert(task, (agent.number, report.clone()));
             run.reported = Some(report);
         }
         let wake_at = step.wake_at.map(|wake_at| wake_at.0.max(now + 1));
@@ -417,33 +416,5 @@ impl World {
             }
             self.step_task(at, task);
         }
-    }
-}
-
-/// A report of the engine as the masters take it.
-fn to_command(report: &Report) -> TaskReport {
-    let containers = report.containers.iter().map(|container| ContainerReport {
-        name: container.name.clone(),
-        last_status: container.last_status,
-        runtime_id: container.runtime_id.clone(),
-        image_digest: container.image_digest.clone(),
-        is_from_registry: container.is_from_registry,
-        exit_code: container.exit_code,
-        reason: container.reason.clone(),
-        health: container.health,
-        network_bindings: container.network_bindings.clone(),
-        restart_count: container.restart_count,
-    });
-    TaskReport {
-        task: report.task,
-        last_status: report.last_status,
-        containers: containers.collect(),
-        health: report.health,
-        stop_code: report.stop_code,
-        reason: report.reason.clone(),
-        pull_started_at: report.pull_started_at,
-        pull_stopped_at: report.pull_stopped_at,
-        started_at: report.started_at,
-        execution_stopped_at: report.execution_stopped_at,
     }
 }

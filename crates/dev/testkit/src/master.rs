@@ -6,11 +6,11 @@ use crate::watch::CHANGES_KEPT;
 use crate::world::{Event, World};
 use barque_codec::{decode_snapshot, encode_snapshot};
 use barque_dispatcher::simulation::{Judge, Teller};
-use barque_model::{InstanceId, Timestamp};
+use barque_model::{InstanceId, TaskReport, Timestamp};
 use barque_proto::agent::v1::AssignmentSet;
 use barque_replica::simulation::Memory;
 use barque_state::clock::MasterClock;
-use barque_state::command::{ReportTasks, TaskReport};
+use barque_state::command::ReportTasks;
 use barque_state::{Applied, Command, Entry, Event as Change, Output, RequestId, State, StateParts};
 use std::collections::{BTreeMap, BTreeSet};
 

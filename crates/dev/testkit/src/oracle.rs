@@ -10,17 +10,6 @@ use barque_state::State;
 use barque_task_engine::ObservedState;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something that should never have happened.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Violation {
-    /// What should hold.
-    pub invariant: &'static str,
-    /// What was found instead.
-    pub found: String,
-    /// When, in the world's time.
-    pub at_ms: u64,
-}
-
 /// What is remembered to judge by.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {

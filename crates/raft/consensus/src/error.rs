@@ -51,16 +51,6 @@ pub enum ProposeError {
     Halted(Halt),
 }
 
-impl ProposeError {
-    /// Whether the same proposal can be made again without any risk that it is applied twice.
-    pub fn retryable(&self) -> bool {
-        match self {
-            Self::NoLeader | Self::Busy => true,
-            Self::OutcomeUnknown | Self::TooLarge { .. } | Self::Halted(_) => false,
-        }
-    }
-}
-
 /// Why a linearizable read is not possible now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {

@@ -9,7 +9,7 @@ mod waiting;
 
 pub use provided::machine_to_come;
 pub(crate) use provided::machines_to_come;
-pub use scaling::{reservation_percent, size_for};
+pub use scaling::size_for;
 pub use seat::{Seat, Seating, Shares, seat};
 pub use silent::silent_for_good;
 pub use strategy::distribute;

@@ -19,17 +19,6 @@ use barque_state::{Command, State};
 /// Most instances that leave with one command, which bounds its size.
 const LEAVING_MAX: u32 = 10_000;
 
-/// `CapacityProviderReservation` as ECS defines it: 100 when nothing is needed and nothing there, 200 when something is
-/// needed and nothing there.
-#[must_use]
-pub fn reservation_percent(needed: u32, present: u32) -> u32 {
-    match (needed, present) {
-        (0, 0) => 100,
-        (_, 0) => 200,
-        (needed, present) => u32::try_from(u64::from(needed) * 100 / u64::from(present)).unwrap_or(u32::MAX),
-    }
-}
-
 /// The size that a fleet of `size` should have when `needed` instances are: the part of it that is in use comes to the
 /// target. It grows in steps and shrinks at once.
 #[must_use]

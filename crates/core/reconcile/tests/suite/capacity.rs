@@ -8,7 +8,7 @@ use barque_model::{
     CapacityProviderName, InstanceId, PlacementConstraint, PlacementWish, StopCode, TaskDefinitionId, TaskId,
     TaskOverride, TaskStatus,
 };
-use barque_reconcile::capacity::{distribute, plan_capacity, reservation_percent, size_for};
+use barque_reconcile::capacity::{distribute, plan_capacity, size_for};
 use barque_reconcile::view::Fresh;
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::NewTask;
@@ -47,10 +47,6 @@ fn weights_share_what_is_beyond_the_base() {
 
 #[test]
 fn a_fleet_follows_what_is_needed() {
-    assert_eq!(
-        [(5, 4), (4, 4), (3, 4), (0, 0), (2, 0)].map(|(m, n)| reservation_percent(m, n)),
-        [125, 100, 75, 100, 200]
-    );
     let scaling = |target_percent, step_min, step_max| ManagedScaling {
         enabled: true,
         target_percent,

@@ -213,7 +213,7 @@ impl World {
     }
 
     pub(crate) fn report(&mut self, task: &Task, status: TaskStatus, health: HealthStatus) {
-        let report = barque_state::command::TaskReport { health, ..task_report(task.id, status) };
+        let report = barque_model::TaskReport { health, ..task_report(task.id, status) };
         let instance = task.instance.expect("it is on an instance");
         self.builder.accept(Command::ReportTasks(ReportTasks { instance, reports: vec![report] }));
     }
