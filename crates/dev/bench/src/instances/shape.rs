@@ -1,21 +1,9 @@
 //! Which fleets are measured: one thing grows, and the others stay as they are.
 
-use crate::Wanted;
-use clap::ValueEnum;
+use crate::options::{Growing, Wanted};
 
 /// What ECS lets one service have.
 const TASKS_OF_SERVICE_MAX: u32 = 5_000;
-
-/// What there is more of from fleet to fleet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Growing {
-    /// Instances, each with two tasks.
-    Instances,
-    /// Tasks, on 5 000 instances.
-    Tasks,
-    /// Services, which share 10 000 tasks on 1 000 instances.
-    Services,
-}
 
 /// How much of everything a fleet has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +13,20 @@ pub(super) struct Shape {
     services: u32,
 }
 
+impl Shape {
+    /// How many tasks each service has.
+    pub(super) fn services(self) -> impl Iterator<Item = u32> {
+        shares(self.tasks, self.services)
+    }
+}
+
+/// Divides something. Of what is left over, the first ones have one more.
+pub(super) fn shares(total: u32, count: u32) -> impl Iterator<Item = u32> {
+    (0..count).map(move |number| total / count + u32::from(number < total % count))
+}
+
 impl Growing {
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Instances => "instances",
             Self::Tasks => "tasks",
@@ -34,7 +34,7 @@ impl Growing {
         }
     }
 
-    pub(super) fn sizes(self, wanted: &Wanted) -> Vec<u32> {
+    pub(crate) fn sizes(self, wanted: &Wanted) -> Vec<u32> {
         wanted.sizes(match (self, wanted.quick) {
             (Self::Instances, true) => &[300, 1_000],
             (Self::Instances, false) => &[1_000, 5_000, 10_000],
@@ -53,18 +53,6 @@ impl Growing {
         };
         Shape { instances, tasks, services: services.max(tasks.div_ceil(TASKS_OF_SERVICE_MAX)) }
     }
-}
-
-impl Shape {
-    /// How many tasks each service has.
-    pub(super) fn services(self) -> impl Iterator<Item = u32> {
-        shares(self.tasks, self.services)
-    }
-}
-
-/// Divides something. Of what is left over, the first ones have one more.
-pub(super) fn shares(total: u32, count: u32) -> impl Iterator<Item = u32> {
-    (0..count).map(move |number| total / count + u32::from(number < total % count))
 }
 
 #[cfg(test)]
