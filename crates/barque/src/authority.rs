@@ -1,5 +1,6 @@
 //! `barque authority`: the keys of an installation, made and used beside it. Only to revoke them the masters are asked.
 
+use crate::error::Error;
 use barque_identity::{Authority as Issuer, Identity, JoinToken, Role, Rotation};
 use clap::{Args, Subcommand};
 use std::fs::{self, OpenOptions};
@@ -78,8 +79,6 @@ pub(crate) struct File {
     )]
     file: PathBuf,
 }
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Does it.
 pub(crate) fn run(command: Own) -> Result<(), Error> {

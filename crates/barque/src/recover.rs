@@ -1,9 +1,9 @@
 //! `barque recover`: a cluster of one master, made of the only one that is left.
 
-use crate::config::OfMaster;
+use crate::error::Error;
 use crate::logging;
 use crate::owner::{self, Owner};
-use crate::server::{ServerConfig, encryption, security_of};
+use crate::server::{OfMaster, ServerConfig, encryption, security_of};
 use barque_replica::{Contents, Survivor};
 use barque_seal::Sealer;
 use clap::Args;
@@ -21,8 +21,6 @@ pub(crate) struct RecoverOptions {
     #[arg(long)]
     dry_run: bool,
 }
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Does it, and says what comes next.
 pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {

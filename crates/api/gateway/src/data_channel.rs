@@ -47,8 +47,8 @@ use tokio_util::task::TaskTracker;
 
 pub(crate) use ticket::{Ticket, Tickets};
 
+use crate::connection::OverTls;
 use crate::credentials::Caller;
-use crate::gateway::OverTls;
 use crate::limits::Limits;
 
 /// Where the sessions are, as on AWS. What follows is the session's id.

@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use tower::{BoxError, ServiceBuilder};
 
 use crate::body;
+use crate::clock::Clock;
 use crate::credentials::Credentials;
 use crate::data_channel::{self, Sessions, Tickets};
 use crate::error::{ApiError, Code};
@@ -34,13 +35,6 @@ use crate::service::ssm::Ssm;
 use crate::service::sts::Sts;
 use crate::service::{Service, Services};
 use crate::sigv4;
-
-/// Marks requests that came over TLS.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct OverTls;
-
-/// Reads the time of day; replaced in tests.
-pub(crate) type Clock = Arc<dyn Fn() -> SystemTime + Send + Sync>;
 
 /// The AWS endpoint: every service on one port.
 #[derive(Clone)]

@@ -27,6 +27,8 @@
 #![cfg_attr(doc, allow(rustdoc::private_intra_doc_links))]
 
 mod body;
+mod clock;
+mod connection;
 mod credentials;
 mod data_channel;
 mod error;

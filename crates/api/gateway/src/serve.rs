@@ -14,7 +14,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use crate::gateway::{Gateway, OverTls};
+use crate::connection::OverTls;
+use crate::gateway::Gateway;
 use crate::limits::Limits;
 
 /// After a failed `accept` (out of descriptors) the loop waits this long instead of spinning.

@@ -23,9 +23,9 @@ use scratchstack_aws_signature::{
     SignedHeaderRequirements, sigv4_validate_request,
 };
 
+use crate::connection::OverTls;
 use crate::credentials::{Credentials, SECRET_ACCESS_KEY_LENGTH, Signer};
 use crate::error::{ApiError, Code};
-use crate::gateway::OverTls;
 
 /// What the credential of a request is scoped to: `AKID/20261123/us-east-1/ecs/aws4_request`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

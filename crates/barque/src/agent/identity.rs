@@ -1,6 +1,7 @@
 //! The certificate of this agent: got once with a join token, renewed when half of its time is over.
 
-use super::{AgentFile, Error};
+use super::AgentFile;
+use crate::error::Error;
 use barque_identity::{Credentials, IdentityError, JoinToken, Security, enrol, is_loopback, renew};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

@@ -1,8 +1,8 @@
 //! What `barque dev` says.
 
-use super::Error;
 use super::demo::Demo;
 use super::layout::Layout;
+use crate::error::Error;
 
 /// Before anything is ready.
 pub(super) fn starting(layout: &Layout, reason: &str) {

@@ -1,7 +1,9 @@
 //! `--demo`: a small web service of three tasks, from an image made of this very program. Downloads nothing.
 
 use super::layout::Layout;
-use super::{Error, RuntimeName, demo_image, ready};
+use super::options::RuntimeName;
+use super::{demo_image, ready};
+use crate::error::Error;
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;

@@ -1,9 +1,10 @@
 //! What is where: names, ports, directories and the configuration files of the processes.
 
+use super::options::{DevOptions, RuntimeName};
 use super::tls::Tls;
-use super::{DevOptions, Error, RuntimeName};
 use crate::agent::AgentFile;
 use crate::config;
+use crate::error::Error;
 use crate::server::encryption::EncryptionConfig;
 use crate::server::{MachinesConfig, MasterConfig, OperatorsConfig, ServerConfig, TimingName};
 use barque_agent::{AwsLogs, OperatorPolicy, RoleCredentials, Secrets, TaskPolicy};

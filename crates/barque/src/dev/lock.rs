@@ -1,6 +1,6 @@
 //! One installation per data directory.
 
-use super::Error;
+use crate::error::Error;
 use nix::fcntl::{Flock, FlockArg};
 use std::fs::File;
 use std::path::Path;

@@ -2,7 +2,8 @@
 //! has a range of its own.
 
 use super::layout::Layout;
-use super::{Error, ready};
+use super::ready;
+use crate::error::Error;
 use barque_model::Network;
 use barque_proto::control::v1::networks_client::NetworksClient;
 use barque_proto::control::v1::{GetNetworkRequest, SetNetworkRangeRequest};

@@ -1,7 +1,7 @@
 //! The ports of an installation, before anything is started.
 
-use super::Error;
 use super::layout::Layout;
+use crate::error::Error;
 use crate::server::bound_address;
 use std::io::ErrorKind;
 use std::net::TcpListener;

@@ -1,7 +1,7 @@
 //! When everything works: a leader, all agents connected, the cluster `default`.
 
-use super::Error;
 use super::layout::Layout;
+use crate::error::Error;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{CreateClusterRequest, GetStatusRequest, GetStatusResponse};

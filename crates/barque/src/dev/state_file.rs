@@ -1,7 +1,7 @@
 //! `dev.json`: what runs where, for scripts and for the next start.
 
-use super::Error;
 use super::layout::Layout;
+use crate::error::Error;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::PathBuf;

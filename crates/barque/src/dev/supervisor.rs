@@ -1,8 +1,9 @@
 //! Starts the processes, starts again those that die, stops them all.
 
 use super::layout::Layout;
-use super::{Error, announce, state_file};
+use super::{announce, state_file};
 use crate::agent;
+use crate::error::Error;
 use crate::program::link_into;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

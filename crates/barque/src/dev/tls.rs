@@ -1,8 +1,8 @@
 //! `--tls`: an authority of the installation's own, and what its clients need.
 
-use super::Error;
 use super::layout::write_secret;
 use crate::authority;
+use crate::error::Error;
 use barque_identity::{Authority, Credentials, Identity, JoinToken, Role, Security};
 use std::path::{Path, PathBuf};
 use std::time::Duration;

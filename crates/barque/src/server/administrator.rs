@@ -1,6 +1,7 @@
 //! The key that AWS clients begin with: one that is configured, or the first user's.
 
-use super::{Error, ServerConfig};
+use super::ServerConfig;
+use crate::error::Error;
 use barque_gateway::StaticKey;
 use barque_identity::{Authority, Sealer};
 use barque_operations::access::Principal;

@@ -1,6 +1,7 @@
 //! Where a master puts backups, and when it makes them.
 
-use super::{Error, ServerConfig};
+use super::ServerConfig;
+use crate::error::Error;
 use crate::secret;
 use barque_backup::{Backups, Keeper, Origin, Plan, S3, Store};
 use barque_identity::Authority;

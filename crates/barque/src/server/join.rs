@@ -1,7 +1,8 @@
 //! A new master asks the others to be one of them.
 
-use super::{Error, ServerConfig};
+use super::ServerConfig;
 use crate::authority;
+use crate::error::Error;
 use barque_identity::{JoinToken, Security, ask_for_authority};
 use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
 use barque_proto::peer::v1::{GetReleaseRequest, JoinClusterRequest};

@@ -1,7 +1,8 @@
 //! What runs on every master and does something on the one that leads.
 
+use super::ServerConfig;
 use super::machines::MachinesConfig;
-use super::{Error, ServerConfig};
+use crate::error::Error;
 use barque_controller::{Autopilot, Controller, FleetConfig, Fleets};
 use barque_replica::Replica;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! The three ports of a master.
 
-use super::{Error, ServerConfig};
+use super::ServerConfig;
+use crate::error::Error;
 use barque_identity::Connection;
 use barque_identity::gate::GateLayer;
 use futures::Stream;

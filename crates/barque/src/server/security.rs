@@ -1,7 +1,8 @@
 //! Whether this master speaks TLS, as whom, and with what in its files now.
 
-use super::{Error, ServerConfig};
+use super::ServerConfig;
 use crate::authority;
+use crate::error::Error;
 use barque_identity::{Acceptor, Authority, Clients, Security, ServerCertificate, is_loopback};
 use std::convert::Infallible;
 use std::path::Path;

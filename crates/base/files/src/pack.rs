@@ -13,8 +13,9 @@ use tar::{Builder, EntryType, Header};
 use tokio::sync::mpsc;
 
 use crate::archive::{Archive, ArchiveWriter, PIECE_BYTES, PIECES_MAX};
+use crate::options::{BYTES_MAX, Owners, Top};
 use crate::path::locate;
-use crate::{BYTES_MAX, FilesError, Owners, Top, kernel};
+use crate::{FilesError, kernel};
 
 /// Directories in each other at the most: each is open while it is read.
 const DEPTH_MAX: usize = 128;

@@ -12,8 +12,9 @@ use rustix::io::Errno;
 use tar::{Entry, EntryType, Header};
 
 use crate::archive::{Archive, ArchiveReader};
+use crate::options::{BYTES_MAX, Owners, Top};
 use crate::path::{open_below, open_in_root, parts_inside};
-use crate::{BYTES_MAX, FilesError, Owners, Top, entries, kernel};
+use crate::{FilesError, entries, kernel};
 
 /// Unpacks an archive into the directory at a path below `root`, in a thread of its own. Answers with the number of devices and pipes
 /// that were left out.

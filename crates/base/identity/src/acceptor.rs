@@ -2,12 +2,12 @@
 
 use crate::connection::{Caller, Connection, Peer, Socket};
 use crate::connection_table::{AdmittedSocket, ConnectionTable};
+use crate::crypto::{TLS13_ONLY, provider};
 use crate::descriptors::ConnectionBudget;
 use crate::error::IdentityError;
 use crate::greeting::{GREETING_TIME_MAX, Greeting};
 use crate::name::{Owner, Role};
 use crate::revocation::Register;
-use crate::security::{TLS13_ONLY, provider};
 use crate::server_certificate::ServerCertificate;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCert;

@@ -28,6 +28,7 @@ mod authority;
 mod connection;
 mod connection_table;
 mod credentials;
+mod crypto;
 mod current;
 mod descriptors;
 mod enrolment;

@@ -4,6 +4,7 @@ use crate::acceptor::{Acceptor, Clients};
 use crate::authority::{Authority, MASTER_HOST};
 use crate::connection::{Caller, Connection, Peer, Socket};
 use crate::credentials::Credentials;
+use crate::crypto::{TLS13_ONLY, provider};
 use crate::current::Current;
 use crate::error::IdentityError;
 use crate::name::{Identity, Owner, Role};
@@ -14,10 +15,8 @@ use crate::trust::Trust;
 use futures::future::BoxFuture;
 use futures::{Stream as Incoming, StreamExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
-use rustls::crypto::CryptoProvider;
+use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::version::TLS13;
-use rustls::{ClientConfig, SupportedProtocolVersion};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -28,8 +27,6 @@ use tokio_rustls::TlsConnector;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-/// What Barque's own programs speak.
-pub(crate) const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
 /// After a failed accept (out of descriptors) it is tried again so much later, instead of at once and for ever.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Deadline of a TCP handshake with one address. It leaves room for one retransmission at a round trip of 600 ms.
@@ -299,9 +296,4 @@ async fn connect_tls(tls: &Tls, socket: TcpStream, address: Option<SocketAddr>) 
     }
     let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Known(identity));
     Ok(Connection { stream, peer: Peer { address, caller }, admitted, greeting: None, slot: None })
-}
-
-/// ring is the one provider in this program.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }

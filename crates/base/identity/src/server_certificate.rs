@@ -1,7 +1,7 @@
 //! A certificate of somebody else's authority, for clients that know only that one.
 
 use crate::credentials::validity;
-use crate::security::provider;
+use crate::crypto::provider;
 use parking_lot::RwLock;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

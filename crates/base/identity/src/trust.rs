@@ -1,8 +1,8 @@
 //! Whose certificates count: asked at each handshake, so that a root comes and goes without a restart.
 
+use crate::crypto::provider;
 use crate::error::IdentityError;
 use crate::name::Owner;
-use crate::security::provider;
 use parking_lot::RwLock;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};

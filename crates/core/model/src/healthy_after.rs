@@ -3,8 +3,6 @@
 //! ECS waits 40 s. A service may say otherwise, through the native API or by a tag, which every client of ECS can set:
 //! `barque:healthy-after`.
 
-use crate::service::Service;
-
 /// Key of the tag. Its value is a number of seconds.
 pub const HEALTHY_AFTER_TAG: &str = "barque:healthy-after";
 
@@ -18,18 +16,6 @@ const SECONDS_MAX: u32 = 3600;
 #[must_use]
 pub fn parse(text: &str) -> Option<u32> {
     text.parse().ok().filter(|seconds| *seconds <= SECONDS_MAX)
-}
-
-impl Service {
-    /// How long its tasks must have been RUNNING to count as healthy, if they have no health check.
-    #[must_use]
-    pub fn healthy_after_ms(&self) -> u64 {
-        let tag = self.tags.iter().find(|tag| tag.key == HEALTHY_AFTER_TAG);
-        match tag.and_then(|tag| parse(&tag.value)) {
-            Some(seconds) => u64::from(seconds) * 1000,
-            None => self.deployment_configuration.healthy_after_ms(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use crate::capacity_provider::StrategyItem;
 use crate::deployment::{CircuitBreaker, ServiceDeployment, ServiceRevision, Threshold};
 use crate::error::Invalid;
-use crate::healthy_after::HEALTHY_AFTER_S;
+use crate::healthy_after;
+use crate::healthy_after::{HEALTHY_AFTER_S, HEALTHY_AFTER_TAG};
 use crate::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use crate::network::NetworkConfiguration;
 use crate::placement::{PlacementConstraint, PlacementStrategy};
@@ -386,4 +387,16 @@ pub struct ServiceEvent {
     pub at: Timestamp,
     /// In ECS's words: `(service web) has reached a steady state.`
     pub message: String,
+}
+
+impl Service {
+    /// How long its tasks must have been RUNNING to count as healthy, if they have no health check.
+    #[must_use]
+    pub fn healthy_after_ms(&self) -> u64 {
+        let tag = self.tags.iter().find(|tag| tag.key == HEALTHY_AFTER_TAG);
+        match tag.and_then(|tag| healthy_after::parse(&tag.value)) {
+            Some(seconds) => u64::from(seconds) * 1000,
+            None => self.deployment_configuration.healthy_after_ms(),
+        }
+    }
 }

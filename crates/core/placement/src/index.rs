@@ -5,11 +5,10 @@
 //! tasks how many are in the bucket and how they are spread over its instances. A partition is made when a request asks
 //! for it first, and follows each change from then on.
 
-use crate::fragmentation::Ranks;
+use crate::candidate::{Candidate, amount};
 use crate::membership::Memberships;
 use crate::order::{Item, Order};
-use crate::place::amount;
-use crate::view::Candidate;
+use crate::workload::Ranks;
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;

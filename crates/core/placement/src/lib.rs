@@ -33,6 +33,7 @@
 
 extern crate alloc;
 
+mod candidate;
 pub mod devices;
 mod filter;
 pub mod fragmentation;
@@ -47,12 +48,14 @@ mod search;
 mod seed;
 pub mod verdict;
 pub mod view;
+mod workload;
 
+pub use candidate::{Candidate, GroupCount};
 pub use devices::Devices;
 pub use filter::check;
-pub use fragmentation::Workload;
 pub use place::{Placed, Placement, place};
 pub use request::{GroupsWanted, Request, service_strategies};
 pub use scale_in::{Stoppable, scale_in};
 pub use verdict::{Refusal, Verdict};
-pub use view::{Candidate, GroupCount, View};
+pub use view::View;
+pub use workload::Workload;

@@ -3,7 +3,7 @@
 //! Most `memberOf` expressions look at what an instance is and not at its tasks: their answer holds until the instance
 //! describes itself anew.
 
-use crate::view::Candidate;
+use crate::candidate::Candidate;
 use alloc::vec::Vec;
 use barque_query::Expr;
 

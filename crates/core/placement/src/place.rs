@@ -1,15 +1,16 @@
 //! Putting a batch of tasks on instances.
 
 use alloc::vec::Vec;
-use barque_model::placement::{BinpackField, PlacementStrategy, SpreadField};
-use barque_model::{InstanceId, Resources};
+use barque_model::InstanceId;
+use barque_model::placement::{PlacementStrategy, SpreadField};
 
+use crate::candidate::{Candidate, amount};
 use crate::filter::{admits, check, is_open};
 use crate::ranking::{Entry, Keys, Prefer, Ranking};
 use crate::request::Request;
 use crate::seed::Turns;
 use crate::verdict::Refusal;
-use crate::view::{Candidate, View};
+use crate::view::View;
 use crate::{fragmentation, search};
 
 /// The best rank of an instance with a penalty.
@@ -131,14 +132,5 @@ pub(crate) fn own_key(
         PlacementStrategy::Spread(SpreadField::Attribute(_)) => 0,
         // A new draw after each task, so that a batch does not fill one instance after the other.
         PlacementStrategy::Random => turns.drawn(at, charged),
-    }
-}
-
-/// The amount that a binpack strategy looks at.
-pub(crate) fn amount(field: BinpackField, resources: Resources) -> u32 {
-    match field {
-        // GPUs are packed by rank, before all strategies. Where no workload is known, CPU says how full an instance is.
-        BinpackField::Cpu | BinpackField::Gpu => resources.cpu_units,
-        BinpackField::Memory => resources.memory_mib,
     }
 }

@@ -12,7 +12,7 @@ use barque_model::limits::PLACEMENT_STRATEGIES_MAX;
 use barque_model::placement::{PlacementStrategy, SpreadField};
 use core::cmp::Reverse;
 
-use crate::view::Candidate;
+use crate::candidate::Candidate;
 
 /// One key per strategy, the smaller the better. Positions of strategies over attributes stay 0: their keys are the
 /// bucket's.

@@ -1,7 +1,7 @@
 //! What to place.
 
 use crate::devices::Devices;
-use crate::fragmentation::Workload;
+use crate::workload::Workload;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;

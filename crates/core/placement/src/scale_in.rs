@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use barque_model::placement::{PlacementStrategy, SpreadField};
 use barque_model::{InstanceId, Resources, TaskId};
 
-use crate::place::amount;
+use crate::candidate::{Candidate, amount};
 use crate::ranking::{Entry, Keys, Prefer, Ranking};
 use crate::seed::Turns;
-use crate::view::{Candidate, View};
+use crate::view::View;
 
 /// A task that counts, and may be stopped if it has a rank.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

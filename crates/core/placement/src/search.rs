@@ -6,13 +6,14 @@
 //! many share the best key, the first that will do in the order of the seed is found soon; where few do, they are
 //! compared. What is left, such as a constraint that few instances meet, is a look at all on which the task fits.
 
+use crate::candidate::{Candidate, amount};
 use crate::filter::admits;
 use crate::index::Partition;
-use crate::place::{amount, own_key};
+use crate::place::own_key;
 use crate::ranking::Keys;
 use crate::request::Request;
 use crate::seed::{Turn, Turns};
-use crate::view::{Candidate, View};
+use crate::view::View;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::placement::{BinpackField, PlacementStrategy, SpreadField};

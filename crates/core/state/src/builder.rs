@@ -17,9 +17,9 @@
 //! is what is tested, [`Builder::apply`] gives it.
 
 use crate::command::{
-    Command, ContainerReport, CreateCapacityProvider, CreateCluster, CreateService, NewTask,
-    RegisterInstance, RegisterTaskDefinition, ReportTasks, SetInstanceStatus, SetInstancesConnected,
-    StartTasks, StopTasks, TaskReport, UpdateCluster,
+    Command, CreateCapacityProvider, CreateCluster, CreateService, NewTask, RegisterInstance,
+    RegisterTaskDefinition, ReportTasks, SetInstanceStatus, SetInstancesConnected, StartTasks, StopTasks,
+    UpdateCluster,
 };
 use crate::entry::{Applied, Entry, Output, RequestId};
 use crate::state::State;
@@ -32,10 +32,10 @@ use barque_model::container_definition::PortMapping;
 use barque_model::id::ServiceKey;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
-    Attribute, CapacityProviderName, ClusterName, ContainerDefinition, DeploymentConfiguration, DeploymentId,
-    Family, HealthStatus, InstanceId, InstanceStatus, LaunchType, PlacementWish, Resources,
-    SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId, TaskId, TaskOverride,
-    TaskStatus, Timestamp, attribute,
+    Attribute, CapacityProviderName, ClusterName, ContainerDefinition, ContainerReport,
+    DeploymentConfiguration, DeploymentId, Family, HealthStatus, InstanceId, InstanceStatus, LaunchType,
+    PlacementWish, Resources, SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId,
+    TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, attribute,
 };
 
 /// A state, its log's end and a clock. One cluster is the one that all short forms mean.
@@ -64,12 +64,6 @@ impl Builder {
     #[must_use]
     pub fn state(&self) -> &State {
         &self.state
-    }
-
-    /// The state, to keep.
-    #[must_use]
-    pub fn into_state(self) -> State {
-        self.state
     }
 
     /// The time that the next entry carries.

@@ -1,6 +1,7 @@
 //! The state as it was at one moment, for a snapshot that is written while entries go on being applied.
 
-use crate::state::{State, StateParts, TokenUse};
+use crate::request::TokenUse;
+use crate::state::{State, StateParts};
 use crate::table::{PieceMap, Requests};
 use alloc::string::String;
 use alloc::sync::Arc;

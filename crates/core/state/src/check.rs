@@ -15,20 +15,25 @@ use barque_model::id::InstanceId;
 use barque_model::security_group::groups_of;
 use barque_model::{Cluster, Port, Resources, ServiceStatus, TaskId};
 
-pub(crate) fn check(state: &State) -> Vec<String> {
-    let mut wrong = Vec::new();
-    indexes_equal_a_scan(state, &mut wrong);
-    usage_equals_a_scan(state, &mut wrong);
-    capacity_is_not_oversold(state, &mut wrong);
-    no_port_is_taken_twice(state, &mut wrong);
-    no_device_is_oversold(state, &mut wrong);
-    no_address_is_given_twice(state, &mut wrong);
-    security_groups_in_use_are_there(state, &mut wrong);
-    instances_are_in_active_clusters(state, &mut wrong);
-    memories_are_bounded(state, &mut wrong);
-    task::check(state, &mut wrong);
-    service::check(state, &mut wrong);
-    wrong
+impl State {
+    /// Everything that is wrong in itself: indexes that differ from a scan, capacity oversold, ports taken twice, tasks
+    /// without their instance. Empty in every reachable state. Costs a scan: for tests and for `barque` on request.
+    #[must_use]
+    pub fn check(&self) -> Vec<String> {
+        let mut wrong = Vec::new();
+        indexes_equal_a_scan(self, &mut wrong);
+        usage_equals_a_scan(self, &mut wrong);
+        capacity_is_not_oversold(self, &mut wrong);
+        no_port_is_taken_twice(self, &mut wrong);
+        no_device_is_oversold(self, &mut wrong);
+        no_address_is_given_twice(self, &mut wrong);
+        security_groups_in_use_are_there(self, &mut wrong);
+        instances_are_in_active_clusters(self, &mut wrong);
+        memories_are_bounded(self, &mut wrong);
+        task::check(self, &mut wrong);
+        service::check(self, &mut wrong);
+        wrong
+    }
 }
 
 /// The indexes made anew from the values are those that grew with the commands.

@@ -50,8 +50,8 @@ pub use command::Command;
 pub use entry::{Applied, Entry, Output, RequestId};
 pub use event::Event;
 pub use rejection::{AccessRejection, CapacityRejection, NetworkRejection, Rejection};
-pub use request::{RequestOutcome, RequestUse};
-pub use state::{State, StateParts, TokenUse};
+pub use request::{RequestOutcome, RequestUse, TokenUse};
+pub use state::{State, StateParts};
 pub use subject::Subject;
 pub use table::{
     GroupUsage, INACTIVE_SERVICE_KEPT_MS, InstanceBrief, REQUEST_KEPT_MS, REQUESTS_MAX, REQUESTS_MIN,

@@ -10,8 +10,8 @@
 
 use crate::rejection::Rejection;
 use alloc::vec::Vec;
-use barque_model::Timestamp;
 use barque_model::id::{ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
+use barque_model::{Failure, Timestamp};
 
 /// A proposal that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,4 +46,24 @@ pub enum RequestOutcome {
     },
     /// The whole command was refused.
     Rejected(Rejection),
+}
+
+/// What a client token stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenUse {
+    /// Digest of the parameters it came with.
+    pub parameters_digest: u128,
+    /// When it was used.
+    pub used_at: Timestamp,
+    /// The tasks it started; empty for a service.
+    pub tasks: Vec<TaskId>,
+    /// Why it started no more.
+    pub failures: Vec<Failure>,
+}
+
+impl TokenUse {
+    /// Of a call that started no tasks.
+    pub(crate) const fn new(parameters_digest: u128, used_at: Timestamp) -> Self {
+        Self { parameters_digest, used_at, tasks: Vec::new(), failures: Vec::new() }
+    }
 }

@@ -1,8 +1,7 @@
 //! The state: its maps, and how to read them.
 
-use crate::entry::{Applied, Entry, RequestId};
-use crate::rejection::Rejection;
-use crate::request::RequestUse;
+use crate::entry::RequestId;
+use crate::request::{RequestUse, TokenUse};
 use crate::table::{
     InstanceBrief, Instances, Requests, SecurityGroups, Services, TaskBrief, Tasks, Tokens, Usage, Users,
     service_key,
@@ -18,8 +17,8 @@ use barque_model::id::{
 use barque_model::network::AddressRange;
 use barque_model::{
     AccessKey, AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster,
-    ContainerInstance, Failure, LaunchType, Network, NetworkConfiguration, Policy, PolicyName, Revocation,
-    SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, SubnetId, Tag, Tagged, Task,
+    ContainerInstance, LaunchType, Network, NetworkConfiguration, Policy, PolicyName, Revocation,
+    SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, SubnetId, Task,
     TaskDefinition, TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
 };
 
@@ -52,26 +51,6 @@ pub struct State {
     pub(crate) policies: BTreeMap<PolicyName, Arc<Policy>>,
     pub(crate) revocations: Arc<BTreeMap<String, Revocation>>,
     pub(crate) audit: AuditHead,
-}
-
-/// What a client token stands for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenUse {
-    /// Digest of the parameters it came with.
-    pub parameters_digest: u128,
-    /// When it was used.
-    pub used_at: Timestamp,
-    /// The tasks it started; empty for a service.
-    pub tasks: Vec<TaskId>,
-    /// Why it started no more.
-    pub failures: Vec<Failure>,
-}
-
-impl TokenUse {
-    /// Of a call that started no tasks.
-    pub(crate) const fn new(parameters_digest: u128, used_at: Timestamp) -> Self {
-        Self { parameters_digest, used_at, tasks: Vec::new(), failures: Vec::new() }
-    }
 }
 
 /// The state taken apart, for snapshots. Indexes are not in it: they are made again from the values.
@@ -124,21 +103,6 @@ pub struct StateParts {
 }
 
 impl State {
-    /// Applies one committed entry. See the crate's invariants.
-    ///
-    /// # Panics
-    /// If the entry's index is not above [`State::last_applied`]: the log of this master is corrupt.
-    pub fn apply(&mut self, entry: &Entry) -> Applied {
-        crate::apply::apply(self, entry)
-    }
-
-    /// Everything that is wrong in itself: indexes that differ from a scan, capacity oversold, ports taken twice, tasks
-    /// without their instance. Empty in every reachable state. Costs a scan: for tests and for `barque` on request.
-    #[must_use]
-    pub fn check(&self) -> Vec<String> {
-        crate::check::check(self)
-    }
-
     /// Its clock: the greatest `proposed_at` applied.
     #[must_use]
     pub fn now(&self) -> Timestamp {
@@ -428,14 +392,6 @@ impl State {
     #[must_use]
     pub fn token(&self, token: &str) -> Option<&TokenUse> {
         self.tokens.get(token)
-    }
-
-    /// The tags of something.
-    ///
-    /// # Errors
-    /// A [`Rejection`] if it is not there, or is an INACTIVE cluster or service.
-    pub fn tags(&self, resource: &Tagged) -> Result<&[Tag], Rejection> {
-        crate::apply::tags(self, resource)
     }
 
     /// The value that a principal has set, if it has.

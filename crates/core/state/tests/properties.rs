@@ -6,9 +6,8 @@ mod support;
 use barque_model::device::{Device, WHOLE_DEVICE};
 use barque_model::{
     DeploymentController, DeploymentId, DesiredStatus, InstanceId, InstanceStatus, LaunchType, Service, Task,
-    TaskId, TaskStatus,
+    TaskId, TaskReport, TaskStatus,
 };
-use barque_state::command::TaskReport;
 use barque_state::{Applied, Command, Entry, Output, RequestId, State, StateParts};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};

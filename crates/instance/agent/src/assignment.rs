@@ -136,7 +136,7 @@ impl Fence {
     }
 }
 
-fn read(assignment: &Assignment, recovered_at: u64) -> Result<Assigned, barque_codec::DecodeError> {
+fn read(assignment: &Assignment, recovered_at: u64) -> Result<Assigned, barque_model_codec::DecodeError> {
     let (task, definition) = record_assigned(assignment)?;
     let (generation, image_digests) = (assignment.generation, assignment.image_digests.clone());
     Ok(Assigned { generation, task, definition, image_digests, is_of_before: generation <= recovered_at })

@@ -9,16 +9,17 @@
 
 use crate::config::AgentConfig;
 use crate::endpoint::{Network, Volume, volumes};
-use crate::engine::{ContainerView, TaskView, Views, container_id, each_port};
+use crate::engine::{ContainerView, TaskView, Views, each_port};
 use crate::error::AgentError;
-use crate::session::{Connections, SessionView};
+use crate::naming::{civil, docker_name, scope};
+use crate::session_view::{Connections, SessionView};
 use axum::Json;
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use barque_model::{ClusterName, Scope, TaskDefinitionId, TaskId};
+use barque_model::{ClusterName, Scope};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -194,10 +195,6 @@ fn empty(status: StatusCode) -> Response {
     (status, Json(serde_json::json!({}))).into_response()
 }
 
-pub(crate) fn scope(identity: &crate::checkpoint::Identity) -> Scope {
-    Scope { region: identity.region.clone(), account: identity.account.clone() }
-}
-
 /// All tasks, as they are shown here.
 pub(crate) fn tasks_of(scope: &Scope, views: &Views) -> serde_json::Value {
     serde_json::json!(views.all().iter().map(|view| task(scope, view)).collect::<Vec<Task>>())
@@ -242,15 +239,4 @@ fn shown(view: &TaskView, container: &ContainerView) -> Container {
         networks: vec![Network::plain(spec.network_mode, addresses.collect())],
         volumes: spec.container(&container.name).map_or_else(Vec::new, |it| volumes(definition, it)),
     }
-}
-
-/// What a container is called on its machine.
-pub(crate) fn docker_name(task: TaskId, definition: &TaskDefinitionId, container: &str) -> String {
-    container_id(task, container).docker_name(&definition.family.to_string(), definition.revision)
-}
-
-/// A point in time as RFC 3339 writes it.
-pub(crate) fn civil(at: barque_model::Timestamp) -> Option<String> {
-    let at = jiff::Timestamp::from_millisecond(i64::try_from(at.0).ok()?).ok()?;
-    Some(at.to_string())
 }

@@ -4,7 +4,8 @@
 //! disk image on a machine without a hardware id preserves all of them and looks like a reboot; masters tell the two apart by the
 //! agent's incarnation.
 
-use crate::config::{AgentConfig, StateLocation};
+use crate::checkpoint::StateLocation;
+use crate::config::AgentConfig;
 use crate::error::AgentError;
 use barque_model::InstanceId;
 use std::collections::BTreeMap;
@@ -15,27 +16,6 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 const FILE: &str = "origin";
-
-/// What identifies the machine that an agent runs on.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Host {
-    /// Changes with every boot; empty if unknown.
-    pub boot_id: String,
-    /// The SMBIOS system UUID, which a hypervisor changes when it clones a virtual machine; empty if unknown.
-    pub hardware_id: String,
-}
-
-impl Host {
-    /// Reads the ids of this machine.
-    #[must_use]
-    pub fn detect() -> Self {
-        let read = |path| fs::read_to_string(path).unwrap_or_default().trim().to_ascii_lowercase();
-        Self {
-            boot_id: read("/proc/sys/kernel/random/boot_id"),
-            hardware_id: read("/sys/class/dmi/id/product_uuid"),
-        }
-    }
-}
 
 /// The value of the attribute `barque.incarnation`: the boot, and the data directory within that boot.
 pub(crate) fn incarnation(config: &AgentConfig) -> String {

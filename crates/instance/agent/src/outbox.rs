@@ -3,8 +3,8 @@
 //! A report says all that earlier ones of its task said, so the latest replaces them and nothing is lost.
 
 use barque_buggify::buggify;
-use barque_codec::batch;
 use barque_model::{TaskId, TaskStatus};
+use barque_model_codec::batch;
 use barque_proto::log::v1::TaskReport;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

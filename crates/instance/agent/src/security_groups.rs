@@ -2,9 +2,9 @@
 
 use crate::engine::Shared;
 use crate::error::AgentError;
-use barque_codec::FromProto;
 use barque_model::SecurityGroupRule;
 use barque_model::security_group::{self as model, Direction};
+use barque_model_codec::FromProto;
 use barque_proto::agent::v1 as wire;
 use barque_runtime::{Protocol, SecurityGroups, Traffic, TrafficPeer, TrafficRule};
 use std::net::Ipv4Addr;

@@ -2,9 +2,9 @@
 
 use crate::engine::{Shared, container_id};
 use crate::error::AgentError;
-use barque_codec::batch;
 use barque_model::task_definition::NetworkMode;
 use barque_model::{TaskId, Timestamp};
+use barque_model_codec::batch;
 use barque_proto::agent::v1::{ContainerUsage, TaskUsage};
 use barque_runtime::{ContainerStats, NetworkStats};
 use std::collections::BTreeMap;

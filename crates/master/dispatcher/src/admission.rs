@@ -3,7 +3,7 @@
 //! The instance records the incarnation of its agent as an attribute. Another incarnation is either the same machine after a reboot or
 //! a clone of it. Only a clone can run at the same time as the holder, so it is admitted once the holder is lost, and not before.
 
-use crate::dispatcher::Inner;
+use crate::inner::Inner;
 use barque_model::attribute::INCARNATION;
 use barque_model::{ContainerInstance, InstanceId};
 use barque_replica::{Consistency, ProposeError};

@@ -1,9 +1,9 @@
 //! What an agent is told: sets of assignments, computed from the applied state.
 
-use barque_codec::{ToProto, batch};
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::security_group::groups_of;
 use barque_model::{InstanceId, SecurityGroup, SecurityGroupId, Service, Task, TaskDefinition, TaskId};
+use barque_model_codec::{ToProto, batch};
 use barque_proto::agent::v1::{Assignment, AssignmentSet, assignment_set::Kind};
 use barque_proto::types::v1 as wire;
 use barque_state::State;

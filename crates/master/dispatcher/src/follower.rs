@@ -1,7 +1,7 @@
 //! Follows the state for those who tell agents what has changed in it. One reader for all sessions, and each change is said once.
 
-use crate::dispatcher::Inner;
-use barque_state::{Event, State};
+use crate::inner::Inner;
+use crate::subscriber::Teller;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,21 +16,6 @@ const GATHER: Duration = Duration::from_millis(20);
 const REST: u32 = 10;
 /// The longest pause, for a machine that stood still while it looked.
 const REST_MAX: Duration = Duration::from_millis(500);
-
-/// Who tells agents of something in the state, and knows what he has told.
-pub(crate) trait Teller: Send + Sync + 'static {
-    /// What there is to tell of.
-    type Subject: Ord + Send;
-
-    /// Everything that there is, and everything that was told of: some of that may be gone.
-    fn all(&self, state: &State) -> BTreeSet<Self::Subject>;
-
-    /// What may be otherwise after an event. `state` is at least as new.
-    fn concerned(&self, state: &State, event: &Event) -> Vec<Self::Subject>;
-
-    /// Compares these with what was told, and tells what is new.
-    fn tell(&self, state: &State, subjects: impl IntoIterator<Item = Self::Subject>);
-}
 
 /// Keeps one of them up to date until the dispatcher stops.
 pub(crate) async fn follow<T: Teller>(inner: Arc<Inner>, teller: impl Fn(&Inner) -> &T + Send) {

@@ -1,7 +1,7 @@
 //! What the leader makes of the masters' vouches: who is alive, who is lost, and whose state is the odd one.
 
 use crate::agreement::Verdict;
-use crate::dispatcher::Inner;
+use crate::inner::Inner;
 use crate::liveness::Verdicts;
 use crate::vouch::{instance_id, shortage_from_proto, shortage_to_proto};
 use barque_model::InstanceId;

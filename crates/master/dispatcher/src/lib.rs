@@ -33,14 +33,17 @@
 mod admission;
 mod agreement;
 mod assignment;
+mod config;
 mod dispatcher;
 mod duplicates;
 mod follower;
+mod inner;
 mod judgement;
 mod lateness;
 mod liveness;
 mod names;
 mod peer;
+mod peers;
 mod release;
 mod reports;
 mod rivals;
@@ -50,7 +53,9 @@ mod session;
 mod sessions;
 pub mod simulation;
 mod streams;
+mod subscriber;
 mod task_network;
 mod vouch;
 
-pub use dispatcher::{Dispatcher, DispatcherConfig};
+pub use config::DispatcherConfig;
+pub use dispatcher::Dispatcher;

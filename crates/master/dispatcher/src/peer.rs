@@ -1,6 +1,7 @@
 //! What other masters ask of this one.
 
-use crate::dispatcher::{Dispatcher, MESSAGE_BYTES_MAX};
+use crate::config::MESSAGE_BYTES_MAX;
+use crate::dispatcher::Dispatcher;
 use crate::release;
 use crate::streams::{self, FrameStream};
 use barque_proto::agent::v1::StreamFrame;

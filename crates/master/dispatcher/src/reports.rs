@@ -1,14 +1,15 @@
 //! Commits what an agent reports of its tasks, beside its session: heartbeats are heard while a commit waits for a leader.
 
-use crate::dispatcher::{BEATS_MISSED_MAX, Inner};
+use crate::config::BEATS_MISSED_MAX;
+use crate::inner::Inner;
 use crate::session::{Over, send};
 use crate::sessions::SessionHandle;
-use barque_codec::FromProto;
-use barque_model::{InstanceId, TaskId};
+use barque_model::{InstanceId, TaskId, TaskReport};
+use barque_model_codec::FromProto;
 use barque_proto::agent::v1::{StatusAck, StatusBatch, master_message};
 use barque_replica::ProposeError;
 use barque_state::Command;
-use barque_state::command::{ReportTasks, TaskReport};
+use barque_state::command::ReportTasks;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::time::Duration;

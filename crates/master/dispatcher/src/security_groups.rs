@@ -4,10 +4,10 @@
 //! for all sessions and says each change once, and a session passes on what its instance needs. So a task that starts costs
 //! a few bytes for each instance that has to let it in, however many are in its group.
 
-use crate::follower::Teller;
-use barque_codec::{ToProto, batch};
+use crate::subscriber::Teller;
 use barque_model::security_group::groups_of;
 use barque_model::{SecurityGroup, SecurityGroupId, Task, TaskId};
+use barque_model_codec::{ToProto, batch};
 use barque_proto::agent::v1::{SecurityGroupMembers, SecurityGroups};
 use barque_state::{Event, State};
 use parking_lot::Mutex;

@@ -2,16 +2,16 @@
 
 use crate::admission::{self, Admission, not_registered};
 use crate::assignment::{News, Told};
-use crate::dispatcher::Inner;
+use crate::inner::Inner;
 use crate::reports::Committer;
 use crate::sessions::{OPENING_MAX, SessionHandle};
 use crate::{duplicates, rivals, security_groups, task_network};
 use barque_buggify::buggify;
-use barque_codec::{FromProto, batch};
 use barque_identity::{Caller, Peer};
 use barque_model::device::Device;
 use barque_model::tag::{self, Tagged};
 use barque_model::{Attribute, ClusterName, InstanceId, Port, Resources, Tag, limits};
+use barque_model_codec::{FromProto, batch};
 use barque_proto::agent::v1::{
     AgentMessage, DuplicateAgent, Goodbye, Heartbeat, HeartbeatAck, Hello, MasterMessage, Masters,
     SecurityGroups, StatusBatch, Welcome, agent_message, master_message,

@@ -1,7 +1,7 @@
 //! The sessions that this master holds.
 
-use barque_codec::batch;
 use barque_model::InstanceId;
+use barque_model_codec::batch;
 use barque_proto::agent::v1::{MasterMessage, TaskUsage, master_message};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

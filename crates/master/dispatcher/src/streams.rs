@@ -5,7 +5,13 @@
 //!                                  '- elsewhere? ---> Relay to each other master until one holds the session
 //! ```
 
-use crate::dispatcher::{Dispatcher, Inner, MESSAGE_BYTES_MAX};
+mod pending;
+
+pub(crate) use pending::Pending;
+
+use crate::config::MESSAGE_BYTES_MAX;
+use crate::dispatcher::Dispatcher;
+use crate::inner::Inner;
 use crate::release;
 use barque_model::InstanceId;
 use barque_proto::agent::v1::stream_open::Want;
@@ -15,8 +21,6 @@ use barque_proto::agent::v1::{
 use barque_proto::peer::v1::CollectUsageRequest;
 use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
 use barque_streams::{AgentStream, MasterRelease, NotConnected, Streams};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,15 +44,6 @@ const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stream of frames as gRPC wants it.
 pub(crate) type FrameStream = Pin<Box<dyn Stream<Item = Result<StreamFrame, Status>> + Send>>;
-
-/// Where the agent's frames are waited for, and the frames that wait for it.
-type Waiting = (oneshot::Sender<Streaming<StreamFrame>>, mpsc::Receiver<StreamFrame>);
-
-/// Streams that agents were asked to attach for.
-#[derive(Debug, Default)]
-pub(crate) struct Pending {
-    waiting: Mutex<BTreeMap<String, Waiting>>,
-}
 
 /// A stream that an agent was asked to attach for. However the waiting ends, also by a caller that goes away, nothing of it
 /// stays behind.

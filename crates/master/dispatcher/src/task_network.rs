@@ -1,6 +1,6 @@
 //! Tells agents who else has part in the task network, so that their machines connect with each other.
 
-use crate::dispatcher::Inner;
+use crate::inner::{Inner, Told};
 use barque_proto::agent::v1::{TaskNetwork, master_message};
 use barque_state::State;
 use std::net::Ipv4Addr;
@@ -8,13 +8,6 @@ use std::time::{Duration, Instant};
 
 /// News go to every agent and name every machine: the more there are, the more of them are gathered first.
 const PAUSE_PER_MACHINE: Duration = Duration::from_millis(10);
-
-/// What agents were told last, and when.
-#[derive(Debug, Default)]
-pub(crate) struct Told {
-    network: TaskNetwork,
-    at: Option<Instant>,
-}
 
 /// Tells all agents here if something has changed.
 pub(crate) fn announce(inner: &Inner) {

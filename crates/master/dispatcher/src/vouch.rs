@@ -1,72 +1,20 @@
 //! Tells the leader who is alive, once per heartbeat interval; the leader judges. Both have a thread to themselves: a master
 //! that is late with what clients want must not be late with this, or its agents leave it all at once.
 
-use crate::dispatcher::Inner;
+use crate::inner::Inner;
 use crate::judgement::{DIVERGED, judge, note_own};
 use crate::{duplicates, task_network};
-use barque_identity::Security;
 use barque_model::InstanceId;
 use barque_proto::agent::v1::{Masters, master_message};
 use barque_proto::peer::v1 as wire;
-use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
 use barque_proto::peer::v1::{VouchRequest, VouchResponse, Vouched};
 use barque_replica::DiskShortage;
-use parking_lot::Mutex;
 use prost::Message;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tonic::transport::{Channel, Endpoint};
 
-/// How far apart pings on a connection to another master are, and how long one may take.
-const PING_EVERY: Duration = Duration::from_secs(2);
 /// The shortest deadline of a liveness report, however frequent the reports are: it must exceed any supported round trip.
 const REPORT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// The ping interval where a ping waits behind much else.
-const PING_STREAM_EVERY: Duration = Duration::from_secs(5);
-
-/// Connections to the gRPC ports of the other masters, made when first needed.
-#[derive(Debug)]
-pub(crate) struct Peers {
-    security: Security,
-    channels: Mutex<BTreeMap<String, Channel>>,
-}
-
-impl Peers {
-    pub(crate) fn new(security: Security) -> Self {
-        Self { security, channels: Mutex::default() }
-    }
-
-    /// A client for the master at `address` (`host:port`).
-    pub(crate) fn client(&self, address: &str) -> Option<PeerServiceClient<Channel>> {
-        let mut channels = self.channels.lock();
-        if !channels.contains_key(address) {
-            channels.insert(address.to_owned(), self.connect(address, PING_EVERY)?);
-        }
-        channels.get(address).cloned().map(PeerServiceClient::new)
-    }
-
-    /// A client with a connection of its own, for a stream: what its reader leaves unread fills the window of the connection, and
-    /// who vouches for agents must get through.
-    pub(crate) fn client_apart(&self, address: &str) -> Option<PeerServiceClient<Channel>> {
-        self.connect(address, PING_STREAM_EVERY).map(PeerServiceClient::new)
-    }
-
-    fn connect(&self, address: &str, ping_every: Duration) -> Option<Channel> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .ok()?
-            .http2_keep_alive_interval(ping_every)
-            .keep_alive_timeout(ping_every)
-            .keep_alive_while_idle(true)
-            .tcp_nodelay(true);
-        Some(self.security.connect_lazy(&endpoint))
-    }
-
-    /// Lets the connections go that lead to no master any more.
-    fn keep(&self, addresses: &[String]) {
-        self.channels.lock().retain(|address, _| addresses.contains(address));
-    }
-}
 
 /// Runs until the dispatcher stops.
 pub(crate) async fn run(inner: Arc<Inner>) {

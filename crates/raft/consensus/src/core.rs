@@ -175,15 +175,6 @@ impl Core {
     }
 }
 
-/// Publishes why the node stops. The first reason stands.
-pub(crate) fn publish_halt(published: &watch::Sender<Option<Halt>>, halt: Halt) {
-    published.send_if_modified(|published| {
-        let first = published.is_none();
-        published.get_or_insert(halt);
-        first
-    });
-}
-
 fn into_std(at: &openraft::alias::SerdeInstantOf<TypeConfig>) -> std::time::Instant {
     let tokio = at.into_inner();
     std::time::Instant::now()

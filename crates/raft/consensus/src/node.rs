@@ -2,14 +2,14 @@
 
 use crate::batch::Batcher;
 use crate::config::ConsensusConfig;
-use crate::core::{Core, publish_halt};
+use crate::core::Core;
 use crate::error::StartError;
 use crate::forwarded::Forwarded;
 use crate::hand_over::HandOver;
 use crate::leadership::{self, LeaderToken, Leadership};
 use crate::membership::{Directory, Discovery, directory, discovery};
 use crate::state_machine::{Applier, StateMachine};
-use crate::supervisor::Supervisor;
+use crate::supervisor::{Supervisor, publish_halt};
 use crate::transport::{Network, Peers, RaftServer, raft_server};
 use crate::waiting::{Progress, Waiting};
 use crate::{links, pulse, slow_disk};

@@ -1,6 +1,6 @@
 //! What is replicated, as its author writes it, and as storage drives it.
 
-use crate::core::publish_halt;
+use crate::supervisor::publish_halt;
 use crate::waiting::{Applied, Waiting};
 use barque_storage::{Encode, Halt, LogId, Machine};
 use bytes::Bytes;

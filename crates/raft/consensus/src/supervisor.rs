@@ -1,6 +1,5 @@
 //! The tasks of a node. One that panics halts it: a node without its heartbeats, or without who forwards its proposals, looks well and is not.
 
-use crate::core::publish_halt;
 use barque_storage::Halt;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
@@ -46,6 +45,15 @@ fn supervised(
             publish_halt(&halt, Halt::new(format!("its task that {purpose} panicked")));
         }
     })
+}
+
+/// Publishes why the node stops. The first reason stands.
+pub(crate) fn publish_halt(published: &watch::Sender<Option<Halt>>, halt: Halt) {
+    published.send_if_modified(|published| {
+        let first = published.is_none();
+        published.get_or_insert(halt);
+        first
+    });
 }
 
 #[cfg(test)]

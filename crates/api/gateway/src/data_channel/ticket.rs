@@ -7,9 +7,9 @@ use hmac::{Hmac, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
+use crate::clock::Clock;
 use crate::credentials::{AccessKey, Caller, Credentials};
 use crate::error::{ApiError, Code};
-use crate::gateway::Clock;
 
 /// How long a ticket may be presented. The AWS CLI does so within a second; its plugin tries for some seconds.
 pub(super) const VALID_FOR: Duration = Duration::from_secs(60);

@@ -1,8 +1,8 @@
 //! Attributes that the task needs must be there.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use barque_model::Attribute;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {

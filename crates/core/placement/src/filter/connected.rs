@@ -1,8 +1,8 @@
 //! The instance's agent must be connected.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(_: &Request, candidate: &Candidate) -> bool {
     candidate.instance.connected

@@ -1,8 +1,8 @@
 //! CPU units must be free.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     candidate.free.cpu_units >= request.resources.cpu_units

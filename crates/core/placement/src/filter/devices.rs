@@ -1,8 +1,8 @@
 //! GPUs and other devices must be free, whole or in part.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     request.devices.is_empty() || candidate.devices.lacks(&request.devices).is_none()

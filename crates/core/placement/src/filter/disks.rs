@@ -1,8 +1,8 @@
 //! The instance's disks must have room: an image, a writable layer and logs come with every task.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use barque_model::Resources;
 
 /// Who asks for no room at all only wants to know whether a task belongs there, as the keeper of daemons does: what runs on a

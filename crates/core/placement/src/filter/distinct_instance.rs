@@ -1,8 +1,8 @@
 //! `distinctInstance`: no other task of the group on the instance.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     !request.distinct_instance || candidate.group(&request.group).present == 0

@@ -1,8 +1,8 @@
 //! There must be room for the interface that a task has for itself.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     request.interfaces <= candidate.free_interfaces

@@ -1,8 +1,8 @@
 //! `memberOf`: every expression must match the instance.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use alloc::string::ToString;
 use barque_query::Expr;
 

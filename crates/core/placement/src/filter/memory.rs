@@ -1,8 +1,8 @@
 //! Memory must be free.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     candidate.free.memory_mib >= request.resources.memory_mib

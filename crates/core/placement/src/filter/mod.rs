@@ -16,9 +16,9 @@ mod subnets;
 
 pub(crate) use provided::check as is_open;
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 /// A filter says whether an instance would do (often, so without allocating), and if not, what is missing.
 struct Filter {

@@ -1,8 +1,8 @@
 //! Static host ports must be free.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use barque_model::Port;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {

@@ -1,8 +1,8 @@
 //! Machines that Barque provides take only tasks that ask for their group.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use barque_model::attribute::INSTANCE_GROUP;
 
 /// Which group it is, the filter of attributes says.

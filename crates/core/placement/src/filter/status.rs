@@ -1,8 +1,8 @@
 //! The instance must be ACTIVE.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 use barque_model::InstanceStatus;
 
 pub(super) fn check(_: &Request, candidate: &Candidate) -> bool {

@@ -1,8 +1,8 @@
 //! The zone must have one of the subnets that the task may be in.
 
+use crate::candidate::Candidate;
 use crate::request::Request;
 use crate::verdict::Verdict;
-use crate::view::Candidate;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     let zone = || candidate.instance.zone();

@@ -1,6 +1,6 @@
 //! Account settings.
 
-use super::Change;
+use super::change::Change;
 use crate::command::SetAccountSetting;
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,6 +1,6 @@
 //! Alarms: known by name, with the state that they were said to have.
 
-use super::{Change, clipped};
+use super::change::{Change, clipped};
 use crate::command::SetAlarmState;
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,6 +1,7 @@
 //! Custom attributes of instances. Each command is checked as a whole before anything changes.
 
-use super::{Change, instance};
+use super::change::Change;
+use super::instance;
 use crate::command::{DeleteAttributes, PutAttributes};
 use crate::entry::Output;
 use crate::event::Event;

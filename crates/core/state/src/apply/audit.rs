@@ -1,6 +1,6 @@
 //! The end of the audit trail. Its records are kept beside the state, by whoever applies.
 
-use super::Change;
+use super::change::Change;
 use crate::command::RecordCalls;
 use crate::entry::Output;
 use crate::rejection::Rejection;

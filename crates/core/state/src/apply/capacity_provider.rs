@@ -1,6 +1,6 @@
 //! Capacity providers and the fleets behind them.
 
-use super::Change;
+use super::change::Change;
 use crate::command::{CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider};
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,6 +1,7 @@
 //! Clusters.
 
-use super::{Change, active_cluster, capacity_provider};
+use super::capacity_provider;
+use super::change::{Change, active_cluster};
 use crate::command::{CreateCluster, DeleteCluster, UpdateCluster};
 use crate::entry::Output;
 use crate::event::Event;

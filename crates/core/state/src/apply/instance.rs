@@ -1,6 +1,7 @@
 //! Container instances.
 
-use super::{Change, active_cluster, task};
+use super::change::{Change, active_cluster};
+use super::task;
 use crate::command::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
 use crate::entry::Output;
 use crate::event::Event;

@@ -6,6 +6,7 @@ mod alarm;
 mod attribute;
 mod audit;
 mod capacity_provider;
+mod change;
 mod cluster;
 mod instance;
 mod network;
@@ -19,61 +20,56 @@ mod task;
 mod task_definition;
 mod user;
 
-pub(crate) use tag::tags;
-
 pub use service::after_step;
 
 use crate::command::{Command, RecordMasterEvent};
 use crate::digest;
 use crate::entry::{Applied, Entry, Output};
-use crate::event::{Event, MasterChange, TaskRef};
+use crate::event::{Event, MasterChange};
 use crate::rejection::Rejection;
 use crate::request::RequestUse;
 use crate::state::State;
-use crate::table::service_key;
-use alloc::borrow::ToOwned;
-use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
-use barque_model::id::ClusterName;
-use barque_model::{Cluster, Task, Timestamp, limits};
+use change::{Change, clipped};
 
-/// Applies one entry.
-///
-/// # Panics
-/// If the entry is not newer than the last one applied: the log was applied twice or out of order. That is corruption
-/// of this master, and going on would spread it.
-pub(crate) fn apply(state: &mut State, entry: &Entry) -> Applied {
-    assert!(
-        entry.index > state.last_applied,
-        "entry {} came after entry {}: the log is applied twice or out of order",
-        entry.index,
-        state.last_applied
-    );
-    state.last_applied = entry.index;
-    state.now = state.now.max(entry.proposed_at);
-    let now = state.now;
-    state.tokens.expire(now);
-    state.requests.expire(now);
-    state.services.expire(now);
-    state.instances.expire(now);
+impl State {
+    /// Applies one committed entry. See the crate's invariants.
+    ///
+    /// # Panics
+    /// If the entry's index is not above [`State::last_applied`]: the log of this master is corrupt.
+    pub fn apply(&mut self, entry: &Entry) -> Applied {
+        assert!(
+            entry.index > self.last_applied,
+            "entry {} came after entry {}: the log is applied twice or out of order",
+            entry.index,
+            self.last_applied
+        );
+        self.last_applied = entry.index;
+        self.now = self.now.max(entry.proposed_at);
+        let now = self.now;
+        self.tokens.expire(now);
+        self.requests.expire(now);
+        self.services.expire(now);
+        self.instances.expire(now);
 
-    if let Some(used) = state.requests.get(entry.request) {
-        let outcome = repeat::recall(state, &used.outcome);
-        state.digest = digest::fold_repeat(state, entry);
-        return Applied { index: entry.index, outcome, events: Vec::new(), forgotten: Vec::new() };
+        if let Some(used) = self.requests.get(entry.request) {
+            let outcome = repeat::recall(self, &used.outcome);
+            self.digest = digest::fold_repeat(self, entry);
+            return Applied { index: entry.index, outcome, events: Vec::new(), forgotten: Vec::new() };
+        }
+        let mut change =
+            Change { state: self, index: entry.index, events: Vec::new(), forgotten: Vec::new() };
+        let outcome = dispatch(&mut change, &entry.command);
+        if outcome.is_ok() {
+            audit::add(change.state, &entry.calls);
+        }
+        let Change { events, forgotten, .. } = change;
+        debug_assert!(outcome.is_ok() || events.is_empty(), "a rejection has no events");
+        let used = RequestUse { applied_at: now, index: entry.index, outcome: repeat::record(&outcome) };
+        self.requests.insert(entry.request, used);
+        self.digest = digest::fold(self, entry, &outcome, &events);
+        Applied { index: entry.index, outcome, events, forgotten }
     }
-    let mut change = Change { state, index: entry.index, events: Vec::new(), forgotten: Vec::new() };
-    let outcome = dispatch(&mut change, &entry.command);
-    if outcome.is_ok() {
-        audit::add(change.state, &entry.calls);
-    }
-    let Change { events, forgotten, .. } = change;
-    debug_assert!(outcome.is_ok() || events.is_empty(), "a rejection has no events");
-    let used = RequestUse { applied_at: now, index: entry.index, outcome: repeat::record(&outcome) };
-    state.requests.insert(entry.request, used);
-    state.digest = digest::fold(state, entry, &outcome, &events);
-    Applied { index: entry.index, outcome, events, forgotten }
 }
 
 fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Rejection> {
@@ -134,26 +130,6 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
     }
 }
 
-/// One entry being applied.
-struct Change<'a> {
-    state: &'a mut State,
-    /// Index of the entry.
-    index: u64,
-    events: Vec<Event>,
-    /// Tasks that left the state.
-    forgotten: Vec<Arc<Task>>,
-}
-
-impl Change<'_> {
-    fn now(&self) -> Timestamp {
-        self.state.now
-    }
-
-    fn tell(&mut self, event: Event) {
-        self.events.push(event);
-    }
-}
-
 fn raise_feature_level(change: &mut Change<'_>, level: u32) -> Result<Output, Rejection> {
     let current = change.state.feature_level;
     if level <= current {
@@ -168,25 +144,4 @@ fn record_master_event(change: &mut Change<'_>, command: &RecordMasterEvent) -> 
     let (master, message) = (clipped(&command.master), clipped(&command.message));
     change.tell(Event::MasterChanged(MasterChange { master, message }));
     Output::Done
-}
-
-/// The cluster, if it is active.
-fn active_cluster<'a>(state: &'a State, name: &ClusterName) -> Result<&'a Arc<Cluster>, Rejection> {
-    let cluster = state.clusters.get(name).ok_or_else(|| Rejection::ClusterNotFound(name.clone()))?;
-    if cluster.active { Ok(cluster) } else { Err(Rejection::ClusterInactive(name.clone())) }
-}
-
-fn task_ref(task: &Task) -> TaskRef {
-    TaskRef {
-        task: task.id,
-        cluster: task.cluster.clone(),
-        instance: task.instance,
-        service: service_key(task),
-    }
-}
-
-/// Free text at most [`limits::REASON_LENGTH_MAX`] bytes long, cut between characters.
-fn clipped(text: &str) -> String {
-    let end = text.floor_char_boundary(limits::REASON_LENGTH_MAX);
-    text.get(..end).unwrap_or_default().to_owned()
 }

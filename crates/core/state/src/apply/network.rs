@@ -1,6 +1,7 @@
 //! Addresses of tasks in mode `awsvpc`, and the network that they are from.
 
-use super::{Change, security_group};
+use super::change::Change;
+use super::security_group;
 use crate::command::SetNetworkRange;
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,6 +1,6 @@
 //! Policies.
 
-use super::Change;
+use super::change::Change;
 use crate::command::{DeletePolicy, PutPolicy};
 use crate::entry::Output;
 use crate::event::AccessChange;

@@ -1,6 +1,6 @@
 //! Certificates that count no more.
 
-use super::Change;
+use super::change::Change;
 use crate::command::RevokeIdentity;
 use crate::entry::Output;
 use crate::event::AccessChange;

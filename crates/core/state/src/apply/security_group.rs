@@ -1,6 +1,6 @@
 //! Security groups. Whether an instance can keep them is checked when a task goes there, and again when a group closes.
 
-use super::Change;
+use super::change::Change;
 use crate::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
 use crate::entry::Output;
 use crate::event::Event;

@@ -16,12 +16,14 @@ pub(super) use task_set::{
     scale as scale_task_set,
 };
 
-use super::{Change, active_cluster, security_group, task_definition};
+use super::change::{Change, active_cluster};
+use super::{security_group, task_definition};
 use crate::command::{CloseService, CreateService, DeleteService, ServiceChanges, UpdateService};
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::Rejection;
-use crate::state::{State, TokenUse};
+use crate::request::TokenUse;
+use crate::state::State;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};

@@ -1,6 +1,7 @@
 //! Tags of everything that can carry some. A new kind of thing is one more arm in each function.
 
-use super::{Change, instance, task_definition};
+use super::change::Change;
+use super::{instance, task_definition};
 use crate::command::ChangeTags;
 use crate::entry::Output;
 use crate::event::Event;
@@ -11,10 +12,46 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::{Invalid, ServiceStatus, Tag, Tagged, TaskStatus, limits, tag};
 
+impl State {
+    /// The tags of something.
+    ///
+    /// # Errors
+    /// A [`Rejection`] if it is not there, or is an INACTIVE cluster or service.
+    pub fn tags(&self, resource: &Tagged) -> Result<&[Tag], Rejection> {
+        match resource {
+            Tagged::Cluster(name) => {
+                let cluster =
+                    self.clusters.get(name).ok_or_else(|| Rejection::ClusterNotFound(name.clone()))?;
+                if cluster.active { Ok(&cluster.tags) } else { Err(inactive("cluster")) }
+            }
+            Tagged::Instance(cluster, id) => Ok(&instance::find(self, cluster, *id)?.tags),
+            Tagged::Service(key) => {
+                let service =
+                    self.services.get(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
+                if service.status == ServiceStatus::Inactive {
+                    Err(inactive("service"))
+                } else {
+                    Ok(&service.tags)
+                }
+            }
+            Tagged::Task(cluster, id) => {
+                let task = self.tasks.get(*id).filter(|task| task.cluster == *cluster);
+                Ok(&task.ok_or(Rejection::TaskNotFound(*id))?.tags)
+            }
+            Tagged::TaskDefinition(id) => Ok(&task_definition::find(self, id)?.spec.tags),
+            Tagged::CapacityProvider(name) => {
+                // Those of the machines that Barque provides have no name for callers.
+                let created = self.capacity_providers.get(name).filter(|provider| provider.machine.is_none());
+                Ok(&created.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()))?.tags)
+            }
+        }
+    }
+}
+
 /// Tags that the server itself has set do not count against the bound.
 pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Output, Rejection> {
     let resource = &command.resource;
-    let before = tags(change.state, resource)?;
+    let before = change.state.tags(resource)?;
     if has_stopped(change.state, resource) {
         let message = "The specified task has stopped. Specify a running task and try again.";
         return Err(Invalid::parameter(message).into());
@@ -31,35 +68,6 @@ pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Ou
     put(change.state, resource, after);
     change.tell(Event::TagsChanged(resource.clone()));
     Ok(Output::Done)
-}
-
-/// The tags of something that is there. What is deleted has none, though it may still be described.
-pub(crate) fn tags<'a>(state: &'a State, resource: &Tagged) -> Result<&'a [Tag], Rejection> {
-    match resource {
-        Tagged::Cluster(name) => {
-            let cluster = state.clusters.get(name).ok_or_else(|| Rejection::ClusterNotFound(name.clone()))?;
-            if cluster.active { Ok(&cluster.tags) } else { Err(inactive("cluster")) }
-        }
-        Tagged::Instance(cluster, id) => Ok(&instance::find(state, cluster, *id)?.tags),
-        Tagged::Service(key) => {
-            let service = state.services.get(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
-            if service.status == ServiceStatus::Inactive {
-                Err(inactive("service"))
-            } else {
-                Ok(&service.tags)
-            }
-        }
-        Tagged::Task(cluster, id) => {
-            let task = state.tasks.get(*id).filter(|task| task.cluster == *cluster);
-            Ok(&task.ok_or(Rejection::TaskNotFound(*id))?.tags)
-        }
-        Tagged::TaskDefinition(id) => Ok(&task_definition::find(state, id)?.spec.tags),
-        Tagged::CapacityProvider(name) => {
-            // Those of the machines that Barque provides have no name for callers.
-            let created = state.capacity_providers.get(name).filter(|provider| provider.machine.is_none());
-            Ok(&created.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()))?.tags)
-        }
-    }
 }
 
 /// A STOPPED task stays as it was: its tags can be read, but no longer changed.

@@ -1,6 +1,6 @@
 //! Task definitions.
 
-use super::Change;
+use super::change::Change;
 use crate::command::{
     DeleteTaskDefinition, DeregisterTaskDefinition, ForgetTaskDefinitions, RegisterTaskDefinition,
 };

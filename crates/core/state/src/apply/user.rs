@@ -1,6 +1,7 @@
 //! Users, their access keys, and which policies they have.
 
-use super::{Change, revocation};
+use super::change::Change;
+use super::revocation;
 use crate::command::{
     ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
 };

@@ -40,8 +40,8 @@ pub use service::{
 };
 pub use tag::ChangeTags;
 pub use task::{
-    ClientToken, CompleteCall, ContainerReport, ForgetStoppedTasks, NewTask, PlaceTasks, ProtectTasks,
-    ReportTasks, StartTasks, StopTasks, TaskReport,
+    ClientToken, CompleteCall, ForgetStoppedTasks, NewTask, PlaceTasks, ProtectTasks, ReportTasks,
+    StartTasks, StopTasks,
 };
 pub use task_definition::{
     DeleteTaskDefinition, DeregisterTaskDefinition, ForgetTaskDefinitions, RegisterTaskDefinition,

@@ -1,7 +1,7 @@
 //! Client tokens, and in the order of their use.
 
 use super::piece_map::PieceMap;
-use crate::state::TokenUse;
+use crate::request::TokenUse;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use barque_model::{Timestamp, limits};

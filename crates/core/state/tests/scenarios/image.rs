@@ -4,10 +4,10 @@ use crate::check;
 use barque_model::container_definition::ContainerDefinition;
 use barque_model::id::Family;
 use barque_model::task_definition::TaskDefinitionSpec;
-use barque_model::{DeploymentId, HealthStatus, InstanceId, TaskId, TaskStatus};
+use barque_model::{ContainerReport, DeploymentId, HealthStatus, InstanceId, TaskId, TaskReport, TaskStatus};
 use barque_state::Command;
 use barque_state::builder::{Builder, task_report};
-use barque_state::command::{ContainerReport, ReportTasks, ServiceChanges, TaskReport, UpdateService};
+use barque_state::command::{ReportTasks, ServiceChanges, UpdateService};
 use expect_test::expect;
 
 /// One instance, and a service whose container `loose` follows its tag.

@@ -3,10 +3,12 @@
 use crate::support::render;
 use crate::{check, tell};
 use barque_model::task::NetworkBinding;
-use barque_model::{HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskStatus, Timestamp};
+use barque_model::{
+    ContainerReport, HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskReport, TaskStatus, Timestamp,
+};
 use barque_state::Command;
 use barque_state::builder::{Builder, task_report};
-use barque_state::command::{ContainerReport, ReportTasks, TaskReport};
+use barque_state::command::ReportTasks;
 use expect_test::expect;
 
 const TASK: TaskId = TaskId(1);

@@ -1,12 +1,13 @@
 use crate::support::render;
 use crate::{check, cluster_name, tell};
 use barque_model::task::{ContainerOverride, NetworkBinding};
-use barque_model::{HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskOverride, TaskStatus, limits};
+use barque_model::{
+    ContainerReport, HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskOverride, TaskReport,
+    TaskStatus, limits,
+};
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task, task_report};
-use barque_state::command::{
-    ClientToken, ContainerReport, ForgetStoppedTasks, NewTask, ReportTasks, StartTasks, StopTasks, TaskReport,
-};
+use barque_state::command::{ClientToken, ForgetStoppedTasks, NewTask, ReportTasks, StartTasks, StopTasks};
 use expect_test::expect;
 
 fn start(tasks: Vec<NewTask>) -> Command {

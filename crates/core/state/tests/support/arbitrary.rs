@@ -10,12 +10,12 @@ use barque_model::task::NetworkBinding;
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     AccountSettingName, Attribute, AuditRecord, CapacityProviderName, ClusterCapacity, ClusterName,
-    ContainerDefinition, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
-    DeploymentStrategy, FailureCause, Family, HealthStatus, InstanceId, InstanceStatus, LaunchType,
-    LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementWish, PolicyName, Port, Protocol,
-    Resources, RolloutChange, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName, Share,
-    StopCode, SubnetId, Tag, Tagged, TaskDefinitionId, TaskId, TaskOverride, TaskSet, TaskStatus, Timestamp,
-    UserName, capability,
+    ContainerDefinition, ContainerReport, DeploymentConfiguration, DeploymentConfigurationChange,
+    DeploymentId, DeploymentStrategy, FailureCause, Family, HealthStatus, InstanceId, InstanceStatus,
+    LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementWish, PolicyName, Port,
+    Protocol, Resources, RolloutChange, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName,
+    Share, StopCode, SubnetId, Tag, Tagged, TaskDefinitionId, TaskId, TaskOverride, TaskReport, TaskSet,
+    TaskStatus, Timestamp, UserName, capability,
 };
 use barque_state::command::*;
 use barque_state::{Command, Entry, RequestId};

@@ -1,6 +1,6 @@
 //! The files in `deploy/` speak of options that exist.
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use super::words::has_word;
 use crate::Finding;
 

@@ -1,6 +1,6 @@
 //! Every crate says what it is, what always holds, and what it refuses to know.
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// `crates/x` of `crates/x/src/lib.rs`; `None` for every other file.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// What stands at the top of the repository, besides dotfiles.

@@ -1,6 +1,6 @@
 //! Dependencies are declared once, in the workspace's manifest, each with the reason for it.
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// The lines of a manifest with the section they stand in.

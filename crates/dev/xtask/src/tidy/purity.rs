@@ -1,7 +1,7 @@
 //! The pure crates stay pure.
 
-use super::SourceFile;
 use super::size::test_lines;
+use super::source_file::SourceFile;
 use crate::Finding;
 use crate::layers::{PURE_LAYER_MAX, layer_of};
 

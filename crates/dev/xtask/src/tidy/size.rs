@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// The most lines of a file that are not tests.

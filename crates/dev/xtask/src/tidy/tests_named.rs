@@ -1,6 +1,6 @@
 //! What the threat model promises, and what keeps bugs found, is shown by tests that there are.
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 const PAGE: &str = "chaos-tests/README.md";

@@ -1,7 +1,7 @@
 //! Tests wait for conditions. A sleep is either too short (the test is flaky) or too long (everybody waits).
 
-use super::SourceFile;
 use super::size::test_lines;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// What stands in the comment above the one kind of sleep that is allowed: between two looks at a condition.

@@ -1,6 +1,6 @@
 //! Words and characters that do not belong into a file or its name.
 
-use super::SourceFile;
+use super::source_file::SourceFile;
 use crate::Finding;
 
 /// Marks of unfinished work. Written in two halves, so that this file does not break its own rule.

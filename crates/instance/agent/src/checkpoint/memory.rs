@@ -1,6 +1,6 @@
 //! The memory of an agent without a disk: simulated fleets and tests.
 
-use super::Records;
+use super::store::Records;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;

@@ -7,16 +7,18 @@
 //!   is told by the masters, so the loss of a record loses nothing but time.
 
 mod disk;
+mod location;
 mod memory;
 mod record;
 mod room;
+mod store;
+
+pub use location::StateLocation;
 
 pub use memory::MemoryCheckpoint;
 pub(crate) use record::{Identity, TaskMemory, assigned as record_assigned};
 
-use crate::config::StateLocation;
 use crate::error::AgentError;
-use crate::log_delivery::LogKey;
 use barque_model::TaskId;
 use barque_model::limits::SESSIONS_PER_START;
 use barque_proto::agent::v1::DoorRecord;
@@ -26,6 +28,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use store::Records;
 
 /// Where in its directory an agent keeps its memory.
 const FOLDER: &str = "checkpoint";
@@ -37,17 +40,6 @@ const DOOR: &[u8] = b"door";
 const TASK_PREFIX: &[u8] = b"task/";
 /// Before the task and the container of a log that is being delivered.
 const LOG_PREFIX: &[u8] = b"log/";
-
-/// A small ordered map of bytes that outlives the agent.
-#[async_trait::async_trait]
-pub(crate) trait Records: Send + Sync + 'static {
-    /// Puts a value, or takes it away. Durable soon, and certainly after the next [`Records::sync`].
-    fn put(&self, key: Vec<u8>, value: Option<Vec<u8>>) -> io::Result<()>;
-    /// Everything, in order.
-    fn all(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>>;
-    /// Waits until all that was put is durable, or has found no room on the disk.
-    async fn sync(&self) -> io::Result<()>;
-}
 
 /// The agent's memory. Cheap to clone.
 #[derive(Clone)]
@@ -186,3 +178,6 @@ fn delivered(key: &[u8], value: &[u8]) -> Option<(LogKey, LogPosition)> {
 fn task_key(id: TaskId) -> Vec<u8> {
     [TASK_PREFIX, id.to_string().as_bytes()].concat()
 }
+
+/// A container of a task.
+pub(crate) type LogKey = (TaskId, String);

@@ -3,12 +3,12 @@
 use super::directions::Directions;
 use super::doors::answers;
 use super::path_id::PathSecret;
-use super::visitor::Owner;
-use super::{Endpoint, Given, OpenDoors, RequestRate, RoleCredentials};
-use crate::checkpoint::TaskMemory;
-use crate::config::{AgentConfig, StateLocation};
+use super::state::{Endpoint, Given, OpenDoors, Owner};
+use crate::checkpoint::{StateLocation, TaskMemory};
+use crate::config::{AgentConfig, RequestRate};
 use crate::engine::{TaskView, Views, container_id};
 use crate::introspection::{self, Introspection};
+use crate::role::RoleCredentials;
 use axum::Router;
 use barque_model::{Task, TaskDefinition, TaskId};
 use barque_runtime::Runtime;

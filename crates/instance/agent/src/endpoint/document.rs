@@ -1,16 +1,16 @@
 //! Tasks and containers in the shape of Amazon's task metadata, versions 2 to 4.
 
-use super::visitor::{Owner, Visitor};
+use super::state::Owner;
+use super::visitor::Visitor;
 use crate::clock::{ClockState, wall_ms};
 use crate::engine::{ContainerView, TaskView, each_port, serves_names};
-use crate::introspection::{civil, docker_name, scope};
+use crate::naming::{civil, docker_name, scope};
 use barque_model::container_definition::{LogDriver, MountPoint};
 use barque_model::task::NetworkBinding;
 use barque_model::task_definition::NetworkMode;
 use barque_model::volume::VolumeSource;
-use barque_model::{ContainerDefinition, Scope, Tag, TaskDefinition, Timestamp};
+use barque_model::{ContainerDefinition, ContainerReport, Scope, Tag, TaskDefinition, Timestamp};
 use barque_runtime::{ContainerId, Disk, resolv_conf};
-use barque_task_engine::ContainerReport;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

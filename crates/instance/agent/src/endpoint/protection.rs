@@ -1,7 +1,7 @@
 //! A task protects itself from scaling in and from deployments: `${ECS_AGENT_URI}/task-protection/v1/state`.
 
 use super::visitor::Visitor;
-use crate::introspection::{civil, scope};
+use crate::naming::{civil, scope};
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;

@@ -2,16 +2,12 @@
 
 use super::visitor::{ByRuntimeId, Visitor};
 use crate::engine::{ContainerView, container_id};
+use crate::naming::docker_name;
 use axum::Json;
 use axum::http::StatusCode;
-use barque_runtime::{ContainerId, ContainerStats};
-use parking_lot::Mutex;
+use barque_runtime::ContainerStats;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// The last answer for each container: clients compute rates from it and the new one.
-#[derive(Default)]
-pub(super) struct Earlier(Mutex<BTreeMap<ContainerId, (String, ContainerStats)>>);
 
 pub(super) async fn of_container(visitor: Visitor) -> Result<Json<Value>, StatusCode> {
     let container = visitor.view.containers.iter().find(|container| container.name == visitor.container.name);
@@ -56,7 +52,7 @@ async fn sample(visitor: &Visitor, container: &ContainerView) -> Option<Value> {
         "read": read,
         "preread": preread,
         "id": container.runtime_id,
-        "name": format!("/{}", crate::introspection::docker_name(view.id, &view.definition, &container.name)),
+        "name": format!("/{}", docker_name(view.id, &view.definition, &container.name)),
         "num_procs": 0,
         "pids_stats": { "current": now.pids },
         "cpu_stats": cpu(&now),

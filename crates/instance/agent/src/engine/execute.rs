@@ -4,10 +4,10 @@ use super::Shared;
 use super::spec::{self, container_id, task_key};
 use super::view::HealthCheck;
 use crate::checkpoint::TaskMemory;
-use crate::endpoint::of_role;
 use crate::environment_file::Reader;
 use crate::gpu;
 use crate::log_delivery::{self, LAST_LINES_TIME_MAX};
+use crate::role::of_role;
 use barque_model::{ContainerDefinition, TaskId, Timestamp};
 use barque_runtime::{
     ContainerSpec, ContainerState, ExecOutput, ExecSpec, Mount, MountSource, ObservedContainer, RuntimeError,

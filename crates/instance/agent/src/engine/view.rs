@@ -3,8 +3,8 @@
 use crate::checkpoint::TaskMemory;
 use crate::cleanup::full_name;
 use barque_model::task::NetworkBinding;
-use barque_model::{ClusterName, DesiredStatus, TaskDefinitionId, TaskId, TaskStatus, Timestamp};
-use barque_task_engine::{Phase, Report, TaskRun};
+use barque_model::{ClusterName, DesiredStatus, TaskDefinitionId, TaskId, TaskReport, TaskStatus, Timestamp};
+use barque_task_engine::{Phase, TaskRun};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub(crate) struct TaskView {
     /// What it was assigned.
     pub(crate) memory: Arc<TaskMemory>,
     /// What the masters were told of it.
-    pub(crate) report: Report,
+    pub(crate) report: TaskReport,
     pub(crate) id: TaskId,
     pub(crate) cluster: ClusterName,
     pub(crate) definition: TaskDefinitionId,
@@ -67,7 +67,7 @@ pub(crate) struct ContainerView {
 
 impl TaskView {
     /// One that runs as its run says.
-    pub(crate) fn new(memory: &Arc<TaskMemory>, run: &TaskRun, report: Report) -> Self {
+    pub(crate) fn new(memory: &Arc<TaskMemory>, run: &TaskRun, report: TaskReport) -> Self {
         let (task, progress) = (&memory.task, run.progress());
         let containers = memory.definition.spec.containers.iter().zip(&progress.containers);
         Self {

@@ -8,10 +8,10 @@ use crate::assignment::Assigned;
 use crate::checkpoint::TaskMemory;
 use crate::clock::since_boot;
 use crate::error::AgentError;
-use crate::report;
 use barque_model::task_definition::{IpcMode, PidMode};
-use barque_model::{DesiredStatus, Task, TaskStatus, Timestamp};
-use barque_task_engine::{Action, Fact, Observed, Phase, Progress, Report, TaskRun};
+use barque_model::{DesiredStatus, Task, TaskReport, TaskStatus, Timestamp};
+use barque_model_codec::ToProto;
+use barque_task_engine::{Action, Fact, Observed, Phase, Progress, TaskRun};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -64,7 +64,7 @@ pub(super) struct Worker {
     is_remembered: bool,
     /// The part of its record that an assignment changes.
     assigned: Vec<u8>,
-    reported: Option<Report>,
+    reported: Option<TaskReport>,
     /// When an action last ended.
     acted_at: Timestamp,
     /// Nothing is left of what its containers shared, and nothing answers at its own address any more.
@@ -279,8 +279,8 @@ impl Worker {
             || spec.ipc_mode == Some(IpcMode::Task);
         let is_due = self.run.is_stopped() && is_shared && !self.memory.end_is_committed;
         if is_due && !self.is_disconnected && self.memory.task.interface.is_some() {
-            let report = Report { last_status: TaskStatus::Deprovisioning, ..self.run.report() };
-            self.shared.outbox.put(self.run.id(), report::to_proto(&report));
+            let report = TaskReport { last_status: TaskStatus::Deprovisioning, ..self.run.report() };
+            self.shared.outbox.put(self.run.id(), report.to_proto());
         }
         while is_due && !self.is_disconnected {
             let key = task_key(self.run.id());
@@ -316,9 +316,9 @@ impl Worker {
         // What was committed before a restart need not be told again.
         let is_known = report.last_status == TaskStatus::Stopped && self.memory.end_is_committed;
         if is_on_its_way {
-            self.shared.outbox.put_quietly(self.run.id(), report::to_proto(&report));
+            self.shared.outbox.put_quietly(self.run.id(), report.to_proto());
         } else if !is_known {
-            self.shared.outbox.put(self.run.id(), report::to_proto(&report));
+            self.shared.outbox.put(self.run.id(), report.to_proto());
         }
         self.shared.views.put(TaskView::new(&self.memory, &self.run, report.clone()));
         self.reported = Some(report);

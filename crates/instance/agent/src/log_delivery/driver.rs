@@ -2,38 +2,17 @@
 
 use crate::checkpoint::TaskMemory;
 use crate::config::AgentConfig;
-use crate::endpoint::{RoleCredentials, of_role};
 use crate::engine::Shared;
-use crate::introspection::docker_name;
+use crate::log_delivery::{LOGGING_DRIVER, carried_by, is_ours};
+use crate::naming::docker_name;
+use crate::role::of_role;
 use barque_log_driver::{CloudWatch, Container, DRIVERS, Delivery, LogDriverError, is_blocking};
 use barque_model::container_definition::{LogConfiguration, LogDriver};
 use barque_runtime::{LogSettings, Runtime, RuntimeError, RuntimeErrorKind};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Beginning of the attribute for a log driver.
-const LOGGING_DRIVER: &str = "com.amazonaws.ecs.capability.logging-driver.";
 /// What may wait for a driver of the runtime where nobody says it, as with ECS.
 const BUFFER_DEFAULT: &str = "10m";
-
-/// How this machine calls CloudWatch Logs.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct AwsLogs {
-    /// Address of what speaks CloudWatch Logs, such as `http://10.0.1.10:4566`; Amazon's own of the region if unset. The option
-    /// `awslogs-endpoint` of a container counts more.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub endpoint: Option<String>,
-    /// Sign for tasks whose execution role has no credentials here.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub credentials: Option<RoleCredentials>,
-}
-
-/// Whether the agent delivers the logs of a driver: if it can, and the runtime does not.
-pub(crate) fn is_ours(driver: &str, capabilities: &[String]) -> bool {
-    let attribute = format!("{LOGGING_DRIVER}{driver}");
-    DRIVERS.contains(&driver) && !capabilities.contains(&attribute)
-}
 
 /// Attributes for the drivers that the agent has where the runtime has none.
 pub(crate) fn abilities(config: &AgentConfig, runtime: &dyn Runtime) -> Vec<String> {
@@ -107,11 +86,6 @@ pub(super) fn delivery(
         environment: definition.environment.clone(),
     };
     Delivery::new(carried_by(log.driver), options, &whose, cloud_watch(shared, memory).as_ref())
-}
-
-/// The driver that really takes the lines: a log router is spoken to as any Fluentd.
-pub(crate) const fn carried_by(driver: LogDriver) -> &'static str {
-    if matches!(driver, LogDriver::Awsfirelens) { LogDriver::Fluentd.as_str() } else { driver.as_str() }
 }
 
 /// The options of that driver.

@@ -8,33 +8,27 @@
 //! - The remains of a task wait for its last lines, but not for ever: a destination that is gone must not fill the disk.
 
 mod driver;
+mod job;
 mod read;
 
-pub use driver::AwsLogs;
-pub(crate) use driver::{abilities, carried_by, is_ours, settings};
+pub(crate) use driver::{abilities, settings};
+pub(crate) use job::run;
 
-use crate::checkpoint::{Checkpoint, TaskMemory};
-use crate::engine::{Shared, Views, container_id};
+use crate::checkpoint::{Checkpoint, LogKey, TaskMemory};
+use crate::engine::Views;
 use crate::error::AgentError;
-use barque_log_driver::Progress;
+use barque_log_driver::{DRIVERS, Progress};
 use barque_model::TaskId;
+use barque_model::container_definition::LogDriver;
 use barque_runtime::LogPosition;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::{Notify, watch};
 
-/// Lines between the file and the driver.
-const LINES_WAITING_MAX: usize = 64;
-/// How often it is written down how far a log has been delivered.
-const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How long what a task left waits for its last lines to be taken, beyond the time that it stays anyway.
 pub(crate) const LAST_LINES_TIME_MAX: Duration = Duration::from_secs(30);
-
-/// A container of a task.
-pub(crate) type LogKey = (TaskId, String);
 
 /// The deliveries of an agent.
 pub(crate) struct LogDeliveries {
@@ -118,24 +112,6 @@ impl LogDeliveries {
     }
 }
 
-/// Delivers until the agent stops.
-pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), AgentError> {
-    let mut jobs: JoinSet<Result<(), AgentError>> = JoinSet::new();
-    loop {
-        for job in shared.log_deliveries.take_new() {
-            let shared = Arc::clone(&shared);
-            jobs.spawn(async move { job.run(&shared).await });
-        }
-        tokio::select! {
-            () = shared.stop.cancelled() => return Ok(()),
-            () = shared.log_deliveries.has_more.notified() => {}
-            Some(ended) = jobs.join_next() => {
-                ended.map_err(|error| AgentError::Broken(format!("the delivery of a log: {error}")))??;
-            }
-        }
-    }
-}
-
 /// The delivery of one log.
 struct Job {
     memory: Arc<TaskMemory>,
@@ -145,51 +121,16 @@ struct Job {
     is_complete: watch::Sender<bool>,
 }
 
-impl Job {
-    async fn run(self, shared: &Shared) -> Result<(), AgentError> {
-        let task = self.memory.task.id;
-        self.progress.send_modify(|progress| progress.delivered = self.after);
-        if let Some(runtime_id) = read::runtime_id(shared, task, &self.container).await {
-            match driver::delivery(shared, &self.memory, &self.container, &runtime_id) {
-                Ok(delivery) => {
-                    let (lines, receiver) = mpsc::channel(LINES_WAITING_MAX);
-                    let read = read::to_end(shared, task, &self.container, self.after, lines);
-                    let work = async { tokio::join!(read, delivery.run(receiver, &self.progress)) };
-                    let mut is_complete = self.is_complete.subscribe();
-                    tokio::select! {
-                        _ = work => {}
-                        _ = is_complete.wait_for(|is_over| *is_over) => return Ok(()),
-                        noted = self.note(shared) => noted?,
-                    }
-                    self.write_down(shared).await?;
-                }
-                Err(error) => {
-                    tracing::warn!(%task, container = self.container, %error, "a log is not delivered");
-                    self.progress.send_modify(|progress| progress.trouble = error.to_string());
-                }
-            }
-        }
-        self.is_complete.send_replace(true);
-        Ok(())
-    }
-
-    /// Writes down how far it is, again and again.
-    async fn note(&self, shared: &Shared) -> Result<(), AgentError> {
-        let mut progress = self.progress.subscribe();
-        while progress.changed().await.is_ok() {
-            self.write_down(shared).await?;
-            tokio::time::sleep(NOTE_EVERY).await;
-        }
-        Ok(())
-    }
-
-    async fn write_down(&self, shared: &Shared) -> Result<(), AgentError> {
-        let delivered = self.progress.borrow().delivered;
-        let task = self.memory.task.id;
-        let id = container_id(task, &self.container);
-        if let Err(error) = shared.runtime.log_delivered(&id, delivered).await {
-            tracing::debug!(%task, %error, "the runtime was not told how far a log is delivered");
-        }
-        shared.checkpoint.note_delivered(&(task, self.container.clone()), Some(delivered))
-    }
+/// Whether the agent delivers the logs of a driver: if it can, and the runtime does not.
+pub(crate) fn is_ours(driver: &str, capabilities: &[String]) -> bool {
+    let attribute = format!("{LOGGING_DRIVER}{driver}");
+    DRIVERS.contains(&driver) && !capabilities.contains(&attribute)
 }
+
+/// The driver that really takes the lines: a log router is spoken to as any Fluentd.
+pub(crate) const fn carried_by(driver: LogDriver) -> &'static str {
+    if matches!(driver, LogDriver::Awsfirelens) { LogDriver::Fluentd.as_str() } else { driver.as_str() }
+}
+
+/// Beginning of the attribute for a log driver.
+const LOGGING_DRIVER: &str = "com.amazonaws.ecs.capability.logging-driver.";

@@ -2,7 +2,7 @@
 
 use super::Names;
 use crate::error::AgentError;
-use crate::session::Connections;
+use crate::session_view::Connections;
 use barque_proto::agent::v1::WatchNamesRequest;
 use barque_proto::agent::v1::name_service_client::NameServiceClient;
 use std::sync::Arc;

@@ -20,12 +20,13 @@ use crate::config::Timing;
 use crate::engine::{Command, Shared};
 use crate::error::AgentError;
 use crate::origin::Origin;
+use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
 use barque_buggify::buggify;
-use barque_codec::ToProto;
 use barque_identity::Security;
 use barque_model::attribute::FULL_DISK;
 use barque_model::{InstanceId, TaskId};
+use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Hello;
 pub(crate) use copy::report_copy;
 pub(crate) use masters::MasterList;
@@ -35,27 +36,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
 
 /// Pause before the first try after a session was lost, so that the agents of a dead master do not all arrive at once.
 const SPREAD: Duration = Duration::from_millis(50);
-
-/// What introspection shows of the session.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct SessionView {
-    pub(crate) identity: Identity,
-    /// The master that holds the session.
-    pub(crate) master: Option<String>,
-}
-
-/// Connections to the master that holds the session, for whoever wants something else of it.
-#[derive(Debug, Clone)]
-pub(crate) struct Connections {
-    /// The session's own: only for what is read as soon as it comes.
-    pub(crate) session: Channel,
-    /// For calls of containers, which read their answers when they like.
-    pub(crate) calls: Channel,
-}
 
 /// Keeps the agent in a session.
 pub(crate) struct Session {

@@ -1,13 +1,13 @@
 //! Tasks from their assignment to their end.
 
 use crate::fixture::{Bench, MACHINE, assignment, stop, with_containers};
-use barque_codec::ToProto;
 use barque_model::container_definition::{
     ContainerDependency, DependencyCondition, HealthCheck, PortMapping, ResourceType,
 };
 use barque_model::device::{Device, DeviceShare, WHOLE_DEVICE};
 use barque_model::network::SubnetId;
 use barque_model::{ContainerDefinition, NetworkInterface, TaskId};
+use barque_model_codec::ToProto;
 use barque_runtime::{ContainerId, TaskKey};
 use std::time::Duration;
 

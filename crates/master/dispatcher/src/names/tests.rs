@@ -5,12 +5,13 @@ use barque_model::container_definition::{HealthCheck, PortMapping};
 use barque_model::task_definition::NetworkMode;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
-    Attribute, ContainerDefinition, Family, HealthStatus, InstanceId, Resources, TaskStatus, attribute,
+    Attribute, ContainerDefinition, Family, HealthStatus, InstanceId, Resources, TaskReport, TaskStatus,
+    attribute,
 };
 use barque_proto::agent::v1::NamedPort;
 use barque_state::Command;
 use barque_state::builder::{Builder, task_report};
-use barque_state::command::{RegisterInstance, ReportTasks, TaskReport};
+use barque_state::command::{RegisterInstance, ReportTasks};
 use std::time::Duration;
 
 /// Machines 1 to 3 at 192.0.2.1 to 3, each with a task of the service `site` of the same number.

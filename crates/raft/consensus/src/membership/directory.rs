@@ -1,9 +1,10 @@
 //! The identity of this node's data directory, and whether it entitles the node to stand for election.
 
-use crate::core::{Core, publish_halt};
+use crate::core::Core;
 use crate::error::StartError;
 use crate::node::Consensus;
 use crate::state_machine::StateMachine;
+use crate::supervisor::publish_halt;
 use barque_storage::types::StoredMembership;
 use barque_storage::{DirectoryIdentity, FileSystem, Halt, LogId, LogStore, Storage};
 use openraft::async_runtime::watch::WatchReceiver as _;

@@ -3,8 +3,9 @@
 //! A healthy cluster sends none. A leader probes members that are silent or whose record is incomplete. Any other node probes all
 //! members while it hears no leader or its own record is out of date, so moved masters find each other even without a quorum.
 
-use crate::core::{Core, publish_halt};
+use crate::core::Core;
 use crate::operation::status::status;
+use crate::supervisor::publish_halt;
 use crate::transport::Lane;
 use barque_proto::raft::v1 as proto;
 use barque_storage::{Halt, Node, wire};

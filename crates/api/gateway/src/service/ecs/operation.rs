@@ -50,6 +50,7 @@ mod stop_task;
 mod submit_attachment_state_changes;
 mod submit_container_state_change;
 mod submit_task_state_change;
+pub(super) mod table;
 mod tag_resource;
 mod untag_resource;
 mod update_capacity_provider;
@@ -82,76 +83,6 @@ pub(super) struct Operation {
 }
 
 type Run = for<'a> fn(&'a Ecs, Value, Signer) -> BoxFuture<'a, Result<Value, ApiError>>;
-
-/// Every served operation.
-pub(super) const OPERATIONS: &[Operation] = &[
-    create_capacity_provider::OPERATION,
-    continue_service_deployment::OPERATION,
-    create_cluster::OPERATION,
-    create_service::OPERATION,
-    create_task_set::OPERATION,
-    delete_account_setting::OPERATION,
-    delete_attributes::OPERATION,
-    delete_capacity_provider::OPERATION,
-    delete_cluster::OPERATION,
-    delete_service::OPERATION,
-    delete_task_definitions::OPERATION,
-    delete_task_set::OPERATION,
-    deregister_container_instance::OPERATION,
-    deregister_task_definition::OPERATION,
-    describe_capacity_providers::OPERATION,
-    describe_clusters::OPERATION,
-    describe_container_instances::OPERATION,
-    describe_service_deployments::OPERATION,
-    describe_service_revisions::OPERATION,
-    describe_services::OPERATION,
-    describe_task_definition::OPERATION,
-    describe_task_sets::OPERATION,
-    describe_tasks::OPERATION,
-    discover_poll_endpoint::OPERATION,
-    execute_command::OPERATION,
-    get_task_protection::OPERATION,
-    list_account_settings::OPERATION,
-    list_attributes::OPERATION,
-    list_clusters::OPERATION,
-    list_container_instances::OPERATION,
-    list_service_deployments::OPERATION,
-    list_services::OPERATION,
-    list_services_by_namespace::OPERATION,
-    list_tags_for_resource::OPERATION,
-    list_task_definition_families::OPERATION,
-    list_task_definitions::OPERATION,
-    list_tasks::OPERATION,
-    put_account_setting::OPERATION,
-    put_account_setting_default::OPERATION,
-    register_container_instance::OPERATION,
-    put_attributes::OPERATION,
-    put_cluster_capacity_providers::OPERATION,
-    register_task_definition::OPERATION,
-    run_task::OPERATION,
-    start_task::OPERATION,
-    stop_service_deployment::OPERATION,
-    stop_task::OPERATION,
-    submit_attachment_state_changes::OPERATION,
-    submit_container_state_change::OPERATION,
-    submit_task_state_change::OPERATION,
-    tag_resource::OPERATION,
-    untag_resource::OPERATION,
-    update_capacity_provider::OPERATION,
-    update_cluster::OPERATION,
-    update_cluster_settings::OPERATION,
-    update_container_agent::OPERATION,
-    update_container_instances_state::OPERATION,
-    update_service::OPERATION,
-    update_service_primary_task_set::OPERATION,
-    update_task_protection::OPERATION,
-    update_task_set::OPERATION,
-];
-
-/// The served operation of this name.
-pub(super) fn find(name: &str) -> Option<&'static Operation> {
-    OPERATIONS.iter().find(|operation| operation.name == name)
-}
 
 /// Defines `OPERATION` from a name, the fields acted on, and
 /// `async fn run(ecs: &Ecs, input: Shape, caller: Caller) -> Result<Shape, ApiError>`, or with the whole [`Signer`].

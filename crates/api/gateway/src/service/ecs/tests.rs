@@ -15,8 +15,10 @@ mod task_sets;
 mod update_agent;
 mod wishes;
 
-use super::operation::{OPERATIONS, find};
 use super::*;
+use crate::service::ecs::dispatch::{check, declared};
+use crate::service::ecs::operation::table::{OPERATIONS, find};
+use crate::service::ecs::shapes::ErrorKind;
 use crate::testing::lines;
 use crate::validate::supported::unknown_paths;
 

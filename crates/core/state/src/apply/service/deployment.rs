@@ -1,7 +1,7 @@
 //! Deployments of services, and the events that services keep for people.
 
 use super::{failure, find, history, progress, save, set_desired_count};
-use crate::apply::{Change, clipped};
+use crate::apply::change::{Change, clipped};
 use crate::command::{AdvanceDeployment, DeploymentStep, RecordServiceEvents};
 use crate::entry::Output;
 use crate::rejection::Rejection;

@@ -2,7 +2,7 @@
 //! has proved itself by running for long enough is found by whoever plans, and said with a step of the deployment.
 
 use super::save;
-use crate::apply::Change;
+use crate::apply::change::Change;
 use crate::state::State;
 use crate::table::service_key;
 use barque_model::{Deployment, Service, ServiceDeployment, Task, Timestamp};

@@ -1,10 +1,9 @@
 //! What the images of a revision stand for: a tag may come to mean something else while its tasks are started.
 
-use crate::apply::Change;
-use crate::command::TaskReport;
+use crate::apply::change::Change;
 use crate::table::service_key;
 use alloc::vec::Vec;
-use barque_model::Task;
+use barque_model::{Task, TaskReport};
 
 /// The longest digest that there is, `sha512:...`, and no more.
 const DIGEST_LENGTH_MAX: usize = 135;

@@ -2,11 +2,13 @@
 //! service's count it has; to keep it at that is ours.
 
 use super::{deployment, find, save};
-use crate::apply::{Change, security_group, task_definition};
+use crate::apply::change::Change;
+use crate::apply::{security_group, task_definition};
 use crate::command::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
 use crate::entry::Output;
 use crate::rejection::Rejection;
-use crate::state::{State, TokenUse};
+use crate::request::TokenUse;
+use crate::state::State;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;

@@ -2,7 +2,8 @@
 
 use super::device;
 use super::start::{Place, able, first_status, fits, is_for, taking};
-use crate::apply::{Change, network, task_definition, task_ref};
+use crate::apply::change::{Change, task_ref};
+use crate::apply::{network, task_definition};
 use crate::command::PlaceTasks;
 use crate::entry::Output;
 use crate::event::Event;

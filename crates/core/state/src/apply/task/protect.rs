@@ -1,6 +1,6 @@
 //! Protecting tasks from scaling in and from deployments.
 
-use crate::apply::{Change, task_ref};
+use crate::apply::change::{Change, task_ref};
 use crate::command::ProtectTasks;
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,16 +1,18 @@
 //! What agents say of their tasks. Reports may come twice, late and out of order: status only rises, and what is said
 //! once of exit codes, reasons and times stays. Health goes both ways, so a report that is behind does not touch it.
 
-use super::{set_stopped, want_stopped};
-use crate::apply::{Change, clipped, service, task_ref};
-use crate::command::{ContainerReport, ReportTasks, TaskReport};
+use super::transition::{set_stopped, want_stopped};
+use crate::apply::change::{Change, clipped, task_ref};
+use crate::apply::service;
+use crate::command::ReportTasks;
 use crate::entry::Output;
 use crate::event::Event;
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use barque_model::task::FAILED_HEALTH_CHECKS_REASON;
 use barque_model::{
-    ContainerState, DesiredStatus, HealthStatus, StopCode, Task, TaskStatus, Timestamp, limits,
+    ContainerReport, ContainerState, DesiredStatus, HealthStatus, StopCode, Task, TaskReport, TaskStatus,
+    Timestamp, limits,
 };
 
 /// ECS's words, for an agent that gives none.

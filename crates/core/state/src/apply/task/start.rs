@@ -1,14 +1,14 @@
 //! Starting tasks: the decision of placement is checked against the true state, task by task.
 
 use super::device;
-use crate::apply::{
-    Change, active_cluster, capacity_provider, instance, network, security_group, task_definition, task_ref,
-};
+use crate::apply::change::{Change, active_cluster, task_ref};
+use crate::apply::{capacity_provider, instance, network, security_group, task_definition};
 use crate::command::{ClientToken, CompleteCall, NewTask, StartTasks};
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::{CapacityRejection, Rejection};
-use crate::state::{State, TokenUse};
+use crate::request::TokenUse;
+use crate::state::State;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,9 +1,9 @@
 //! Tasks told to stop. What a service's own scheduler decided is checked again: since then another task may have ended, and
 //! the one that it chose may be the one that is missed.
 
-use super::{set_stopped, want_stopped};
+use super::transition::{set_stopped, want_stopped};
 use crate::SCHEDULING_LEVEL;
-use crate::apply::{Change, task_ref};
+use crate::apply::change::{Change, task_ref};
 use crate::command::StopTasks;
 use crate::entry::Output;
 use crate::event::Event;

@@ -1,6 +1,7 @@
 //! Who may do what: what policies allow, and what is known of it afterwards.
 
-use barque_operations::access::{Reading, Rule};
+use barque_operations::Consistency;
+use barque_operations::access::{Effect, Reading, Rule};
 use barque_operations::user::NewAccessKey;
 use expect_test::expect;
 use http::Request;
@@ -9,6 +10,7 @@ use serde_json::json;
 use super::master::{INSTANCE, Master};
 use super::*;
 use crate::service::ecs::access::{VOCABULARY, rule};
+use crate::service::ecs::operation::Operation;
 use crate::testing::{ECS_TARGET, KEY, recorded_at, send, signed_in_session, signed_with};
 
 /// A call as this key makes it.

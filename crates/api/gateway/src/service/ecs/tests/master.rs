@@ -127,7 +127,9 @@ impl Master {
 
     /// What its agent reports of a task: that it got so far.
     pub(super) async fn report(&self, task: barque_model::TaskId, status: TaskStatus) {
-        use barque_state::command::{ContainerReport, ReportTasks, TaskReport};
+        use barque_model::ContainerReport;
+        use barque_model::TaskReport;
+        use barque_state::command::ReportTasks;
         let known = self.replica.with_state(|state| state.task(task).cloned()).expect("the task is there");
         let containers = known.containers.iter().map(|container| ContainerReport {
             name: container.name.clone(),

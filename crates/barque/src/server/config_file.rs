@@ -1,0 +1,29 @@
+//! The `--config` option of commands that run on the host of a master.
+
+use super::ServerConfig;
+use crate::config::{FileError, read};
+use clap::Args;
+use std::path::PathBuf;
+
+/// Which master a command is about that is given on its machine.
+#[derive(Debug, Args)]
+pub(crate) struct OfMaster {
+    /// Configuration of the master
+    #[arg(
+        long = "config",
+        value_name = "FILE",
+        env = "BARQUE_SERVER_CONFIG",
+        default_value = "/etc/barque/server.toml"
+    )]
+    pub(crate) file: PathBuf,
+}
+
+impl OfMaster {
+    /// Its configuration.
+    ///
+    /// # Errors
+    /// See [`read`].
+    pub(crate) fn read(&self) -> Result<ServerConfig, FileError> {
+        read(&self.file)
+    }
+}
