@@ -1,18 +1,18 @@
-"""A blue/green deployment that somebody looks at and takes back, and the same again, which goes on."""
+"""Rolls back a paused blue/green deployment, then repeats the deployment and lets it continue."""
 
 from stories import ecs, register, service, tasks, until, wait
 
 
 def latest():
-    """The newest deployment of the service, whole."""
+    """Returns the full description of the service's newest deployment."""
     (newest, *_) = ecs.list_service_deployments(service="web")["serviceDeployments"]
     arns = [newest["serviceDeploymentArn"]]
     (described,) = ecs.describe_service_deployments(serviceDeploymentArns=arns)["serviceDeployments"]
     return described
 
 
-def paused():
-    """The hook that somebody has to answer, once there is one."""
+def pending_hooks():
+    """Returns the IDs of the lifecycle hooks that await an action."""
     details = latest().get("lifecycleHookDetails", [])
     return [each["hookId"] for each in details if each["status"] == "AWAITING_ACTION"]
 
@@ -25,9 +25,9 @@ def running(definition):
     }
 
 
-def answer(action):
-    """Waits for the pause, sees that both revisions run, and answers it."""
-    (hook,) = until("the deployment pauses", paused)
+def resolve_hook(action):
+    """Waits for the pause, checks that both revisions are running, and resolves the hook with `action`."""
+    (hook,) = until("the deployment pauses", pending_hooks)
     assert latest()["lifecycleStage"] == "POST_SCALE_UP", latest()
     assert len(running(blue)) == len(running(green)) == 3
     ecs.continue_service_deployment(
@@ -50,15 +50,15 @@ wait("services_stable", services=["web"])
 before = running(blue)
 
 ecs.update_service(service="web", taskDefinition=green)
-answer("ROLLBACK")
-until("it is taken back", lambda: latest()["status"] == "ROLLBACK_SUCCESSFUL")
-assert running(blue) == before and not running(green), "blue never noticed"
+resolve_hook("ROLLBACK")
+until("the deployment is rolled back", lambda: latest()["status"] == "ROLLBACK_SUCCESSFUL")
+assert running(blue) == before and not running(green), "the rollback should leave the blue tasks untouched"
 assert service("web")["taskDefinition"] == blue
 
 ecs.update_service(service="web", taskDefinition=green)
-answer("CONTINUE")
-until("it goes on", lambda: latest()["status"] == "SUCCESSFUL")
-until("blue is gone", lambda: not running(blue))
+resolve_hook("CONTINUE")
+until("the deployment succeeds", lambda: latest()["status"] == "SUCCESSFUL")
+until("the blue tasks stop", lambda: not running(blue))
 assert len(running(green)) == 3
 assert [each["taskDefinition"] for each in service("web")["deployments"]] == [green]
 

@@ -1,4 +1,4 @@
-"""Something that speaks CloudWatch Logs, until standard input ends. Its first line is its address."""
+"""Runs a moto server (CloudWatch Logs and S3) until standard input closes. Prints its URL as the first line."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A daemon service runs one task on each instance. Argument: how many instances there are now."""
+"""A daemon service runs one task on each instance. Argument: the current number of instances."""
 
 import sys
 
@@ -10,11 +10,11 @@ if not ecs.list_services()["serviceArns"]:
     ecs.create_service(serviceName="watcher", taskDefinition="watcher", schedulingStrategy="DAEMON")
 
 
-def one_each():
-    now = tasks(serviceName="watcher")
-    places = {task["containerInstanceArn"] for task in now if task["lastStatus"] == "RUNNING"}
-    assert len(now) == len({task["containerInstanceArn"] for task in now}), now
-    return len(places) == instances
+def runs_on_every_instance():
+    current = tasks(serviceName="watcher")
+    running_on = {task["containerInstanceArn"] for task in current if task["lastStatus"] == "RUNNING"}
+    assert len(current) == len({task["containerInstanceArn"] for task in current}), current
+    return len(running_on) == instances
 
 
-until(f"a daemon runs on each of {instances} instances", one_each)
+until(f"a daemon runs on each of {instances} instances", runs_on_every_instance)

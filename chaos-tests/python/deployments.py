@@ -1,14 +1,14 @@
-"""A rolling deployment that keeps its bounds, and one that fails and rolls back."""
+"""Checks that a rolling deployment stays within its bounds and that a failed deployment rolls back."""
 
 from stories import ecs, register, service, tasks, until, wait
 
-DESIRED, LEAST, MOST = 4, 2, 6
+DESIRED, MIN_RUNNING, MAX_TOTAL = 4, 2, 6
 
 
 def counts():
-    """Tasks of the service that run, and all that are not stopped."""
-    now = service("web")
-    return now["runningCount"], now["runningCount"] + now["pendingCount"]
+    """Returns the number of running tasks and the number of running or pending tasks."""
+    current = service("web")
+    return current["runningCount"], current["runningCount"] + current["pendingCount"]
 
 
 def primary():
@@ -16,29 +16,29 @@ def primary():
     return found
 
 
-def within_bounds_until(what, done):
-    def look():
+def within_bounds_until(description, done):
+    def check():
         running, total = counts()
-        assert running >= LEAST, f"{running} run, at least {LEAST} should"
-        assert total <= MOST, f"there are {total}, at most {MOST} should be"
+        assert running >= MIN_RUNNING, f"{running} tasks are running, expected at least {MIN_RUNNING}"
+        assert total <= MAX_TOTAL, f"{total} tasks exist, expected at most {MAX_TOTAL}"
         return done()
 
-    return until(what, look)
+    return until(description, check)
 
 
 def rolled_out(definition):
-    now = service("web")
-    (only, *others) = now["deployments"]
+    current = service("web")
+    (only, *others) = current["deployments"]
     return (
         not others
         and only["taskDefinition"] == definition
         and only["rolloutState"] == "COMPLETED"
-        and now["runningCount"] == DESIRED
+        and current["runningCount"] == DESIRED
     )
 
 
 def history():
-    """The service's deployments, newest first, whole."""
+    """Returns the full descriptions of the service's deployments, newest first."""
     listed = ecs.list_service_deployments(service="web")["serviceDeployments"]
     arns = [each["serviceDeploymentArn"] for each in listed]
     return ecs.describe_service_deployments(serviceDeploymentArns=arns)["serviceDeployments"]
@@ -70,7 +70,7 @@ broken = register("web", ["exit", "1"])
 ecs.update_service(service="web", taskDefinition=broken)
 assert primary()["taskDefinition"] == broken
 within_bounds_until("the broken revision is rolled back", lambda: rolled_out(second))
-assert healthy & {task["taskArn"] for task in tasks(serviceName="web")}, "what was healthy was not all replaced"
+assert healthy & {task["taskArn"] for task in tasks(serviceName="web")}, "some healthy tasks should survive"
 latest = history()[0]
 assert latest["status"] == "ROLLBACK_SUCCESSFUL", latest
 messages = [event["message"] for event in service("web")["events"]]

@@ -1,13 +1,13 @@
-"""Every paginator and every waiter that boto3 brings for ECS, but those of daemons, which are refused."""
+"""Exercises every boto3 paginator and waiter for ECS, except the daemon waiters, whose operations are unsupported."""
 
 import boto3
 import botocore.exceptions
 from stories import ecs, register, wait
 
-REFUSED = {"list_gateways", "list_gateway_routes", "list_gateway_cluster_associations"}
+UNSUPPORTED = {"list_gateways", "list_gateway_routes", "list_gateway_cluster_associations"}
 
 
-def fill():
+def create_resources():
     for name in ["blue", "green"]:
         ecs.create_cluster(clusterName=name)
     for family in ["web", "job", "cron"]:
@@ -18,16 +18,16 @@ def fill():
 
 
 def check(name, key, size=2, **arguments):
-    """Small pages hold together what pages of the usual size hold, in its order."""
+    """Checks that small pages yield the same items in the same order as pages of the default size."""
     paginator = ecs.get_paginator(name)
     pages = [page[key] for page in paginator.paginate(PaginationConfig={"PageSize": size}, **arguments)]
-    whole = [item for page in paginator.paginate(**arguments) for item in page[key]]
-    assert len(whole) > size, f"{name}: {len(whole)} items make one page"
-    assert [item for page in pages for item in page] == whole, f"{name}: {pages}"
+    expected = [item for page in paginator.paginate(**arguments) for item in page[key]]
+    assert len(expected) > size, f"{name}: {len(expected)} items fit on one page"
+    assert [item for page in pages for item in page] == expected, f"{name}: {pages}"
     assert {len(page) for page in pages[:-1]} == {size}, f"{name}: {pages}"
 
 
-def refused(name):
+def error_code(name):
     try:
         list(ecs.get_paginator(name).paginate())
     except botocore.exceptions.ClientError as error:
@@ -35,7 +35,7 @@ def refused(name):
     return None
 
 
-tasks = fill()
+tasks = create_resources()
 checked = {
     "list_account_settings": ("settings", {"effectiveSettings": True}),
     "list_attributes": ("attributes", {"targetType": "container-instance"}),
@@ -50,12 +50,12 @@ for name, (key, arguments) in checked.items():
     check(name, key, **arguments)
 pages = list(ecs.get_paginator("list_services_by_namespace").paginate(namespace="none"))
 assert [page["serviceArns"] for page in pages] == [[]], pages
-for name in REFUSED:
-    code = refused(name)
+for name in UNSUPPORTED:
+    code = error_code(name)
     assert code == "UnsupportedFeatureException", f"{name}: {code}"
-# A later model may bring more of them.
+# Detects paginators that a later service model adds.
 known = boto3.Session()._session.get_component("data_loader").load_service_model("ecs", "paginators-1")["pagination"]
-assert len(known) == len(checked) + 1 + len(REFUSED), known.keys()
+assert len(known) == len(checked) + 1 + len(UNSUPPORTED), known.keys()
 
 names = ["one", "two", "three"]
 wait("tasks_running", tasks=tasks)
@@ -71,6 +71,6 @@ assert waiters == {"tasks_running", "services_stable", "tasks_stopped", "service
 for name, arguments in [("tasks_running", {"tasks": tasks}), ("services_stable", {"services": ["none"]})]:
     try:
         wait(name, **arguments)
-        raise AssertionError(f"{name} waits for what never comes")
+        raise AssertionError(f"{name} should have reached a failure state")
     except botocore.exceptions.WaiterError as error:
         assert "terminal failure" in str(error), error

@@ -1,14 +1,14 @@
-"""The native API in a language that the project is not written in: a client made of the .proto files, and nothing else.
+"""Calls the native API with a Python client generated only from the .proto files.
 
-Arguments: the address of a master, and the folder of the files.
+Arguments: the address of a master, and the directory of the .proto files.
 """
 
 import sys
 
 import grpc
 
-address, folder = sys.argv[1:]
-sys.path.insert(0, folder)
+address, proto_dir = sys.argv[1:]
+sys.path.insert(0, proto_dir)
 messages, services = grpc.protos_and_services("barque/control/v1/control.proto")
 types = grpc.protos("barque/types/v1/types.proto")
 channel = grpc.insecure_channel(address)
@@ -17,7 +17,7 @@ watches, clusters = services.WatchesStub(channel), services.ClustersStub(channel
 
 
 def index_of(call):
-    """The log index up to which an answer is true."""
+    """Returns the log index that the response reflects."""
     return int(dict(call.initial_metadata())["barque-index"])
 
 
@@ -38,11 +38,11 @@ for response in changes:
 changes.cancel()
 assert seen == sorted(seen, key=["PENDING", "RUNNING"].index), seen
 
-stopped = tasks.StopTask(messages.StopTaskRequest(task=task, reason="seen enough"))
+stopped = tasks.StopTask(messages.StopTaskRequest(task=task, reason="test finished"))
 assert stopped.task.task.desired_status == "STOPPED", stopped
 try:
     clusters.GetCluster(messages.GetClusterRequest(cluster="none"))
-    raise AssertionError("there is no such cluster")
+    raise AssertionError("GetCluster should fail for a missing cluster")
 except grpc.RpcError as error:
     assert error.code() == grpc.StatusCode.NOT_FOUND, error
     assert dict(error.trailing_metadata())["barque-error"] == "ClusterNotFoundException", error.trailing_metadata()

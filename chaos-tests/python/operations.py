@@ -1,4 +1,4 @@
-"""Every operation of ECS that is served, called by boto3 at least once. What its answers mean is told by the other stories."""
+"""Calls every supported ECS operation through boto3 at least once. The other scripts test the semantics."""
 
 import datetime
 import uuid
@@ -10,13 +10,13 @@ called = set()
 ecs.meta.events.register("after-call.ecs.*", lambda model, **_: called.add(model.name))
 
 
-def refused(kind, call, **arguments):
+def assert_rejected(code, call, **arguments):
     try:
         call(**arguments)
     except botocore.exceptions.ClientError as error:
-        assert error.response["Error"]["Code"] == kind, error
+        assert error.response["Error"]["Code"] == code, error
     else:
-        raise AssertionError(f"{kind} was expected")
+        raise AssertionError(f"expected {code}")
 
 
 def clusters():
@@ -35,8 +35,8 @@ def clusters():
 def settings():
     ecs.put_account_setting_default(name="tagResourceAuthorization", value="off")
     ecs.put_account_setting(name="tagResourceAuthorization", value="off")
-    held = ecs.list_account_settings(name="tagResourceAuthorization", effectiveSettings=True)["settings"]
-    assert held[0]["value"] == "off", held
+    stored = ecs.list_account_settings(name="tagResourceAuthorization", effectiveSettings=True)["settings"]
+    assert stored[0]["value"] == "off", stored
     ecs.delete_account_setting(name="tagResourceAuthorization")
 
 
@@ -50,7 +50,7 @@ def capacity():
         cluster="default", capacityProviders=["spare"], defaultCapacityProviderStrategy=[]
     )
     (found,) = ecs.describe_capacity_providers(capacityProviders=["spare"])["capacityProviders"]
-    # Terraform waits for the second after each change, and keeps tags by the ARN.
+    # Terraform waits for updateStatus after each change, and manages tags by ARN.
     assert (found["status"], found["updateStatus"]) == ("ACTIVE", "UPDATE_COMPLETE"), found
     ecs.tag_resource(resourceArn=found["capacityProviderArn"], tags=[{"key": "team", "value": "sails"}])
     ecs.put_cluster_capacity_providers(cluster="default", capacityProviders=[], defaultCapacityProviderStrategy=[])
@@ -64,25 +64,25 @@ def instances():
     found = ecs.list_attributes(targetType="container-instance", attributeName="rack")["attributes"]
     assert [each["value"] for each in found] == ["7"], found
     ecs.delete_attributes(attributes=[rack])
-    refused("NoUpdateAvailableException", ecs.update_container_agent, containerInstance=first)
+    assert_rejected("NoUpdateAvailableException", ecs.update_container_agent, containerInstance=first)
     for status in ["DRAINING", "ACTIVE"]:
         ecs.update_container_instances_state(containerInstances=[first], status=status)
     assert ecs.describe_container_instances(containerInstances=[first])["containerInstances"][0]["status"] == "ACTIVE"
     return first
 
 
-def an_agent_of_another_kind():
-    """The operations that only agents call."""
+def agent_operations():
+    """Calls the operations that only agents use."""
     assert ecs.discover_poll_endpoint(cluster="default")["endpoint"].startswith("http")
     resources = [
         {"name": "CPU", "type": "INTEGER", "integerValue": 1024},
         {"name": "MEMORY", "type": "INTEGER", "integerValue": 1024},
     ]
-    joined = ecs.register_container_instance(cluster="default", totalResources=resources)["containerInstance"]
-    unknown = [{"attachmentArn": joined["containerInstanceArn"], "status": "ATTACHED"}]
-    refused("InvalidParameterException", ecs.submit_attachment_state_changes, attachments=unknown)
-    gone = ecs.deregister_container_instance(containerInstance=joined["containerInstanceArn"], force=True)
-    assert gone["containerInstance"]["status"] == "INACTIVE", gone
+    registered = ecs.register_container_instance(cluster="default", totalResources=resources)["containerInstance"]
+    unknown = [{"attachmentArn": registered["containerInstanceArn"], "status": "ATTACHED"}]
+    assert_rejected("InvalidParameterException", ecs.submit_attachment_state_changes, attachments=unknown)
+    deregistered = ecs.deregister_container_instance(containerInstance=registered["containerInstanceArn"], force=True)
+    assert deregistered["containerInstance"]["status"] == "INACTIVE", deregistered
 
 
 def definitions():
@@ -95,13 +95,13 @@ def definitions():
     assert ecs.describe_task_definition(taskDefinition="sail")["taskDefinition"]["taskDefinitionArn"] == new
 
 
-def some_tasks(instance):
+def task_operations(instance):
     ran = ecs.run_task(taskDefinition="sail", enableExecuteCommand=True)["tasks"][0]["taskArn"]
     started = ecs.start_task(taskDefinition="sail", containerInstances=[instance])["tasks"][0]["taskArn"]
     wait("tasks_running", tasks=[ran, started])
     session = ecs.execute_command(task=ran, container="main", command="sh", interactive=True)["session"]
     assert session["streamUrl"] and session["tokenValue"], session
-    # What a task's own agent has said is not overruled by words from elsewhere.
+    # State changes from other callers do not override the reports of the task's own agent.
     ecs.submit_task_state_change(task=started, status="RUNNING")
     ecs.submit_container_state_change(task=started, containerName="main", status="RUNNING")
     assert len(ecs.describe_tasks(tasks=[ran, started])["tasks"]) == 2
@@ -110,14 +110,14 @@ def some_tasks(instance):
     wait("tasks_stopped", tasks=[ran, started])
 
 
-def a_service():
+def service_operations():
     since = datetime.datetime.now(datetime.timezone.utc)
     ecs.create_service(serviceName="sail", taskDefinition="sail", desiredCount=1)
     wait("services_stable", services=["sail"])
     (task,) = tasks(serviceName="sail")
     ecs.update_task_protection(cluster="default", tasks=[task["taskArn"]], protectionEnabled=True, expiresInMinutes=5)
-    (held,) = ecs.get_task_protection(cluster="default", tasks=[task["taskArn"]])["protectedTasks"]
-    assert held["protectionEnabled"], held
+    (stored,) = ecs.get_task_protection(cluster="default", tasks=[task["taskArn"]])["protectedTasks"]
+    assert stored["protectionEnabled"], stored
     ecs.update_task_protection(cluster="default", tasks=[task["taskArn"]], protectionEnabled=False)
     ecs.update_service(service="sail", forceNewDeployment=True)
     until("the new deployment is listed", lambda: len(deployments(since)) == 2)
@@ -138,12 +138,12 @@ def deployments(since):
 
 def task_sets():
     ecs.create_service(serviceName="steered", desiredCount=1, deploymentController={"type": "EXTERNAL"})
-    of = {"cluster": "default", "service": "steered"}
-    made = ecs.create_task_set(**of, taskDefinition="sail", clientToken=str(uuid.uuid4()))["taskSet"]["taskSetArn"]
-    ecs.update_service_primary_task_set(**of, primaryTaskSet=made)
-    ecs.update_task_set(**of, taskSet=made, scale={"value": 0.0, "unit": "PERCENT"})
-    assert ecs.describe_task_sets(**of)["taskSets"][0]["status"] == "PRIMARY"
-    ecs.delete_task_set(**of, taskSet=made, force=True)
+    scope = {"cluster": "default", "service": "steered"}
+    task_set_arn = ecs.create_task_set(**scope, taskDefinition="sail", clientToken=str(uuid.uuid4()))["taskSet"]["taskSetArn"]
+    ecs.update_service_primary_task_set(**scope, primaryTaskSet=task_set_arn)
+    ecs.update_task_set(**scope, taskSet=task_set_arn, scale={"value": 0.0, "unit": "PERCENT"})
+    assert ecs.describe_task_sets(**scope)["taskSets"][0]["status"] == "PRIMARY"
+    ecs.delete_task_set(**scope, taskSet=task_set_arn, force=True)
     ecs.delete_service(service="steered", force=True)
 
 
@@ -151,16 +151,16 @@ clusters()
 settings()
 capacity()
 instance = instances()
-an_agent_of_another_kind()
+agent_operations()
 definitions()
-some_tasks(instance)
-ended = a_service()
+task_operations(instance)
+finished_deployment = service_operations()
 task_sets()
-# Nothing waits in a deployment that has ended, and nothing can be stopped in it.
-refused("ConflictException", ecs.stop_service_deployment, serviceDeploymentArn=ended)
-go_on = {"hookId": "none", "action": "CONTINUE"}
-refused("InvalidParameterException", ecs.continue_service_deployment, serviceDeploymentArn=ended, **go_on)
+# A finished deployment can be neither stopped nor continued.
+assert_rejected("ConflictException", ecs.stop_service_deployment, serviceDeploymentArn=finished_deployment)
+continue_arguments = {"hookId": "none", "action": "CONTINUE"}
+assert_rejected("InvalidParameterException", ecs.continue_service_deployment, serviceDeploymentArn=finished_deployment, **continue_arguments)
 ecs.delete_service(service="sail", force=True)
 
-# The model has more: they belong to products that are not here, and are refused as a whole.
+# The remaining operations in the service model belong to unsupported features and are always rejected.
 assert len(called) == 61, sorted(set(ecs.meta.service_model.operation_names) - called)

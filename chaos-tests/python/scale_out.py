@@ -1,23 +1,23 @@
-"""Scale-out of a capacity provider under load, as a user of ECS sees it."""
+"""Checks that a capacity provider scales out under load and scales in afterwards."""
 
 import time
 
 import boto3
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 ecs = boto3.client("ecs")
 
 
-def until(what, look):
-    """Waits until `look` gives something, and gives that."""
-    end = time.monotonic() + PATIENCE_S
-    while time.monotonic() < end:
-        found = look()
+def until(description, condition):
+    """Polls until `condition` returns a truthy value, and returns that value."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        found = condition()
         if found:
             return found
         time.sleep(0.2)
-    raise AssertionError(f"never came true: {what}")
+    raise AssertionError(f"timed out waiting until: {description}")
 
 
 def instances():
@@ -43,28 +43,28 @@ ecs.register_task_definition(
 )
 assert instances() == []
 
-answer = ecs.run_task(taskDefinition="load", count=10)
-assert answer["failures"] == [], answer["failures"]
-tasks = [task["taskArn"] for task in answer["tasks"]]
-assert {task["lastStatus"] for task in answer["tasks"]} == {"PROVISIONING"}, answer["tasks"]
-assert {task["capacityProviderName"] for task in answer["tasks"]} == {"workers"}
+response = ecs.run_task(taskDefinition="load", count=10)
+assert response["failures"] == [], response["failures"]
+tasks = [task["taskArn"] for task in response["tasks"]]
+assert {task["lastStatus"] for task in response["tasks"]} == {"PROVISIONING"}, response["tasks"]
+assert {task["capacityProviderName"] for task in response["tasks"]} == {"workers"}
 
 
-def all_run():
+def all_running():
     described = ecs.describe_tasks(tasks=tasks)["tasks"]
     return all(task["lastStatus"] == "RUNNING" for task in described)
 
 
-until("all tasks run", all_run)
+until("all tasks run", all_running)
 fleet = instances()
 assert len(fleet) > 1 or fleet[0]["registeredResources"][0]["integerValue"] >= 10 * 1024, fleet
 assert all(instance["capacityProviderName"] == "workers" for instance in fleet), fleet
-print(f"10 tasks waited until {len(fleet)} instances had come")
+print(f"scaled out to {len(fleet)} instances for 10 tasks")
 
 for task in tasks:
     ecs.stop_task(task=task, reason="no more load")
-until("idle instances are gone", lambda: not instances())
-print("without load the group is empty again")
+until("idle instances are removed", lambda: not instances())
+print("scaled in to 0 instances")
 ecs.put_cluster_capacity_providers(cluster="default", capacityProviders=[], defaultCapacityProviderStrategy=[])
-gone = ecs.delete_capacity_provider(capacityProvider="workers")["capacityProvider"]
-assert gone["status"] == "INACTIVE", gone
+deleted = ecs.delete_capacity_provider(capacityProvider="workers")["capacityProvider"]
+assert deleted["status"] == "INACTIVE", deleted

@@ -1,8 +1,8 @@
-"""A scheduler of one's own: it looks with ListX and DescribeX, and acts with StartTask and nothing else."""
+"""A custom scheduler that polls the List and Describe operations and places tasks only with StartTask."""
 
 from stories import ecs, register, tasks, until
 
-WANTED = 7
+DESIRED = 7
 NAME = "my-scheduler"
 
 
@@ -12,9 +12,9 @@ def free_memory(instance):
 
 
 def schedule():
-    """One round: a task on the emptiest instance for each that is missing. Says whether none was."""
-    mine = tasks(startedBy=NAME)
-    missing = WANTED - len(mine)
+    """Starts each missing task on the instance with the most free memory. Returns whether all tasks are running."""
+    owned = tasks(startedBy=NAME)
+    missing = DESIRED - len(owned)
     for _ in range(missing):
         arns = ecs.list_container_instances(status="ACTIVE")["containerInstanceArns"]
         instances = ecs.describe_container_instances(containerInstances=arns)["containerInstances"]
@@ -23,16 +23,16 @@ def schedule():
             taskDefinition="job", containerInstances=[emptiest["containerInstanceArn"]], startedBy=NAME
         )
         assert not started["failures"], started
-    return missing == 0 and all(task["lastStatus"] == "RUNNING" for task in mine)
+    return missing == 0 and all(task["lastStatus"] == "RUNNING" for task in owned)
 
 
 register("job", ["serve"])
-until("the scheduler has what it wants", schedule)
+until("the scheduler reaches the desired count", schedule)
 per_instance = {}
 for task in tasks(startedBy=NAME):
     per_instance[task["containerInstanceArn"]] = per_instance.get(task["containerInstanceArn"], 0) + 1
 assert sorted(per_instance.values()) == [2, 2, 3], per_instance
-gone = tasks(startedBy=NAME)[0]["taskArn"]
-ecs.stop_task(task=gone)
-until("the scheduler has replaced what was stopped", schedule)
-assert gone not in {task["taskArn"] for task in tasks(startedBy=NAME)}
+stopped = tasks(startedBy=NAME)[0]["taskArn"]
+ecs.stop_task(task=stopped)
+until("the scheduler replaces the stopped task", schedule)
+assert stopped not in {task["taskArn"] for task in tasks(startedBy=NAME)}

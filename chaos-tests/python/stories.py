@@ -1,4 +1,4 @@
-"""What the stories share: the client, and waiting without the long pauses of boto3's waiters."""
+"""Shared helpers for the scenario scripts: the ECS client and fast polling."""
 
 import time
 
@@ -8,29 +8,31 @@ ecs = boto3.client("ecs")
 
 
 def wait(name, **arguments):
-    """A waiter as boto3 brings it, but for the pause between two looks."""
+    """Runs a boto3 waiter with a shorter polling interval."""
     waiter = ecs.get_waiter(name)
     waiter.config.delay = 0.2
     waiter.config.max_attempts = 300
     waiter.wait(**arguments)
 
 
-def until(what, look, patience_s=300):
-    """Looks until `look` gives something true, and gives that. Patient, for where a circuit breaker is on, a task without a health
-    check counts as healthy only 40 s after its start."""
-    begun = time.monotonic()
+def until(description, condition, timeout_s=300):
+    """Polls until `condition` returns a truthy value, and returns that value.
+
+    The timeout is long because, with a circuit breaker, a task without a health check is healthy only after 40 s.
+    """
+    start = time.monotonic()
     while True:
-        if seen := look():
-            return seen
-        assert time.monotonic() - begun < patience_s, f"not within {patience_s} s: {what}"
+        if result := condition():
+            return result
+        assert time.monotonic() - start < timeout_s, f"timed out after {timeout_s} s waiting until: {description}"
         time.sleep(0.1)
 
 
 def register(family, command, **settings):
-    """A revision with one container; gives its ARN."""
+    """Registers a task definition with one container and returns its ARN."""
     container = {"name": "main", "image": "story", "cpu": 16, "memory": 32, "command": command, **settings}
-    made = ecs.register_task_definition(family=family, containerDefinitions=[container])
-    return made["taskDefinition"]["taskDefinitionArn"]
+    response = ecs.register_task_definition(family=family, containerDefinitions=[container])
+    return response["taskDefinition"]["taskDefinitionArn"]
 
 
 def service(name):
@@ -39,6 +41,6 @@ def service(name):
 
 
 def tasks(**filters):
-    """The tasks that should run, as DescribeTasks shows them."""
+    """Describes the matching tasks whose desired status is RUNNING."""
     arns = ecs.list_tasks(**filters)["taskArns"]
     return ecs.describe_tasks(tasks=arns)["tasks"] if arns else []

@@ -1,6 +1,6 @@
-"""A person's first afternoon with boto3: a task with a page, then a service, with the waiters that boto3 brings.
+"""Runs a web server task and then a service through boto3 and its waiters.
 
-Arguments: the image, and whether its containers are real (a page can be had) or simulated.
+Arguments: the image, and "real" if containers are real and can serve HTTP, or "simulated".
 """
 
 import sys
@@ -14,7 +14,7 @@ ecs = boto3.client("ecs")
 
 
 def wait(name, **arguments):
-    """A waiter as boto3 brings it, but for the pause between two looks."""
+    """Runs a boto3 waiter with a shorter polling interval."""
     waiter = ecs.get_waiter(name)
     waiter.config.delay = 0.2
     waiter.config.max_attempts = 300
@@ -22,12 +22,12 @@ def wait(name, **arguments):
 
 
 def page(port):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as answer:
-        return answer.read().decode()
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as response:
+        return response.read().decode()
 
 
 def register(version):
-    made = ecs.register_task_definition(
+    response = ecs.register_task_definition(
         family="web",
         networkMode="bridge",
         containerDefinitions=[
@@ -42,14 +42,14 @@ def register(version):
             }
         ],
     )
-    return made["taskDefinition"]["taskDefinitionArn"]
+    return response["taskDefinition"]["taskDefinitionArn"]
 
 
 def ports(task):
     return [binding["hostPort"] for container in task["containers"] for binding in container["networkBindings"]]
 
 
-def one_task():
+def check_task():
     register("1")
     ran = ecs.run_task(taskDefinition="web", startedBy="story")
     assert ran["failures"] == [], ran
@@ -61,19 +61,19 @@ def one_task():
     assert port >= 32768, task
     if real:
         assert "version 1" in page(port), page(port)
-    ecs.stop_task(task=arn, reason="the story is over")
+    ecs.stop_task(task=arn, reason="test finished")
     wait("tasks_stopped", tasks=[arn])
     task = ecs.describe_tasks(tasks=[arn])["tasks"][0]
     assert task["stopCode"] == "UserInitiated", task
-    assert task["stoppedReason"] == "the story is over", task
-    # The guest ends by itself when it is asked to.
+    assert task["stoppedReason"] == "test finished", task
+    # The real test binary handles SIGTERM and exits with code 0.
     assert task["containers"][0]["exitCode"] == (0 if real else 143), task
     times = [task[name] for name in ["createdAt", "startedAt", "stoppingAt", "stoppedAt"]]
     assert times == sorted(times), task
     if real:
         try:
             page(port)
-            raise AssertionError("the page outlives its task")
+            raise AssertionError("the port should be closed after the task stops")
         except OSError:
             pass
 
@@ -83,7 +83,7 @@ def running(service):
     return ecs.describe_tasks(tasks=arns)["tasks"]
 
 
-def a_service():
+def check_service():
     ecs.create_service(serviceName="web", taskDefinition="web", desiredCount=3)
     wait("services_stable", services=["web"])
     assert len(running("web")) == 3
@@ -105,7 +105,7 @@ def a_service():
     assert ecs.list_services()["serviceArns"] == []
 
 
-def pages_of_lists():
+def check_pagination():
     for number in range(5):
         ecs.register_task_definition(
             family=f"page-{number}", containerDefinitions=[{"name": "main", "image": image, "memory": 8}]
@@ -115,8 +115,8 @@ def pages_of_lists():
     assert [len(each["taskDefinitionArns"]) for each in pages] == [3, 3, 1] and len(set(arns)) == 7, pages
 
 
-def strangers():
-    for arguments, kind in [
+def check_invalid_credentials():
+    for arguments, code in [
         ({"aws_secret_access_key": "x" * 40}, "InvalidSignatureException"),
         ({"aws_access_key_id": "AKIANOBODYHASTHISKEY"}, "UnrecognizedClientException"),
     ]:
@@ -124,12 +124,12 @@ def strangers():
             credentials = boto3.Session().get_credentials()
             keys = {"aws_access_key_id": credentials.access_key, "aws_secret_access_key": credentials.secret_key}
             boto3.client("ecs", **{**keys, **arguments}).list_clusters()
-            raise AssertionError(f"{kind} was expected")
+            raise AssertionError(f"expected {code}")
         except botocore.exceptions.ClientError as error:
-            assert error.response["Error"]["Code"] == kind, error
+            assert error.response["Error"]["Code"] == code, error
 
 
-one_task()
-a_service()
-pages_of_lists()
-strangers()
+check_task()
+check_service()
+check_pagination()
+check_invalid_credentials()

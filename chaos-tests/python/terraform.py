@@ -1,4 +1,4 @@
-"""What Terraform's provider asks, and waits for, when it makes, changes and removes a service with `wait_for_steady_state`."""
+"""Reproduces the calls with which Terraform creates, updates and deletes a service with `wait_for_steady_state`."""
 
 import datetime
 import re
@@ -10,25 +10,25 @@ CLUSTER = "default"
 
 
 class Failed(Exception):
-    """The provider tells its user that the deployment failed."""
+    """The provider would report a failed deployment."""
 
 
 def find(name):
-    """The service, or None where the provider sees none."""
-    answer = ecs.describe_services(cluster=CLUSTER, services=[name], include=["TAGS"])
-    if any(failure["reason"] == "MISSING" for failure in answer["failures"]):
+    """Returns the service, or None if it is missing."""
+    response = ecs.describe_services(cluster=CLUSTER, services=[name], include=["TAGS"])
+    if any(failure["reason"] == "MISSING" for failure in response["failures"]):
         return None
-    (found,) = answer["services"]
+    (found,) = response["services"]
     return found
 
 
 def deployment_of(name, primary, since):
-    """The deployment whose revision has the number of the PRIMARY entry in its ARN."""
+    """Returns the deployment whose revision ARN contains the number of the PRIMARY deployment."""
     number = primary["id"].split("/")[1]
     listed = ecs.list_service_deployments(cluster=CLUSTER, service=name, createdAt={"after": since})
-    for brief in listed["serviceDeployments"]:
-        if number in brief["targetServiceRevisionArn"]:
-            return brief["serviceDeploymentArn"]
+    for summary in listed["serviceDeployments"]:
+        if number in summary["targetServiceRevisionArn"]:
+            return summary["serviceDeploymentArn"]
     return None
 
 
@@ -40,10 +40,10 @@ def status_of(arn):
 
 
 def steady(name, since, on_deployment=lambda arn: None):
-    """Waits as the provider does. True if it went by the deployment, false if by the counts."""
+    """Waits like the provider. Returns True if it tracked a deployment, and False if it compared task counts."""
     seen = {}
 
-    def look():
+    def poll():
         service = find(name)
         if service is None or service["status"] != "ACTIVE":
             return None
@@ -60,7 +60,7 @@ def steady(name, since, on_deployment=lambda arn: None):
             on_deployment(seen["arn"])
         return "deployment" if status_of(seen["arn"]) == "SUCCESSFUL" else None
 
-    return until(f"{name} is steady", look) == "deployment"
+    return until(f"{name} is steady", poll) == "deployment"
 
 
 def now():
@@ -87,12 +87,12 @@ ecs.create_service(
     tags=[{"key": "by", "value": "terraform"}],
 )
 until("the service can be read", lambda: find("shop") and find("shop")["status"] == "ACTIVE")
-assert steady("shop", since), "a new service is waited for by its deployment"
+assert steady("shop", since), "the wait for a new service should track its deployment"
 assert find("shop")["tags"] == [{"key": "by", "value": "terraform"}]
 
 since = now()
 ecs.update_service(cluster=CLUSTER, service="shop", desiredCount=3)
-assert not steady("shop", since), "another count is no deployment"
+assert not steady("shop", since), "changing the desired count should not create a deployment"
 assert find("shop")["runningCount"] == 3
 
 since, second = now(), register("shop", ["serve"])
@@ -100,7 +100,7 @@ ecs.update_service(cluster=CLUSTER, service="shop", taskDefinition=second, force
 assert steady("shop", since)
 assert find("shop")["taskDefinition"] == second
 
-# Its user presses Ctrl-C while a deployment that never gets its tasks is waited for: it is rolled back.
+# The user presses Ctrl-C while waiting for a deployment whose tasks cannot be placed, so the provider rolls it back.
 since, huge = now(), register("shop", ["serve"], memory=10_000_000)
 ecs.update_service(cluster=CLUSTER, service="shop", taskDefinition=huge)
 
@@ -111,11 +111,11 @@ def interrupt(arn):
 
 try:
     steady("shop", since, interrupt)
-    raise AssertionError("a deployment that was rolled back is no success")
+    raise AssertionError("a rolled-back deployment should count as failed")
 except Failed:
     pass
-until("the service runs what it ran before", lambda: find("shop")["taskDefinition"] == second)
+until("the service returns to the previous revision", lambda: find("shop")["taskDefinition"] == second)
 
 ecs.update_service(cluster=CLUSTER, service="shop", desiredCount=0)
 ecs.delete_service(cluster=CLUSTER, service="shop")
-until("the service is gone", lambda: find("shop")["status"] == "INACTIVE")
+until("the service is INACTIVE", lambda: find("shop")["status"] == "INACTIVE")

@@ -1,18 +1,18 @@
-/* Cuts the power of the file systems at these places: from now on nothing reaches their disks, and what was not synced is lost. */
+/* Simulates a power loss on the given mount points: writes no longer reach the disk, and unsynced data is lost. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 
-/* EXT4_IOC_SHUTDOWN and its flag for not even the journal being written out: <linux/ext4.h> is not on every machine. */
+/* EXT4_IOC_SHUTDOWN and the flag that skips the journal flush. Not every host has <linux/ext4.h>. */
 #define SHUTDOWN _IOR('X', 125, unsigned)
-#define WITHOUT_LOG 2
+#define NO_LOG_FLUSH 2
 
-int main(int count, char **places) {
-    for (int at = 1; at < count; at++) {
-        unsigned how = WITHOUT_LOG;
-        int fd = open(places[at], O_RDONLY);
-        if (fd < 0 || ioctl(fd, SHUTDOWN, &how)) {
-            perror(places[at]);
+int main(int count, char **paths) {
+    for (int i = 1; i < count; i++) {
+        unsigned flags = NO_LOG_FLUSH;
+        int fd = open(paths[i], O_RDONLY);
+        if (fd < 0 || ioctl(fd, SHUTDOWN, &flags)) {
+            perror(paths[i]);
             return 1;
         }
     }

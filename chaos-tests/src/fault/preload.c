@@ -1,11 +1,11 @@
-/* What can go wrong with one process and its machine, loaded into the process before libc (LD_PRELOAD).
+/* An LD_PRELOAD library that injects disk, DNS and clock faults into one process.
  *
- * FAULTS_FILE holds numbers, see `enum` below, which a test changes while the process runs. Only files below the directory FAULTS_BELOW have
- * faults.
+ * FAULTS_FILE holds the values of the enum below, which a test changes while the process runs. Disk faults affect only
+ * files under the directory FAULTS_BELOW.
  *
- * It sees what calls libc by name: the log engine (fdatasync, pwrite), sled and all of Rust's std. It does not see what rustix asks the
- * kernel itself (statvfs and fallocate for the reserve), what is written through a mapping (nothing here does), nor the times that the kernel
- * stamps on files. A disk without room and a loss of power are no matter of single calls: see disk.rs. */
+ * The library intercepts libc calls, which covers raft-engine (fdatasync, pwrite), sled and Rust's std. It does not
+ * affect rustix's direct system calls (statvfs and fallocate for the reserve file), writes through a mapping (Barque
+ * has none) or file timestamps. disk.rs simulates full disks and power loss. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -23,59 +23,59 @@
 #include <unistd.h>
 
 enum {
-    SYNCS,          /* counted here: syncs that were asked for */
-    SYNC_FAILS_IN,  /* so many syncs from now one fails; 0 for none */
-    SYNC_TAKES_MS,  /* longer than it would */
-    WRITE_TEARS_IN, /* so many writes from now the process dies in the middle of one; 0 for none */
+    SYNCS,          /* output: the number of sync calls so far */
+    SYNC_FAILS_IN,  /* the nth sync from now fails; 0 disables the fault */
+    SYNC_TAKES_MS,  /* added to each sync */
+    WRITE_TEARS_IN, /* the process is killed halfway through the nth write from now; 0 disables the fault */
     LOOKUP_TAKES_MS, /* added to each lookup of a host name */
-    CLOCK_AHEAD_S,  /* of the wall clock; a negative one is behind */
-    NUMBERS
+    CLOCK_AHEAD_S,  /* wall clock offset; may be negative */
+    SETTING_COUNT
 };
 
-static int64_t *numbers;
-static const char *below;
+static int64_t *settings;
+static const char *fault_dir;
 
-__attribute__((constructor)) static void begin(void) {
+__attribute__((constructor)) static void init(void) {
     const char *file = getenv("FAULTS_FILE");
     int fd = file ? open(file, O_RDWR | O_CLOEXEC) : -1;
     if (fd < 0) return;
-    void *mapped = mmap(NULL, NUMBERS * sizeof *numbers, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    void *mapped = mmap(NULL, SETTING_COUNT * sizeof *settings, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     close(fd);
-    below = getenv("FAULTS_BELOW");
-    if (mapped != MAP_FAILED && below) numbers = mapped;
+    fault_dir = getenv("FAULTS_BELOW");
+    if (mapped != MAP_FAILED && fault_dir) settings = mapped;
 }
 
-static int64_t number(int which) { return numbers ? __atomic_load_n(&numbers[which], __ATOMIC_SEQ_CST) : 0; }
+static int64_t setting(int index) { return settings ? __atomic_load_n(&settings[index], __ATOMIC_SEQ_CST) : 0; }
 
-static int is_below(int fd) {
+static int is_in_fault_dir(int fd) {
     char link[64], path[4096];
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     ssize_t length = readlink(link, path, sizeof path);
-    size_t wanted = strlen(below);
-    return length > (ssize_t)wanted && !memcmp(path, below, wanted) && path[wanted] == '/';
+    size_t prefix_length = strlen(fault_dir);
+    return length > (ssize_t)prefix_length && !memcmp(path, fault_dir, prefix_length) && path[prefix_length] == '/';
 }
 
-/* Counts down to the one that goes wrong. */
-static int goes_wrong(int which) {
-    return number(which) > 0 && __atomic_sub_fetch(&numbers[which], 1, __ATOMIC_SEQ_CST) == 0;
+/* Decrements a countdown and returns whether it just reached zero. */
+static int countdown_expires(int index) {
+    return setting(index) > 0 && __atomic_sub_fetch(&settings[index], 1, __ATOMIC_SEQ_CST) == 0;
 }
 
-static int sync_by(long call, int fd) {
-    if (!numbers || !is_below(fd)) return syscall(call, fd);
-    __atomic_add_fetch(&numbers[SYNCS], 1, __ATOMIC_SEQ_CST);
-    usleep(number(SYNC_TAKES_MS) * 1000);
-    if (goes_wrong(SYNC_FAILS_IN)) {
+static int sync_with_faults(long call, int fd) {
+    if (!settings || !is_in_fault_dir(fd)) return syscall(call, fd);
+    __atomic_add_fetch(&settings[SYNCS], 1, __ATOMIC_SEQ_CST);
+    usleep(setting(SYNC_TAKES_MS) * 1000);
+    if (countdown_expires(SYNC_FAILS_IN)) {
         errno = EIO;
         return -1;
     }
     return syscall(call, fd);
 }
 
-int fsync(int fd) { return sync_by(SYS_fsync, fd); }
-int fdatasync(int fd) { return sync_by(SYS_fdatasync, fd); }
+int fsync(int fd) { return sync_with_faults(SYS_fsync, fd); }
+int fdatasync(int fd) { return sync_with_faults(SYS_fdatasync, fd); }
 
 static ssize_t write_at(int fd, const void *bytes, size_t count, off_t at) {
-    if (number(WRITE_TEARS_IN) > 0 && is_below(fd) && goes_wrong(WRITE_TEARS_IN)) {
+    if (setting(WRITE_TEARS_IN) > 0 && is_in_fault_dir(fd) && countdown_expires(WRITE_TEARS_IN)) {
         syscall(SYS_pwrite64, fd, bytes, count / 2, at);
         kill(getpid(), SIGKILL);
     }
@@ -87,7 +87,7 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) { return w
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
     int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **) = dlsym(RTLD_NEXT, "getaddrinfo");
-    usleep(number(LOOKUP_TAKES_MS) * 1000);
+    usleep(setting(LOOKUP_TAKES_MS) * 1000);
     return real(name, service, hints, found);
 }
 
@@ -95,7 +95,7 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     static int (*real)(clockid_t, struct timespec *);
     if (!real) real = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
     int failed = real(clock, now);
-    if (!failed && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) now->tv_sec += number(CLOCK_AHEAD_S);
+    if (!failed && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) now->tv_sec += setting(CLOCK_AHEAD_S);
     return failed;
 }
 

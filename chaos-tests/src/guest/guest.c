@@ -1,4 +1,4 @@
-/* The only program of the test image: one static binary, told by its first argument what to be. */
+/* The only executable in the test image: a static binary whose first argument selects the command. */
 #define _GNU_SOURCE
 #include "probe.h"
 #include <arpa/inet.h>
@@ -22,7 +22,7 @@ static void stop(int signal) {
     _exit(0);
 }
 
-/* A page that says which container answers. SIGTERM ends it with code 0. */
+/* Serves a page that identifies the container. Exits with code 0 on SIGTERM. */
 static int serve(int port, const char *version) {
     int listener = socket(AF_INET, SOCK_STREAM, 0), one = 1;
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
@@ -33,18 +33,18 @@ static int serve(int port, const char *version) {
     printf("serving on %d\n", port);
     fflush(stdout);
     for (;;) {
-        char request[4096], name[256] = "", page[512], answer[1024];
+        char request[4096], name[256] = "", page[512], response[1024];
         int peer = accept(listener, 0, 0);
         if (peer < 0) continue;
         gethostname(name, sizeof name - 1);
         snprintf(page, sizeof page, "hello from %s, version %s\n", name, version);
-        int length = snprintf(answer, sizeof answer, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(page), page);
-        if (read(peer, request, sizeof request) > 0 && write(peer, answer, length) < 0) perror("write");
+        int length = snprintf(response, sizeof response, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(page), page);
+        if (read(peer, request, sizeof request) > 0 && write(peer, response, length) < 0) perror("write");
         close(peer);
     }
 }
 
-/* What a variable has, and then lines until it is stopped. */
+/* Prints an environment variable, then numbered lines until it is stopped. */
 static int count(const char *variable) {
     signal(SIGTERM, stop);
     if (variable) puts(getenv(variable) ? getenv(variable) : "unset");
@@ -55,7 +55,7 @@ static int count(const char *variable) {
     }
 }
 
-/* What comes in, goes out. */
+/* Copies standard input to standard output. */
 static int cat(void) {
     char bytes[4096];
     for (ssize_t got; (got = read(0, bytes, sizeof bytes)) > 0;)
@@ -63,14 +63,14 @@ static int cat(void) {
     return 0;
 }
 
-/* Says the size of its terminal now and whenever that changes, and what is typed. */
+/* Prints the terminal size at start and after each resize, and echoes input. */
 static int window(void) {
     char typed[256];
     struct sigaction action = {.sa_handler = resized};
     struct pollfd keys = {.fd = 0, .events = POLLIN};
     sigset_t resize, others;
     sigaction(SIGWINCH, &action, NULL);
-    /* It is heard only while nothing is looked at, so that none is missed. */
+    /* SIGWINCH is unblocked only inside ppoll, so no resize is missed. */
     sigemptyset(&resize);
     sigaddset(&resize, SIGWINCH);
     sigprocmask(SIG_BLOCK, &resize, &others);
@@ -86,19 +86,19 @@ static int window(void) {
     }
 }
 
-/* Whom to ask for what. */
+/* The address and path of an HTTP request. */
 struct target {
     struct sockaddr_in address;
     char path[1024];
 };
 
-/* Reads an address, or that in a variable with what follows the variable's name added to its path. A path alone is one of the agent. */
-static int find(const char *what, struct target *target) {
+/* Parses a URL, or VARIABLE[/SUFFIX], where the variable holds a URL or a path on the agent's metadata endpoint. */
+static int parse_target(const char *location, struct target *target) {
     char name[64] = "", host[64] = "169.254.170.2";
-    int port = 80, is_address = !strncmp(what, "http://", 7), read_to = 0;
-    int length = is_address ? (int)strlen(what) : (int)strcspn(what, "/");
-    snprintf(name, sizeof name, "%.*s", length, what);
-    const char *path = is_address ? what : getenv(name);
+    int port = 80, is_address = !strncmp(location, "http://", 7), read_to = 0;
+    int length = is_address ? (int)strlen(location) : (int)strcspn(location, "/");
+    snprintf(name, sizeof name, "%.*s", length, location);
+    const char *path = is_address ? location : getenv(name);
     if (path && sscanf(path, "http://%63[^:/]%n", host, &read_to) == 1) {
         path += read_to;
         if (*path == ':') port = strtol(path + 1, (char **)&path, 10);
@@ -109,12 +109,12 @@ static int find(const char *what, struct target *target) {
     }
     target->address = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(port)};
     inet_aton(host, &target->address.sin_addr);
-    snprintf(target->path, sizeof target->path, "%s%s", path, what + length);
+    snprintf(target->path, sizeof target->path, "%s%s", path, location + length);
     return 1;
 }
 
-/* Sends a request; gives the socket on which the answer will come, -1 if nobody is there. Who may have come too early is refused and tries
-   again for a while, as clients of AWS do. */
+/* Sends a request and returns the socket, or -1 on failure. Like AWS clients, it retries the connection, because the
+ * listener may not be up yet. */
 static int request(const struct target *target, const char *method, const char *body) {
     char text[2048], host[64];
     int peer = socket(AF_INET, SOCK_STREAM, 0);
@@ -132,47 +132,47 @@ static int request(const struct target *target, const char *method, const char *
     return -1;
 }
 
-/* Reads an answer to its end. */
-static void receive(int peer, char *answer, int size) {
+/* Reads a response until end of file and closes the socket. */
+static void receive(int peer, char *response, int size) {
     int got = 0;
-    for (ssize_t more; (more = read(peer, answer + got, size - 1 - got)) > 0;) got += more;
-    answer[got] = 0;
+    for (ssize_t more; (more = read(peer, response + got, size - 1 - got)) > 0;) got += more;
+    response[got] = 0;
     close(peer);
 }
 
-/* Prints the answer in a line. */
-static int ask_with(const char *what, const char *method, const char *body) {
+/* Sends a request and prints the response body. */
+static int print_response(const char *location, const char *method, const char *body) {
     struct target target;
-    char answer[65536];
-    int peer = find(what, &target) ? request(&target, method, body) : -1;
+    char response[65536];
+    int peer = parse_target(location, &target) ? request(&target, method, body) : -1;
     if (peer < 0) return 1;
-    receive(peer, answer, sizeof answer);
-    const char *said = strstr(answer, "\r\n\r\n");
-    puts(said ? said + 4 : "no answer");
+    receive(peer, response, sizeof response);
+    const char *separator = strstr(response, "\r\n\r\n");
+    puts(separator ? separator + 4 : "no answer");
     return 0;
 }
 
-/* Asks many times at once, and again, until it is told that this is too often. */
-int often(const char *what) {
+/* Sends bursts of concurrent requests until one is throttled with HTTP 429. */
+int flood(const char *location) {
     struct target target;
-    char answer[65536];
-    int peers[100], count = sizeof peers / sizeof *peers, refused = 0;
-    if (!find(what, &target)) return 1;
-    for (int round = 0; round < 50 && !refused; round++) {
-        for (int each = 0; each < count; each++) peers[each] = request(&target, "GET", "");
-        for (int each = 0; each < count; each++) {
-            if (peers[each] < 0) continue;
-            receive(peers[each], answer, sizeof answer);
-            refused += !strncmp(answer, "HTTP/1.0 429 ", 13) || !strncmp(answer, "HTTP/1.1 429 ", 13);
+    char response[65536];
+    int peers[100], count = sizeof peers / sizeof *peers, throttled = 0;
+    if (!parse_target(location, &target)) return 1;
+    for (int round = 0; round < 50 && !throttled; round++) {
+        for (int i = 0; i < count; i++) peers[i] = request(&target, "GET", "");
+        for (int i = 0; i < count; i++) {
+            if (peers[i] < 0) continue;
+            receive(peers[i], response, sizeof response);
+            throttled += !strncmp(response, "HTTP/1.0 429 ", 13) || !strncmp(response, "HTTP/1.1 429 ", 13);
         }
     }
-    puts(refused ? "refused" : "never refused");
+    puts(throttled ? "refused" : "never refused");
     return 0;
 }
 
-int ask(const char *what) { return ask_with(what, "GET", ""); }
+int http_get(const char *location) { return print_response(location, "GET", ""); }
 
-/* Gets the page of a web server whose name is in /etc/hosts. */
+/* Fetches the page of a web server whose name is in /etc/hosts. */
 int page(const char *name, const char *port) {
     char line[512], address[64], names[400], url[128];
     FILE *hosts = fopen("/etc/hosts", "r");
@@ -181,25 +181,25 @@ int page(const char *name, const char *port) {
         for (char *word = strtok(names, " \t"); word; word = strtok(NULL, " \t")) {
             if (strcmp(word, name)) continue;
             snprintf(url, sizeof url, "http://%s:%s/", address, port);
-            return ask(url);
+            return http_get(url);
         }
     }
     puts("unknown host");
     return 1;
 }
 
-/* Prints the addresses of a name, as the name servers of /etc/resolv.conf tell them. */
+/* Resolves a name through the servers in /etc/resolv.conf and prints its addresses. */
 static int lookup(const char *name) {
-    unsigned char answer[4096], *at = answer + NS_HFIXEDSZ;
-    int length = res_query(name, ns_c_in, ns_t_a, answer, sizeof answer);
+    unsigned char response[4096], *at = response + NS_HFIXEDSZ;
+    int length = res_query(name, ns_c_in, ns_t_a, response, sizeof response);
     if (length < NS_HFIXEDSZ) {
         puts("no answer");
         return 1;
     }
-    at += dn_skipname(at, answer + length) + NS_QFIXEDSZ;
-    for (int left = answer[6] << 8 | answer[7]; left > 0; left--) {
+    at += dn_skipname(at, response + length) + NS_QFIXEDSZ;
+    for (int left = response[6] << 8 | response[7]; left > 0; left--) {
         char text[64];
-        at += dn_skipname(at, answer + length);
+        at += dn_skipname(at, response + length);
         if ((at[0] << 8 | at[1]) == ns_t_a) puts(inet_ntop(AF_INET, at + 10, text, sizeof text));
         at += 10 + (at[8] << 8 | at[9]);
     }
@@ -207,27 +207,27 @@ static int lookup(const char *name) {
 }
 
 int main(int argc, char **argv) {
-    const char *what = argc > 1 ? argv[1] : "";
-    if (!strcmp(what, "serve")) return serve(argc > 2 ? atoi(argv[2]) : 80, argc > 3 ? argv[3] : "1");
-    if (!strcmp(what, "count")) return count(argc > 2 ? argv[2] : 0);
-    if (!strcmp(what, "cat")) return cat();
-    if (!strcmp(what, "window")) return window();
-    if (!strcmp(what, "ask")) {
-        for (int each = 2; each < argc; each++)
-            if (ask(argv[each])) return 1;
+    const char *command = argc > 1 ? argv[1] : "";
+    if (!strcmp(command, "serve")) return serve(argc > 2 ? atoi(argv[2]) : 80, argc > 3 ? argv[3] : "1");
+    if (!strcmp(command, "count")) return count(argc > 2 ? argv[2] : 0);
+    if (!strcmp(command, "cat")) return cat();
+    if (!strcmp(command, "window")) return window();
+    if (!strcmp(command, "ask")) {
+        for (int i = 2; i < argc; i++)
+            if (http_get(argv[i])) return 1;
         return 0;
     }
-    if (!strcmp(what, "put") && argc > 3) return ask_with(argv[2], "PUT", argv[3]);
-    if (!strcmp(what, "plugin") && argc > 2) return plugin(argv[2]);
-    if (!strcmp(what, "lookup") && argc > 2) return lookup(argv[2]);
-    if (!strcmp(what, "exit")) return argc > 2 ? atoi(argv[2]) : 0;
-    if (!strcmp(what, "say")) {
+    if (!strcmp(command, "put") && argc > 3) return print_response(argv[2], "PUT", argv[3]);
+    if (!strcmp(command, "plugin") && argc > 2) return plugin(argv[2]);
+    if (!strcmp(command, "lookup") && argc > 2) return lookup(argv[2]);
+    if (!strcmp(command, "exit")) return argc > 2 ? atoi(argv[2]) : 0;
+    if (!strcmp(command, "say")) {
         for (int word = 2; word < argc; word++) puts(argv[word]);
         fputs("said\n", stderr);
         return 0;
     }
-    int answer = argc > 1 ? probe(argc - 1, argv + 1) : -1;
-    if (answer >= 0) return answer;
-    fprintf(stderr, "unknown: %s\n", what);
+    int status = argc > 1 ? probe(argc - 1, argv + 1) : -1;
+    if (status >= 0) return status;
+    fprintf(stderr, "unknown: %s\n", command);
     return 64;
 }

@@ -1,4 +1,4 @@
-/* A plugin that gives a Docker Engine volumes: directories, each with a file `greeting` that says what its options said. */
+/* A Docker volume plugin. Each volume is a directory whose file `greeting` holds the volume option of that name. */
 #define _GNU_SOURCE
 #include "probe.h"
 #include <dirent.h>
@@ -13,7 +13,7 @@
 
 static const char root[] = "/volumes";
 
-/* Copies a text out of a JSON document without any quotes in it. */
+/* Copies a string member out of a JSON document. The value must not contain quotes. */
 static void member(const char *document, const char *name, char *text, int size) {
     char start[64];
     int length = snprintf(start, sizeof start, "\"%s\":\"", name);
@@ -21,7 +21,7 @@ static void member(const char *document, const char *name, char *text, int size)
     snprintf(text, size, "%.*s", at ? (int)strcspn(at + length, "\"") : 0, at ? at + length : "");
 }
 
-static void make(const char *path, const char *greeting) {
+static void create_volume(const char *path, const char *greeting) {
     char file[1200];
     mkdir(path, 0755);
     snprintf(file, sizeof file, "%s/greeting", path);
@@ -31,45 +31,45 @@ static void make(const char *path, const char *greeting) {
 
 static void remove_all(const char *path) {
     char file[1500];
-    DIR *all = opendir(path);
-    for (struct dirent *it; all && (it = readdir(all));) {
-        snprintf(file, sizeof file, "%s/%s", path, it->d_name);
+    DIR *directory = opendir(path);
+    for (struct dirent *entry; directory && (entry = readdir(directory));) {
+        snprintf(file, sizeof file, "%s/%s", path, entry->d_name);
         unlink(file);
     }
-    if (all) closedir(all);
+    if (directory) closedir(directory);
     rmdir(path);
 }
 
-static void list(char *answer, int size) {
-    int length = snprintf(answer, size, "{\"Volumes\":[");
-    DIR *all = opendir(root);
-    for (struct dirent *it; all && (it = readdir(all));)
-        if (it->d_name[0] != '.')
-            length += snprintf(answer + length, size - length, "%s{\"Name\":\"%s\",\"Mountpoint\":\"%s/%s\"}",
-                               answer[length - 1] == '[' ? "" : ",", it->d_name, root, it->d_name);
-    if (all) closedir(all);
-    snprintf(answer + length, size - length, "]}");
+static void list(char *response, int size) {
+    int length = snprintf(response, size, "{\"Volumes\":[");
+    DIR *directory = opendir(root);
+    for (struct dirent *entry; directory && (entry = readdir(directory));)
+        if (entry->d_name[0] != '.')
+            length += snprintf(response + length, size - length, "%s{\"Name\":\"%s\",\"Mountpoint\":\"%s/%s\"}",
+                               response[length - 1] == '[' ? "" : ",", entry->d_name, root, entry->d_name);
+    if (directory) closedir(directory);
+    snprintf(response + length, size - length, "]}");
 }
 
-/* What the Engine is told of a call, by the names of its protocol for plugins. */
-static void answer_to(const char *call, const char *document, char *answer, int size) {
+/* Builds the response to a call of Docker's plugin protocol. */
+static void handle_call(const char *call, const char *document, char *response, int size) {
     char name[256], greeting[256], path[1024];
     member(document, "Name", name, sizeof name);
     member(document, "greeting", greeting, sizeof greeting);
     snprintf(path, sizeof path, "%s/%s", root, name);
-    int is_there = *name && !access(path, F_OK);
-    snprintf(answer, size, "{}");
-    if (!strcmp(call, "Plugin.Activate")) snprintf(answer, size, "{\"Implements\":[\"VolumeDriver\"]}");
-    if (!strcmp(call, "VolumeDriver.Capabilities")) snprintf(answer, size, "{\"Capabilities\":{\"Scope\":\"local\"}}");
-    if (!strcmp(call, "VolumeDriver.List")) list(answer, size);
-    if (!strcmp(call, "VolumeDriver.Create")) make(path, greeting);
-    if (!strcmp(call, "VolumeDriver.Remove") && is_there) remove_all(path);
-    if (!strcmp(call, "VolumeDriver.Path") || !strcmp(call, "VolumeDriver.Mount")) snprintf(answer, size, "{\"Mountpoint\":\"%s\"}", path);
+    int exists = *name && !access(path, F_OK);
+    snprintf(response, size, "{}");
+    if (!strcmp(call, "Plugin.Activate")) snprintf(response, size, "{\"Implements\":[\"VolumeDriver\"]}");
+    if (!strcmp(call, "VolumeDriver.Capabilities")) snprintf(response, size, "{\"Capabilities\":{\"Scope\":\"local\"}}");
+    if (!strcmp(call, "VolumeDriver.List")) list(response, size);
+    if (!strcmp(call, "VolumeDriver.Create")) create_volume(path, greeting);
+    if (!strcmp(call, "VolumeDriver.Remove") && exists) remove_all(path);
+    if (!strcmp(call, "VolumeDriver.Path") || !strcmp(call, "VolumeDriver.Mount")) snprintf(response, size, "{\"Mountpoint\":\"%s\"}", path);
     if (!strcmp(call, "VolumeDriver.Get"))
-        snprintf(answer, size, is_there ? "{\"Volume\":{\"Name\":\"%s\",\"Mountpoint\":\"%s\"}}" : "{\"Err\":\"there is no volume %s\"}", name, path);
+        snprintf(response, size, exists ? "{\"Volume\":{\"Name\":\"%s\",\"Mountpoint\":\"%s\"}}" : "{\"Err\":\"there is no volume %s\"}", name, path);
 }
 
-/* Reads a request with all of its body. */
+/* Reads a request, including its body. */
 static void receive(int peer, char *request, int size) {
     int got = 0;
     for (ssize_t more; got < size - 1 && (more = read(peer, request + got, size - 1 - got)) > 0;) {
@@ -87,16 +87,16 @@ int plugin(const char *path) {
     mkdir(root, 0755);
     if (bind(listener, (void *)&address, sizeof address) || listen(listener, 16)) return 1;
     for (;;) {
-        static char request[65536], answer[65536];
+        static char request[65536], response[65536];
         char call[64] = "", head[256];
         int peer = accept(listener, 0, 0);
         if (peer < 0) continue;
         receive(peer, request, sizeof request);
         const char *body = strstr(request, "\r\n\r\n");
         sscanf(request, "POST /%63s", call);
-        answer_to(call, body ? body : "", answer, sizeof answer);
-        int length = snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n", strlen(answer));
-        if (write(peer, head, length) < 0 || write(peer, answer, strlen(answer)) < 0) perror("write");
+        handle_call(call, body ? body : "", response, sizeof response);
+        int length = snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n", strlen(response));
+        if (write(peer, head, length) < 0 || write(peer, response, strlen(response)) < 0) perror("write");
         close(peer);
     }
 }

@@ -1,17 +1,17 @@
-/* Gets the page of a web server whose name is in /etc/hosts. */
+/* Fetches the page of a web server whose name is in /etc/hosts. */
 int page(const char *name, const char *port);
 
-/* Asks an address, and prints the answer in a line. */
-int ask(const char *what);
+/* Sends a GET request and prints the response body. */
+int http_get(const char *location);
 
-/* Says what containers send to it, as the log router of their task. */
+/* Acts as the task's log router and prints the log lines that it receives. */
 int route(void);
 
-/* Asks an address more often than it lets anybody. */
-int often(const char *what);
+/* Sends requests until one is throttled. */
+int flood(const char *location);
 
-/* Gives a Docker Engine volumes, asked through a socket. */
+/* Serves a Docker volume plugin on a Unix socket. */
 int plugin(const char *path);
 
-/* Answers questions about the container; -1 if one of them is unknown. */
+/* Runs comma-separated probe commands. Returns -1 if a command is unknown. */
 int probe(int count, char **words);

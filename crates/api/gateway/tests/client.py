@@ -1,4 +1,4 @@
-"""What an AWS client does with the endpoint: calls, paginators, waiters, typed errors. Run by the crate's tests."""
+"""Exercises the endpoint with botocore: calls, paginators, waiters and typed errors. The crate's tests run it."""
 
 import datetime
 
@@ -16,14 +16,14 @@ def waiter(name):
     return waiter
 
 
-def refused(call, kind, **arguments):
+def assert_rejected(call, code, **arguments):
     try:
         call(**arguments)
     except botocore.exceptions.ClientError as error:
-        assert error.response["Error"]["Code"] == kind, error
+        assert error.response["Error"]["Code"] == code, error
         assert error.response["ResponseMetadata"]["RequestId"]
         return error
-    raise AssertionError(f"{call} was not refused with {kind}")
+    raise AssertionError(f"{call} was not rejected with {code}")
 
 
 assert sts.get_caller_identity()["Account"] == "123456789012"
@@ -57,22 +57,22 @@ waiter("services_stable").wait(services=["web"])
 assert ecs.delete_service(service="web")["service"]["status"] in ("DRAINING", "INACTIVE")
 
 assert isinstance(
-    refused(ecs.run_task, "ClusterNotFoundException", cluster="nope", taskDefinition="web"),
+    assert_rejected(ecs.run_task, "ClusterNotFoundException", cluster="nope", taskDefinition="web"),
     ecs.exceptions.ClusterNotFoundException,
 )
-refused(ecs.run_task, "InvalidParameterException", taskDefinition="web", count=99)
-refused(ecs.describe_task_definition, "ClientException", taskDefinition="nope")
-refused(ecs.delete_capacity_provider, "ClientException", capacityProvider="nope")
-refused(ecs.tag_resource, "InvalidParameterException", resourceArn="arn", tags=[])
+assert_rejected(ecs.run_task, "InvalidParameterException", taskDefinition="web", count=99)
+assert_rejected(ecs.describe_task_definition, "ClientException", taskDefinition="nope")
+assert_rejected(ecs.delete_capacity_provider, "ClientException", capacityProvider="nope")
+assert_rejected(ecs.tag_resource, "InvalidParameterException", resourceArn="arn", tags=[])
 
 ssm = session.create_client("ssm")
-assert "TokenValue" not in ssm.resume_session(SessionId="gone"), "a terminal that is gone cannot be had again"
-refused(ssm.terminate_session, "DoesNotExistException", SessionId="gone")
+assert "TokenValue" not in ssm.resume_session(SessionId="gone"), "an ended session should not be resumable"
+assert_rejected(ssm.terminate_session, "DoesNotExistException", SessionId="gone")
 
-stranger = session.create_client("ecs", aws_access_key_id="AKIAUNKNOWN", aws_secret_access_key="x" * 40)
-refused(stranger.list_clusters, "UnrecognizedClientException")
-elsewhere = session.create_client("ecs", region_name="eu-west-1")
-refused(elsewhere.list_clusters, "InvalidSignatureException")
+unknown_key = session.create_client("ecs", aws_access_key_id="AKIAUNKNOWN", aws_secret_access_key="x" * 40)
+assert_rejected(unknown_key.list_clusters, "UnrecognizedClientException")
+wrong_region = session.create_client("ecs", region_name="eu-west-1")
+assert_rejected(wrong_region.list_clusters, "InvalidSignatureException")
 large = "x" * (2 << 20)
-refused(ecs.create_cluster, "RequestEntityTooLargeException", clusterName=large)
-print("fine")
+assert_rejected(ecs.create_cluster, "RequestEntityTooLargeException", clusterName=large)
+print("ok")

@@ -1,6 +1,6 @@
-/* The only program in the images of the conformance suite: many small behaviours behind one name, linked statically.
+/* The only executable in the conformance images: a static binary whose first argument selects the command.
  *
- * As the first process of a container it gets no signal it has no handler for, so what should end on SIGTERM says so. */
+ * PID 1 receives only the signals that it handles, so the binary installs a SIGTERM handler. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
@@ -25,18 +25,18 @@ static void on_term(int signal) { (void)signal; _exit(trap_code); }
 static void on_emit(int signal) { (void)signal; emitted++; }
 static void on_resize(int signal) { (void)signal; }
 
-static void heed(int signal, void (*handler)(int)) {
+static void set_handler(int signal, void (*handler)(int)) {
     struct sigaction action = {.sa_handler = handler};
     sigaction(signal, &action, NULL);
 }
 
-static void say(FILE *to, int count, char **words) {
+static void print_words(FILE *to, int count, char **words) {
     for (int i = 0; i < count; i++) fprintf(to, "%s%s", i ? " " : "", words[i]);
     fputc('\n', to);
     fflush(to);
 }
 
-/* The first address of this machine that is not its loopback's. */
+/* Returns a non-loopback IPv4 address of this network namespace. */
 static struct in_addr own_address(void) {
     struct ifaddrs *all = NULL;
     struct in_addr found = {INADDR_ANY};
@@ -48,7 +48,7 @@ static struct in_addr own_address(void) {
     return found;
 }
 
-/* Answers every connection to `port` with an HTTP page that holds `text`: at all addresses, at one, or only at `own`. */
+/* Serves `text` over HTTP on `port`. `at` is the address to bind: empty for all, or "own" for a non-loopback one. */
 static int serve(int port, const char *text, const char *at) {
     int one = 1, listener = socket(AF_INET, SOCK_STREAM, 0);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {INADDR_ANY}};
@@ -73,7 +73,7 @@ static int serve(int port, const char *text, const char *at) {
     }
 }
 
-/* Uses `mib` MiB of memory, written, not only reserved. */
+/* Allocates `mib` MiB and writes to it, so that it is resident. */
 static int use_memory(int mib) {
     for (int i = 0; i < mib; i++) {
         char *block = malloc(1 << 20);
@@ -83,7 +83,7 @@ static int use_memory(int mib) {
     return 0;
 }
 
-/* Starts `count` children that wait, and says how many could be started. They die with the container's first process. */
+/* Starts up to `count` idle children and prints how many started. They exit with the container's PID 1. */
 static int start_children(int count) {
     int started = 0;
     for (int i = 0; i < count; i++) {
@@ -102,13 +102,13 @@ static int list_interfaces(void) {
     return 0;
 }
 
-/* Says the size of its terminal now and whenever that changes. */
+/* Prints the terminal size at start and after each resize. */
 static int terminal(void) {
     sigset_t resize, old;
     sigemptyset(&resize);
     sigaddset(&resize, SIGWINCH);
     sigprocmask(SIG_BLOCK, &resize, &old);
-    heed(SIGWINCH, on_resize);
+    set_handler(SIGWINCH, on_resize);
     for (;;) {
         struct winsize size = {0};
         if (!isatty(0) || ioctl(0, TIOCGWINSZ, &size)) { printf("no terminal\n"); return 1; }
@@ -124,11 +124,11 @@ static void emit(void) {
     sigemptyset(&mask);
     sigaddset(&mask, SIGUSR1);
     sigprocmask(SIG_BLOCK, &mask, &old);
-    heed(SIGUSR1, on_emit);
+    set_handler(SIGUSR1, on_emit);
     printf("ready\n");
     fflush(stdout);
-    for (int said = 0;;) {
-        while (said < emitted) { printf("line %d\n", ++said); fflush(stdout); }
+    for (int printed = 0;;) {
+        while (printed < emitted) { printf("line %d\n", ++printed); fflush(stdout); }
         sigsuspend(&old);
     }
 }
@@ -143,11 +143,11 @@ static int copy_input(void) {
 int main(int argc, char **argv) {
     const char *command = argc > 1 ? argv[1] : "";
     const char *first = argc > 2 ? argv[2] : "";
-    heed(SIGTERM, on_term);
+    set_handler(SIGTERM, on_term);
     if (!strcmp(command, "exit")) return atoi(first);
     if (!strcmp(command, "sleep")) { usleep(atof(first) * 1e6); return 0; }
-    if (!strcmp(command, "echo")) { say(stdout, argc - 2, argv + 2); return 0; }
-    if (!strcmp(command, "err")) { say(stderr, argc - 2, argv + 2); return 0; }
+    if (!strcmp(command, "echo")) { print_words(stdout, argc - 2, argv + 2); return 0; }
+    if (!strcmp(command, "err")) { print_words(stderr, argc - 2, argv + 2); return 0; }
     if (!strcmp(command, "both")) {
         fprintf(stdout, "to stdout\n"); fflush(stdout);
         fprintf(stderr, "to stderr\n");

@@ -1,4 +1,4 @@
-/* The only program of the test image: one static binary, told by its first argument what to be. */
+/* The only executable in the test image: a static binary whose first argument selects the command. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void end(int signal) { _exit(40 + signal); }
+static void on_signal(int signal) { _exit(40 + signal); }
 
 static int serve(int port, const char *text) {
     int listener = socket(AF_INET, SOCK_STREAM, 0), one = 1;
@@ -24,10 +24,10 @@ static int serve(int port, const char *text) {
     fflush(stdout);
     for (;;) {
         int peer = accept(listener, 0, 0);
-        char request[4096], answer[4096];
+        char request[4096], response[4096];
         read(peer, request, sizeof request);
-        snprintf(answer, sizeof answer, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(text), text);
-        write(peer, answer, strlen(answer));
+        snprintf(response, sizeof response, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(text), text);
+        write(peer, response, strlen(response));
         close(peer);
     }
 }
@@ -44,37 +44,37 @@ static int echo_datagrams(int port) {
     }
 }
 
-static void say(const char *what, int ok) { printf("%s %s\n", what, ok ? "yes" : strerror(errno)); }
+static void report(const char *label, int ok) { printf("%s %s\n", label, ok ? "yes" : strerror(errno)); }
 
 int main(int argc, char **argv) {
-    const char *what = argc > 1 ? argv[1] : "";
+    const char *command = argc > 1 ? argv[1] : "";
     int number = argc > 2 ? atoi(argv[2]) : 0;
-    if (!strcmp(what, "exit")) return number;
-    if (!strcmp(what, "sleep")) { sleep(number); return 0; }
-    if (!strcmp(what, "serve")) return serve(number, argc > 3 ? argv[3] : "hello");
-    if (!strcmp(what, "udp")) return echo_datagrams(number);
-    if (!strcmp(what, "trap")) { /* ends with 40 + n when signal n comes */
-        for (int s = 1; s < 16; s++) if (s != SIGKILL) signal(s, end);
+    if (!strcmp(command, "exit")) return number;
+    if (!strcmp(command, "sleep")) { sleep(number); return 0; }
+    if (!strcmp(command, "serve")) return serve(number, argc > 3 ? argv[3] : "hello");
+    if (!strcmp(command, "udp")) return echo_datagrams(number);
+    if (!strcmp(command, "trap")) { /* exits with 40 + n on signal n */
+        for (int s = 1; s < 16; s++) if (s != SIGKILL) signal(s, on_signal);
         puts("ready");
         fflush(stdout);
         for (;;) pause();
     }
-    if (!strcmp(what, "print")) { /* lines to both outputs, the last one without its end */
+    if (!strcmp(command, "print")) { /* writes lines to stdout and stderr; the last line has no newline */
         for (int i = 0; i < number; i++) { printf("out %d\n", i); fflush(stdout); fprintf(stderr, "err %d\n", i); }
         printf("rest");
         return 0;
     }
-    if (!strcmp(what, "eat")) { /* MiB */
+    if (!strcmp(command, "eat")) { /* allocates `number` MiB */
         for (int i = 0; i < number; i++) { char *p = malloc(1 << 20); if (!p) return 9; memset(p, 1, 1 << 20); }
         return 0;
     }
-    if (!strcmp(what, "fork")) { /* how many processes may be had */
-        int made = 0;
-        while (made < number && fork() >= 0) { made++; if (getpid() != 1) { pause(); } }
-        printf("made %d\n", made);
+    if (!strcmp(command, "fork")) { /* prints how many processes it could fork */
+        int forked = 0;
+        while (forked < number && fork() >= 0) { forked++; if (getpid() != 1) { pause(); } }
+        printf("made %d\n", forked);
         return 0;
     }
-    if (!strcmp(what, "show")) {
+    if (!strcmp(command, "show")) {
         char cwd[4096], host[256];
         gid_t groups[32];
         int count = getgroups(32, groups);
@@ -85,7 +85,7 @@ int main(int argc, char **argv) {
         for (char **e = environ; *e; e++) printf("env %s\n", *e);
         return 0;
     }
-    if (!strcmp(what, "cat")) {
+    if (!strcmp(command, "cat")) {
         char bytes[4096];
         int fd = argc > 2 ? open(argv[2], O_RDONLY) : 0;
         ssize_t got;
@@ -93,22 +93,22 @@ int main(int argc, char **argv) {
         while ((got = read(fd, bytes, sizeof bytes)) > 0) write(1, bytes, got);
         return number;
     }
-    if (!strcmp(what, "confined")) {
-        say("write", open("/written", O_CREAT | O_WRONLY, 0600) >= 0);
-        say("tmp", open("/dev/shm/written", O_CREAT | O_WRONLY, 0600) >= 0);
-        say("sysctl", open("/proc/sys/kernel/hostname", O_WRONLY) >= 0);
-        say("sethostname", sethostname("x", 1) == 0);
+    if (!strcmp(command, "confined")) {
+        report("write", open("/written", O_CREAT | O_WRONLY, 0600) >= 0);
+        report("tmp", open("/dev/shm/written", O_CREAT | O_WRONLY, 0600) >= 0);
+        report("sysctl", open("/proc/sys/kernel/hostname", O_WRONLY) >= 0);
+        report("sethostname", sethostname("x", 1) == 0);
         mknod("/dev/disk", S_IFBLK | 0600, makedev(254, 0));
-        say("disk", open("/dev/disk", O_RDONLY) >= 0);
-        say("null", open("/dev/null", O_RDWR) >= 0);
+        report("disk", open("/dev/disk", O_RDONLY) >= 0);
+        report("null", open("/dev/null", O_RDWR) >= 0);
         return 0;
     }
-    if (!strcmp(what, "open")) {
-        say("read", open(argv[2], O_RDONLY) >= 0);
-        say("write", open(argv[2], O_RDWR) >= 0);
+    if (!strcmp(command, "open")) {
+        report("read", open(argv[2], O_RDONLY) >= 0);
+        report("write", open(argv[2], O_RDWR) >= 0);
         return 0;
     }
-    if (!strcmp(what, "terminal")) { /* prints the size of its terminal, and again whenever it changes */
+    if (!strcmp(command, "terminal")) { /* prints the size of its terminal, and again whenever it changes */
         struct winsize size;
         if (ioctl(0, TIOCGWINSZ, &size)) { puts("none"); return 1; }
         sigset_t set;
@@ -123,6 +123,6 @@ int main(int argc, char **argv) {
         }
         return 3;
     }
-    fprintf(stderr, "unknown: %s\n", what);
+    fprintf(stderr, "unknown: %s\n", command);
     return 99;
 }
