@@ -1,4 +1,4 @@
-//! Agents that a test runs itself, beside those of `barque dev`.
+//! Agents that a test runs in addition to those of `barque dev`.
 
 use crate::{Installation, binary, wait};
 use std::ffi::OsString;
@@ -6,66 +6,71 @@ use std::fs;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-/// What a machine is told that is unlike `agent-1`.
+/// Settings in which an agent differs from `agent-1`.
 #[derive(Debug, Clone, Default)]
 pub struct Settings<'a> {
-    /// Tables at the end of its file.
+    /// TOML tables appended to the configuration file.
     pub tables: &'a str,
-    /// Variables, which count more than its file.
+    /// Environment variables, which override the file.
     pub environment: Vec<(&'static str, OsString)>,
-    /// Its tasks get credentials for their roles from the masters, and not those of its file.
-    pub asks_for_credentials: bool,
+    /// Whether task role credentials come from the masters instead of the configuration file.
+    pub credentials_from_masters: bool,
 }
 
-/// An agent that ends with the test.
+/// An agent process that is killed on drop.
 #[derive(Debug)]
 pub struct Agent(Child);
 
 impl Agent {
-    /// Starts the agent that an installation knows by this name, after its own one has died.
+    /// Restarts the installation's agent `name` after its original process has exited.
     ///
     /// # Panics
-    /// If the program cannot be run.
+    ///
+    /// Panics if the binary cannot be started.
     #[must_use]
-    pub fn again(installation: &Installation, name: &str) -> Self {
+    pub fn restart(installation: &Installation, name: &str) -> Self {
         Self::run(&installation.data_dir().join("agents").join(format!("{name}.toml")))
     }
 
-    /// Lets a new machine join, like that of `agent-1` in all but its name.
+    /// Starts a new agent with the configuration of `agent-1` and a different name.
     ///
     /// # Panics
-    /// If its configuration cannot be made of that of `agent-1`.
+    ///
+    /// Panics if the configuration cannot be derived from that of `agent-1`.
     #[must_use]
     pub fn join(installation: &Installation, name: &str) -> Self {
         Self::join_with(installation, name, &Settings::default())
     }
 
-    /// The same for a machine that is told more.
+    /// Like [`Self::join`], with additional settings.
     ///
     /// # Panics
-    /// As [`Self::join`].
+    ///
+    /// See [`Self::join`].
     #[must_use]
     pub fn join_with(installation: &Installation, name: &str, settings: &Settings<'_>) -> Self {
         let dir = installation.data_dir().join("agents");
-        let model = fs::read_to_string(dir.join("agent-1.toml")).expect("there is an agent-1");
-        // Nobody asks for its introspection, and the port of the other one is taken.
-        let lines = model.lines().filter(|line| !line.starts_with("introspection_addr"));
-        let mut is_of_roles = false;
+        let template =
+            fs::read_to_string(dir.join("agent-1.toml")).expect("the configuration of agent-1 should exist");
+        // Introspection is not needed, and its port is in use by `agent-1`.
+        let lines = template.lines().filter(|line| !line.starts_with("introspection_addr"));
+        let mut in_roles_table = false;
         let lines = lines.filter(|line| {
-            is_of_roles = if line.starts_with('[') { line.starts_with("[roles") } else { is_of_roles };
-            !(is_of_roles && settings.asks_for_credentials)
+            in_roles_table = if line.starts_with('[') { line.starts_with("[roles") } else { in_roles_table };
+            !(in_roles_table && settings.credentials_from_masters)
         });
         let lines = lines.map(|line| line.replace("agent-1", name));
         let config = lines.chain([settings.tables.to_owned()]).collect::<Vec<_>>().join("\n");
         let file = dir.join(format!("{name}.toml"));
-        fs::write(&file, config).expect("the directory is ours");
+        fs::write(&file, config).expect("the socket should bind");
         Self::run_with(&file, &settings.environment)
     }
 
-    /// Runs so many simulated machines in one process.
+    /// Runs `count` simulated instances in one process.
     ///
     /// # Panics
-    /// If the program cannot be run.
+    ///
+    /// Panics if the binary cannot be started.
     #[must_use]
     pub fn fleet(installation: &Installation, count: usize) -> Self {
         let dir = installation.scratch_dir();
@@ -76,20 +81,21 @@ impl Agent {
              instances = {count}\ncpu_units = 1024\nmemory_mib = 1024\n"
         );
         let file = dir.join("fleet.toml");
-        fs::write(&file, config).expect("the directory is ours");
+        fs::write(&file, config).expect("the socket should bind");
         Self::run(&file)
     }
 
-    /// Waits until it has exited by itself.
+    /// Waits for the agent to exit on its own.
     ///
     /// # Panics
-    /// If it keeps running.
+    ///
+    /// Panics if it keeps running.
     pub async fn exit_status(&mut self) -> ExitStatus {
-        let exited = async || self.0.try_wait().ok().flatten().ok_or_else(|| "it runs".to_owned());
-        wait::until("the agent exits", wait::PATIENCE, exited).await
+        let exited = async || self.0.try_wait().ok().flatten().ok_or_else(|| "still running".to_owned());
+        wait::until("the agent exits", wait::TIMEOUT, exited).await
     }
 
-    /// Its process.
+    /// Returns the process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.0.id()
@@ -104,7 +110,7 @@ impl Agent {
         command.arg("agent").arg("--config").arg(config);
         command.envs(environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        Self(command.spawn().expect("the program can be run"))
+        Self(command.spawn().expect("the agent should start"))
     }
 }
 

@@ -1,7 +1,7 @@
-//! The native API: clients of all services on one connection to one master.
+//! Clients for the native gRPC API, sharing one connection to a master.
 
 use crate::Installation;
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 use barque_identity::{Credentials, Security};
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::instances_client::InstancesClient;
@@ -22,7 +22,7 @@ use std::time::Duration;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// No call takes so long unless the outcome does not matter any more.
+/// RPC timeout, far above the latency of any call whose result a test depends on.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to one master.
@@ -32,108 +32,114 @@ pub struct Api {
 }
 
 impl Api {
-    /// A connection to the master at `url`, made when it is needed.
+    /// Creates a lazy connection to the master at `url`.
     ///
     /// # Panics
-    /// If `url` is none.
+    ///
+    /// Panics if `url` is invalid.
     #[must_use]
     pub fn new(url: &str) -> Self {
-        Self::of(url, &Security::plain())
+        Self::with_security(url, &Security::plain())
     }
 
-    fn of(url: &str, security: &Security) -> Self {
+    fn with_security(url: &str, security: &Security) -> Self {
         let address = url.split_once("://").map_or(url, |(_, address)| address);
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
+        let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("the URL should be valid");
         let endpoint = endpoint.connect_timeout(Duration::from_secs(1)).timeout(CALL_TIMEOUT);
         Self { channel: security.connect_lazy(&endpoint.tcp_nodelay(true)) }
     }
 
-    /// A connection to each master of an installation, as its operator where it has TLS.
+    /// Returns a connection to each master, authenticated as the operator if the installation uses TLS.
     #[must_use]
     pub fn all(installation: &Installation) -> Vec<Self> {
         let file = installation.file();
-        let security = file.identity.as_deref().map_or_else(Security::plain, operator);
-        file.masters.iter().map(|master| Self::of(&master.grpc, &security)).collect()
+        let security = file.identity.as_deref().map_or_else(Security::plain, operator_security);
+        file.masters.iter().map(|master| Self::with_security(&master.grpc, &security)).collect()
     }
 
-    /// A connection to the first master of an installation.
+    /// Returns a connection to the first master.
     ///
     /// # Panics
-    /// If it has none.
+    ///
+    /// Panics if the installation has no masters.
     #[must_use]
     pub fn first(installation: &Installation) -> Self {
         Self::all(installation).swap_remove(0)
     }
 
-    /// Clusters.
+    /// Returns a client for clusters.
     #[must_use]
     pub fn clusters(&self) -> ClustersClient<Channel> {
         ClustersClient::new(self.channel.clone())
     }
 
-    /// Container instances.
+    /// Returns a client for container instances.
     #[must_use]
     pub fn instances(&self) -> InstancesClient<Channel> {
         InstancesClient::new(self.channel.clone())
     }
 
-    /// Task definitions.
+    /// Returns a client for task definitions.
     #[must_use]
     pub fn task_definitions(&self) -> TaskDefinitionsClient<Channel> {
         TaskDefinitionsClient::new(self.channel.clone())
     }
 
-    /// Tasks.
+    /// Returns a client for tasks.
     #[must_use]
     pub fn tasks(&self) -> TasksClient<Channel> {
         TasksClient::new(self.channel.clone())
     }
 
-    /// Services.
+    /// Returns a client for services.
     #[must_use]
     pub fn services(&self) -> ServicesClient<Channel> {
         ServicesClient::new(self.channel.clone())
     }
 
-    /// Masters.
+    /// Returns a client for masters.
     #[must_use]
     pub fn masters(&self) -> MastersClient<Channel> {
         MastersClient::new(self.channel.clone())
     }
 
-    /// Changes as they are applied.
+    /// Returns a client for watching state changes.
     #[must_use]
     pub fn watches(&self) -> WatchesClient<Channel> {
         WatchesClient::new(self.channel.clone())
     }
 
-    /// The connection itself.
+    /// Returns the underlying channel.
     #[must_use]
     pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
-    /// The installation at a glance, as this master knows it.
+    /// Returns the installation's status from this master's local state.
     ///
     /// # Errors
-    /// Of the call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn status(&self) -> Result<GetStatusResponse, Status> {
         Ok(self.masters().get_status(GetStatusRequest { stale: true }).await?.into_inner())
     }
 
-    /// One task.
+    /// Returns the task with the given ID.
     ///
     /// # Errors
-    /// Of the call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn task(&self, id: &str) -> Result<TaskView, Status> {
         let request = GetTaskRequest { task: id.into(), ..GetTaskRequest::default() };
         Ok(self.tasks().get_task(request).await?.into_inner().task.unwrap_or_default())
     }
 
-    /// Tasks of a service, those that should run; `ALL` for all.
+    /// Lists a service's tasks by desired status. An empty status means `RUNNING`, and `ALL` matches every
+    /// task.
     ///
     /// # Errors
-    /// Of the call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn tasks_of(&self, service: &str, desired_status: &str) -> Result<Vec<TaskView>, Status> {
         let request = ListTasksRequest {
             service: service.into(),
@@ -144,19 +150,21 @@ impl Api {
         Ok(self.tasks().list_tasks(request).await?.into_inner().tasks)
     }
 
-    /// A service.
+    /// Returns the service with the given name.
     ///
     /// # Errors
-    /// Of the call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn service(&self, name: &str) -> Result<ServiceView, Status> {
         let request = GetServiceRequest { service: name.into(), ..GetServiceRequest::default() };
         Ok(self.services().get_service(request).await?.into_inner().service.unwrap_or_default())
     }
 
-    /// The instances of the cluster `default`, however many pages they take.
+    /// Lists all instances of the `default` cluster, following pagination.
     ///
     /// # Errors
-    /// Of a call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn list_instances(&self) -> Result<Vec<InstanceView>, Status> {
         let (mut instances, mut request) = (Vec::new(), ListInstancesRequest::default());
         loop {
@@ -169,10 +177,12 @@ impl Api {
         }
     }
 
-    /// Whether each instance is connected, and since when: one that was lost has a later time.
+    /// Returns each instance's connectivity and the time of its last change, which reveals a temporary
+    /// disconnect.
     ///
     /// # Errors
-    /// Of a call.
+    ///
+    /// Returns the status of a failed RPC.
     pub async fn connected_since(&self) -> Result<BTreeMap<String, (bool, u64)>, Status> {
         let instances = self.list_instances().await?.into_iter().filter_map(|view| view.instance);
         let since = |instance: ContainerInstance| {
@@ -182,24 +192,24 @@ impl Api {
     }
 }
 
-/// How somebody connects whose key and certificate are in this file.
-fn operator(file: &Path) -> Security {
-    let text = fs::read_to_string(file).expect("the file is there");
-    let credentials = Credentials::read(&text).expect("it is as `barque` reads it");
-    Security::of(&credentials).expect("its key can be used")
+/// Returns the transport security for the operator credentials in `file`.
+fn operator_security(file: &Path) -> Security {
+    let text = fs::read_to_string(file).expect("the identity file should exist");
+    let credentials = Credentials::from_pem(&text).expect("the identity file should be valid");
+    Security::from_credentials(&credentials).expect("the operator key should be usable")
 }
 
-/// Waits until all masters name the same leader, and gives its name.
+/// Waits until all masters report the same leader and returns its name.
 pub async fn leader(installation: &Installation) -> String {
     let masters = Api::all(installation);
-    wait::until("all masters follow one leader", PATIENCE, async || {
+    wait::until("all masters follow one leader", TIMEOUT, async || {
         let mut leaders = Vec::new();
         for master in &masters {
             leaders.push(master.status().await.map_err(|status| status.to_string())?.leader);
         }
         leaders.dedup();
         match leaders.as_slice() {
-            [one] if !one.is_empty() => Ok(one.clone()),
+            [leader] if !leader.is_empty() => Ok(leader.clone()),
             several => Err(format!("{several:?}")),
         }
     })

@@ -1,4 +1,4 @@
-//! The program under test.
+//! Locates the binary under test.
 
 use barque_codec::FEATURE_LEVEL;
 use barque_model_codec::Release;
@@ -11,8 +11,8 @@ use std::sync::LazyLock;
 
 static BINARY: LazyLock<PathBuf> = LazyLock::new(find);
 
-/// `BARQUE_TEST_BINARY`, or the `barque` that lies beside the test in the target directory. `cargo test --workspace` has
-/// built it; a test that is run alone builds it where it is missing.
+/// Returns `BARQUE_TEST_BINARY`, or else the `barque` binary in the test's target directory, building it if
+/// it is missing.
 #[must_use]
 pub fn path() -> &'static Path {
     &BINARY
@@ -39,12 +39,13 @@ pub fn relabeled(dir: &Path, version: &str, level_max: u32) -> PathBuf {
     copy
 }
 
-/// The binary of an earlier commit named by `BARQUE_TEST_EARLIER_BINARY`. Reports the test as skipped if there is none.
+/// Returns the binary of an earlier commit, from `BARQUE_TEST_EARLIER_BINARY`. Reports the test as skipped if
+/// that is unset.
 #[must_use]
 pub fn earlier() -> Option<PathBuf> {
     let binary = std::env::var_os("BARQUE_TEST_EARLIER_BINARY").map(PathBuf::from);
     if binary.is_none() {
-        crate::report::say("skipped: no binary of an earlier commit; run `cargo xtask chaos upgrade-from`");
+        crate::report::print("skipped: no binary of an earlier commit; run `cargo xtask chaos upgrade-from`");
     }
     binary
 }
@@ -56,7 +57,7 @@ pub fn earlier() -> Option<PathBuf> {
 #[must_use]
 pub fn release(binary: &Path) -> Release {
     let bytes = fs::read(binary).expect("the binary is readable");
-    Release::of_program(&bytes).expect("the binary contains a release stamp")
+    Release::from_binary(&bytes).expect("the binary contains a release stamp")
 }
 
 fn replace(bytes: &mut [u8], from: &str, to: &str) {
@@ -68,12 +69,12 @@ fn replace(bytes: &mut [u8], from: &str, to: &str) {
 }
 
 fn find() -> PathBuf {
-    if let Some(named) = std::env::var_os("BARQUE_TEST_BINARY") {
-        return PathBuf::from(named);
+    if let Some(path_override) = std::env::var_os("BARQUE_TEST_BINARY") {
+        return PathBuf::from(path_override);
     }
-    let test = std::env::current_exe().expect("a process knows its program");
-    let dir = test.parent().expect("a program lies in a directory");
-    // Tests lie in target/PROFILE/deps, programs above it.
+    let test = std::env::current_exe().expect("the current executable should have a path");
+    let dir = test.parent().expect("the executable should have a parent directory");
+    // Tests are in target/PROFILE/deps, binaries one level above.
     let profile_dir = if dir.ends_with("deps") { dir.parent().unwrap_or(dir) } else { dir }.to_owned();
     let binary = profile_dir.join("barque");
     if !binary.exists() {
@@ -86,30 +87,30 @@ fn find() -> PathBuf {
 fn build(profile_dir: &Path, binary: &Path) {
     let lock =
         File::create(profile_dir.join("barque.chaos-tests.lock")).expect("the target directory is writable");
-    let _lock = Flock::lock(lock, FlockArg::LockExclusive).expect("a lock can be waited for");
+    let _lock = Flock::lock(lock, FlockArg::LockExclusive).expect("the build lock should be acquired");
     if binary.exists() {
         return;
     }
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    // The default members, whose features match those of the tests.
+    // Builds the default members, whose features match those of the tests.
     command.arg("build").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     if profile_dir.file_name().is_some_and(|name| name == "release") {
         command.arg("--release");
     }
-    let status = command.status().expect("cargo can be run");
-    assert!(status.success() && binary.exists(), "`cargo build` gave no {}", binary.display());
+    let status = command.status().expect("cargo should start");
+    assert!(status.success() && binary.exists(), "`cargo build` did not produce {}", binary.display());
 }
 
-/// Running one test does not build the program again: say so rather than test the past in silence.
+/// Warns if the binary is older than its sources, because running a single test does not rebuild it.
 fn warn_if_stale(binary: &Path) {
     let Ok(sources) = fs::read_to_string(binary.with_extension("d")) else { return };
-    let changed = |path: &Path| fs::metadata(path).and_then(|file| file.modified()).ok();
-    let Some(built) = changed(binary) else { return };
-    let newer = |source: &&str| changed(Path::new(source)).is_some_and(|time| time > built);
-    if let Some(source) = sources.split_whitespace().skip(1).find(newer) {
-        crate::report::say(&format!(
-            "warning: {source} is newer than the program: `cargo build` makes it anew"
+    let modified_at = |path: &Path| fs::metadata(path).and_then(|file| file.modified()).ok();
+    let Some(built_at) = modified_at(binary) else { return };
+    let is_newer = |source: &&str| modified_at(Path::new(source)).is_some_and(|time| time > built_at);
+    if let Some(source) = sources.split_whitespace().skip(1).find(is_newer) {
+        crate::report::print(&format!(
+            "warning: {source} is newer than the binary under test: run `cargo build`"
         ));
     }
 }

@@ -1,11 +1,11 @@
-//! `barque ...` as people type it.
+//! Runs the `barque` CLI against an installation.
 
-use crate::in_time::InTime;
+use crate::command_timeout::CommandTimeout;
 use crate::{Installation, binary};
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
 
-/// A command line to the masters of an installation, in their order.
+/// Returns a `barque` command configured with the installation's endpoints and identity.
 #[must_use]
 pub fn command(installation: &Installation) -> Command {
     let mut command = Command::new(binary::path());
@@ -18,40 +18,44 @@ pub fn command(installation: &Installation) -> Command {
 /// Runs `barque ARGUMENTS`.
 ///
 /// # Panics
-/// If the program cannot be run.
+///
+/// Panics if the binary cannot be started.
 #[must_use]
 pub fn run(installation: &Installation, arguments: &[&str]) -> Output {
-    command(installation).args(arguments).output_in_time().expect("the program can be run")
+    command(installation).args(arguments).output_with_timeout().expect("barque should start")
 }
 
-/// Runs it and gives what it printed.
+/// Runs `barque ARGUMENTS` and returns its standard output.
 ///
 /// # Panics
-/// If it fails.
+///
+/// Panics if the command fails.
 pub fn text(installation: &Installation, arguments: &[&str]) -> String {
     let output = run(installation, arguments);
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "barque {} failed: {error}", arguments.join(" "));
-    String::from_utf8(output.stdout).expect("it prints text")
+    String::from_utf8(output.stdout).expect("the output should be UTF-8")
 }
 
-/// Runs it with `-o json` and gives the answer.
+/// Runs `barque ARGUMENTS -o json` and parses the output.
 ///
 /// # Panics
-/// If it fails.
+///
+/// Panics if the command fails.
 pub fn json(installation: &Installation, arguments: &[&str]) -> Value {
-    // What follows `--` is not for barque.
-    let end = arguments.iter().position(|word| *word == "--").unwrap_or(arguments.len());
+    // Arguments after `--` are not parsed by barque.
+    let end = arguments.iter().position(|argument| *argument == "--").unwrap_or(arguments.len());
     let text = text(installation, &[&arguments[..end], &["-o", "json"], &arguments[end..]].concat());
     serde_json::from_str(&text).expect("-o json prints JSON")
 }
 
-/// Runs it, expects it to fail, and gives what it said of that.
+/// Runs `barque ARGUMENTS`, expecting failure, and returns its standard error.
 ///
 /// # Panics
-/// If it succeeds.
+///
+/// Panics if the command succeeds.
 pub fn failure(installation: &Installation, arguments: &[&str]) -> String {
     let output = run(installation, arguments);
-    assert!(!output.status.success(), "barque {} has succeeded", arguments.join(" "));
+    assert!(!output.status.success(), "barque {} unexpectedly succeeded", arguments.join(" "));
     String::from_utf8_lossy(&output.stderr).into_owned()
 }

@@ -1,68 +1,70 @@
-//! The conformance suite: what a task definition asks for, and what must come of it.
+//! The conformance suite, which checks that task definition fields have their documented effect.
 //!
-//! A case is a document (`/chaos-tests/conformance/*.json`; its README says how to read it). It goes the whole way: over the
-//! AWS wire into the state, through placement, to an agent and a real runtime; what came of it is read back from the API and
-//! from the logs. All cases run side by side on one installation.
+//! Cases are JSON documents in `/chaos-tests/conformance`, whose README describes the format. Each case runs
+//! end to end: through the AWS API, the replicated state and placement to an agent with a real runtime.
+//! Results are read from the API and the logs. All cases run concurrently on one installation.
 
 mod case;
-mod trial;
+mod harness;
 
 use crate::{Installation, Options, Runtime, command_line, image};
 use anyhow::anyhow;
 use case::Case;
+use harness::{Harness, Outcome};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use trial::{Bench, Outcome};
 
-/// Cases under way at once: they wait more than they compute.
-const CASES_AT_ONCE: usize = 24;
-/// Longer than any case takes on a machine that does other things, too.
-const CASE_MAX: Duration = Duration::from_secs(180);
+/// Number of cases run concurrently. Cases mostly wait.
+const CASE_CONCURRENCY: usize = 24;
+/// Timeout per case, with headroom for a busy host.
+const CASE_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// What tasks can name.
+/// Secrets available to tasks.
 const SECRETS: &str = "environment_files = \"@DIR/environment\"\n\
     [values]\n\"case/password\" = \"s3cret\"\ndocument = '{\"user\":\"me\"}'\n";
-/// Files of environment, by the names of their objects.
+/// Environment files, by object name.
 const ENVIRONMENT_FILES: [(&str, &str); 2] =
     [("ship/first.env", "A=first\nB=first = 1\n# D=remark\n"), ("ship/second.env", "B=second\nC=second\n")];
 
-/// How a run went.
+/// Results of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tally {
-    /// Cases that hold.
+    /// Number of cases that passed.
     pub passed: usize,
-    /// Cases that do not, each with what there was instead.
+    /// Failed cases, each with the observed result.
     pub failures: Vec<String>,
-    /// Cases that ask for what this machine does not have, and were refused for it.
-    pub lacking: usize,
+    /// Number of cases rejected because the host lacks a required feature.
+    pub unsupported: usize,
 }
 
 impl Tally {
     fn add(&mut self, case: &Case, outcome: Outcome) {
-        let (count, word) = match outcome {
-            Outcome::Holds => (&mut self.passed, "ok"),
-            Outcome::Lacks => (&mut self.lacking, "lacking"),
+        let (count, label) = match outcome {
+            Outcome::Passed => (&mut self.passed, "ok"),
+            Outcome::Unsupported => (&mut self.unsupported, "lacking"),
         };
         *count += 1;
-        println!("{word:7} {}", case.name());
+        println!("{label:7} {}", case.name());
     }
 
-    /// For tests.
+    /// Asserts that no case failed.
     ///
     /// # Panics
-    /// If a case does not hold, with what there was instead.
-    pub fn all_hold(&self) {
+    ///
+    /// Panics with the observed results if any case failed.
+    pub fn assert_all_passed(&self) {
         assert!(self.failures.is_empty(), "{}", self.failures.join("\n"));
     }
 }
 
-/// Tries all cases whose `file: promise` contains every one of `parts`, on real containers of `runtime`. Prints a line for each,
-/// and ends with `N passed, N failed`.
+/// Runs all cases whose name contains every one of `parts`, with real containers on `runtime`. Prints one
+/// line per case, followed by `N passed, N failed`.
 ///
 /// # Panics
-/// If there is no installation to be had.
+///
+/// Panics if the installation cannot be started.
 pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
     let cases: Vec<Case> = case::all()
         .into_iter()
@@ -73,55 +75,55 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
     let dir = installation.scratch_dir();
     for (object, text) in ENVIRONMENT_FILES {
         let file = dir.join("environment").join(object);
-        std::fs::create_dir_all(file.with_file_name("")).expect("the directory is ours");
-        std::fs::write(file, text).expect("the directory is ours");
+        std::fs::create_dir_all(file.with_file_name("")).expect("the socket should bind");
+        std::fs::write(file, text).expect("the socket should bind");
     }
     for archive in [image::archive(dir), image::full_archive(dir)] {
         command_line::text(&installation, &["image", "load", &archive.display().to_string()]);
     }
-    let bench = Arc::new(Bench::new(&installation));
-    let begun = Instant::now();
-    let tally = try_all(&bench, cases).await;
+    let harness = Arc::new(Harness::new(&installation));
+    let started = Instant::now();
+    let tally = run_all(&harness, cases).await;
     for failure in &tally.failures {
         println!("\n{failure}");
     }
-    println!("\nconformance of {} in {:.1} s", runtime.name(), begun.elapsed().as_secs_f64());
-    if tally.lacking > 0 {
-        println!("{} ask for what this machine does not have, and were refused for it", tally.lacking);
+    println!("\nconformance of {} in {:.1} s", runtime.name(), started.elapsed().as_secs_f64());
+    if tally.unsupported > 0 {
+        println!("{} cases were rejected because this host lacks a required feature", tally.unsupported);
     }
     println!("{} passed, {} failed", tally.passed, tally.failures.len());
     tally
 }
 
 /// Runs each case once, concurrently.
-async fn try_all(bench: &Arc<Bench>, cases: Vec<Case>) -> Tally {
-    let places = Arc::new(Semaphore::new(CASES_AT_ONCE));
-    let mut trials = JoinSet::new();
+async fn run_all(harness: &Arc<Harness>, cases: Vec<Case>) -> Tally {
+    let permits = Arc::new(Semaphore::new(CASE_CONCURRENCY));
+    let mut runs = JoinSet::new();
     for case in cases {
-        let (bench, places) = (Arc::clone(bench), Arc::clone(&places));
-        trials.spawn(async move {
-            let _place = places.acquire().await;
-            let outcome = attempt(&bench, &case).await;
+        let (harness, permits) = (Arc::clone(harness), Arc::clone(&permits));
+        runs.spawn(async move {
+            let _permit = permits.acquire().await;
+            let outcome = run_case(&harness, &case).await;
             (case, outcome)
         });
     }
     let mut tally = Tally::default();
-    while let Some(trial) = trials.join_next().await {
-        let (case, outcome) = trial.expect("a trial answers with what is wrong");
+    while let Some(trial) = runs.join_next().await {
+        let (case, outcome) = trial.expect("a case should return an error, not panic");
         match outcome {
             Ok(outcome) => tally.add(&case, outcome),
-            Err(why) => {
+            Err(reason) => {
                 println!("FAILED  {}", case.name());
-                tally.failures.push(format!("{}\n{}", case.name(), indented(&format!("{why:#}"))));
+                tally.failures.push(format!("{}\n{}", case.name(), indented(&format!("{reason:#}"))));
             }
         }
     }
     tally
 }
 
-async fn attempt(bench: &Bench, case: &Case) -> anyhow::Result<Outcome> {
-    let tried = tokio::time::timeout(CASE_MAX, bench.outcome(case)).await;
-    tried.unwrap_or_else(|_| Err(anyhow!("not done after {CASE_MAX:?}")))
+async fn run_case(harness: &Harness, case: &Case) -> anyhow::Result<Outcome> {
+    let result = tokio::time::timeout(CASE_TIMEOUT, harness.run(case)).await;
+    result.unwrap_or_else(|_| Err(anyhow!("timed out after {CASE_TIMEOUT:?}")))
 }
 
 fn indented(text: &str) -> String {

@@ -1,4 +1,4 @@
-//! A Docker Engine of a test's own: one that may be killed.
+//! A private Docker daemon that a test can kill.
 
 use crate::processes::{self, Process};
 use crate::{image, wait};
@@ -11,12 +11,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long an Engine may take to answer.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for the daemon to become ready.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The plugin that gives volumes, as `docker plugin ls` shows it.
+/// Name of the volume plugin, as shown by `docker plugin ls`.
 pub const VOLUME_PLUGIN: &str = "barque/volumes:latest";
-/// What stands for NVIDIA's runtime: it notes which GPUs a container is to have, and leaves the rest to the usual one.
+/// Stand-in for the NVIDIA runtime. Records the GPUs requested for each container and delegates to `runc`.
 const GPU_RUNTIME: &str = r#"#!/bin/sh
 for word; do
     [ "$before" = --bundle ] && grep -o 'NVIDIA_VISIBLE_DEVICES=[^"]*' "$word/config.json" >> "${0%/*}/gpus"
@@ -25,32 +25,36 @@ done
 exec runc "$@"
 "#;
 
-/// An Engine that ends with the test, with all its containers.
+/// A Docker daemon that is stopped on drop, together with its containers.
 #[derive(Debug)]
 pub struct Engine {
     dir: TempDir,
-    /// Whether its containers outlive it (`live-restore`).
-    keeps_containers: bool,
+    /// Whether containers outlive the daemon (`live-restore`).
+    live_restore: bool,
     daemon: Option<Child>,
 }
 
 impl Engine {
-    /// Starts one without networks of its own, and waits until it answers.
+    /// Starts a daemon without a bridge network and waits until it responds.
     ///
     /// # Panics
-    /// If it does not.
-    pub async fn start(keeps_containers: bool) -> Self {
-        let dir =
-            tempfile::Builder::new().prefix("barque-engine-").tempdir().expect("a directory can be made");
-        let mut engine = Self { dir, keeps_containers, daemon: None };
+    ///
+    /// Panics if it does not become ready.
+    pub async fn start(live_restore: bool) -> Self {
+        let dir = tempfile::Builder::new()
+            .prefix("barque-engine-")
+            .tempdir()
+            .expect("a temporary directory should be created");
+        let mut engine = Self { dir, live_restore, daemon: None };
         let program = engine.gpu_runtime();
-        fs::write(&program, GPU_RUNTIME).expect("the directory is ours");
-        fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("the file is ours");
-        engine.start_again().await;
+        fs::write(&program, GPU_RUNTIME).expect("the socket should bind");
+        fs::set_permissions(program, fs::Permissions::from_mode(0o755))
+            .expect("the script should be made executable");
+        engine.restart().await;
         engine
     }
 
-    /// Its address, as `DOCKER_HOST` has it.
+    /// Returns the daemon's address in `DOCKER_HOST` format.
     #[must_use]
     pub fn host(&self) -> String {
         format!("unix://{}", self.dir.path().join("docker.sock").display())
@@ -60,22 +64,25 @@ impl Engine {
         self.dir.path().join("nvidia")
     }
 
-    /// The GPUs of each container that has gone through NVIDIA's runtime, a line each.
+    /// Returns the GPUs of each container that used the NVIDIA runtime, one line per container.
     #[must_use]
     pub fn gpus(&self) -> String {
         fs::read_to_string(self.dir.path().join("gpus")).unwrap_or_default()
     }
 
-    /// Installs [`VOLUME_PLUGIN`]. Each of its volumes has a file `greeting` with what the option of this name says.
+    /// Installs [`VOLUME_PLUGIN`]. Each of its volumes contains a file `greeting` with the value of the
+    /// `greeting` option.
     ///
     /// # Panics
-    /// If the Engine does not take it.
+    ///
+    /// Panics if the plugin cannot be enabled.
     pub fn install_volume_plugin(&self) {
-        let made = self.dir.path().join("plugin");
-        let program = made.join("rootfs").join(image::PROGRAM.trim_start_matches('/'));
-        fs::create_dir_all(made.join("rootfs")).expect("the directory is ours");
-        fs::write(&program, image::program()).expect("the directory is ours");
-        fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("the file is ours");
+        let plugin_dir = self.dir.path().join("plugin");
+        let program = plugin_dir.join("rootfs").join(image::PROGRAM.trim_start_matches('/'));
+        fs::create_dir_all(plugin_dir.join("rootfs")).expect("the socket should bind");
+        fs::write(&program, image::program()).expect("the socket should bind");
+        fs::set_permissions(program, fs::Permissions::from_mode(0o755))
+            .expect("the plugin should be made executable");
         let config = json!({
             "description": "Directories as volumes", "documentation": "none", "workdir": "/",
             "entrypoint": [image::PROGRAM, "plugin", "/run/docker/plugins/volumes.sock"],
@@ -83,75 +90,78 @@ impl Engine {
             "network": { "type": "none" },
             "linux": { "capabilities": [] },
         });
-        fs::write(made.join("config.json"), config.to_string()).expect("the directory is ours");
-        let _ = self.ask(&["plugin", "create", VOLUME_PLUGIN, &made.display().to_string()]);
-        let _ = self.ask(&["plugin", "enable", VOLUME_PLUGIN]);
-        let enabled = self.ask(&["plugin", "ls", "--filter", "enabled=true", "--format", "{{.Name}}"]);
+        fs::write(plugin_dir.join("config.json"), config.to_string()).expect("the socket should bind");
+        let _ = self.docker(&["plugin", "create", VOLUME_PLUGIN, &plugin_dir.display().to_string()]);
+        let _ = self.docker(&["plugin", "enable", VOLUME_PLUGIN]);
+        let enabled = self.docker(&["plugin", "ls", "--filter", "enabled=true", "--format", "{{.Name}}"]);
         assert_eq!(enabled.trim(), VOLUME_PLUGIN);
     }
 
-    /// What it answers to a command of Docker's.
+    /// Runs a `docker` command against this daemon and returns its output.
     #[must_use]
-    pub fn ask(&self, arguments: &[&str]) -> String {
+    pub fn docker(&self, arguments: &[&str]) -> String {
         processes::docker(Some(&self.host()), arguments)
     }
 
-    /// Lets it hang: it takes calls and answers none, until it goes on.
-    pub fn hang(&self) {
+    /// Suspends the daemon. It accepts connections but does not respond until it is resumed.
+    pub fn suspend(&self) {
         self.signal(Signal::SIGSTOP);
     }
 
-    /// Lets it go on after it has hung.
-    pub fn go_on(&self) {
+    /// Resumes a suspended daemon.
+    pub fn resume(&self) {
         self.signal(Signal::SIGCONT);
     }
 
     fn signal(&self, signal: Signal) {
         let pid = self.daemon.as_ref().map(|daemon| daemon.id().cast_signed());
-        if let Some(process) = pid.and_then(Process::of) {
+        if let Some(process) = pid.and_then(Process::find) {
             process.signal(signal);
         }
     }
 
-    /// `kill -9`. Nothing is told to its containers.
+    /// Kills the daemon with `SIGKILL`, without signalling its containers.
     ///
     /// # Panics
-    /// If it does not run.
+    ///
+    /// Panics if it is not running.
     pub fn kill(&mut self) {
-        let mut daemon = self.daemon.take().expect("it runs");
-        daemon.kill().expect("it is ours");
-        daemon.wait().expect("it is ours");
+        let mut daemon = self.daemon.take().expect("the daemon should be running");
+        daemon.kill().expect("the daemon should be killed");
+        daemon.wait().expect("the daemon should be reaped");
     }
 
-    /// Starts it on what it has left.
+    /// Starts the daemon on its existing data.
     ///
     /// # Panics
-    /// If it does not get ready.
-    pub async fn start_again(&mut self) {
+    ///
+    /// Panics if it does not become ready.
+    pub async fn restart(&mut self) {
         let path = |name: &str| self.dir.path().join(name);
-        // Those of one that was killed tell the next one that it runs already, and its containerd too if nobody has reaped that.
-        for left in ["pid", "run/containerd/containerd.pid"] {
-            let _ = fs::remove_file(path(left));
+        // Stale PID files make the new daemon assume that it, or an unreaped containerd, is already running.
+        for pid_file in ["pid", "run/containerd/containerd.pid"] {
+            let _ = fs::remove_file(path(pid_file));
         }
         let output =
-            File::options().create(true).append(true).open(path("log")).expect("the directory is ours");
-        // In a network of its own: one without a bridge removes that of the machine's Engine.
+            File::options().create(true).append(true).open(path("log")).expect("the socket should bind");
+        // Uses a separate network namespace, because a daemon with `--bridge=none` removes the host daemon's
+        // bridge.
         let mut command = Command::new("unshare");
         command.args(["--net", "dockerd"]);
         command.arg("--host").arg(self.host()).arg("--data-root").arg(path("data"));
         command.arg("--exec-root").arg(path("run")).arg("--pidfile").arg(path("pid"));
         command.args(["--bridge=none", "--iptables=false", "--ip6tables=false"]);
         command.arg("--add-runtime").arg(format!("nvidia={}", self.gpu_runtime().display()));
-        if self.keeps_containers {
+        if self.live_restore {
             command.arg("--live-restore");
         }
-        let shared = output.try_clone().expect("a file can be shared");
+        let shared = output.try_clone().expect("the file handle should be cloned");
         command.stdin(Stdio::null()).stdout(shared).stderr(output);
-        self.daemon = Some(command.spawn().expect("dockerd can be run"));
+        self.daemon = Some(command.spawn().expect("dockerd should start"));
         let host = self.host();
-        wait::until("the Engine answers", PATIENCE, async || {
-            let said = processes::docker(Some(&host), &["version", "--format", "{{.Server.Version}}"]);
-            if said.trim().is_empty() { Err(tail(&path("log"))) } else { Ok(()) }
+        wait::until("the Docker daemon responds", START_TIMEOUT, async || {
+            let version = processes::docker(Some(&host), &["version", "--format", "{{.Server.Version}}"]);
+            if version.trim().is_empty() { Err(tail(&path("log"))) } else { Ok(()) }
         })
         .await;
     }
@@ -164,17 +174,17 @@ fn tail(log: &Path) -> String {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // One that hangs would let this wait for ever.
-        self.go_on();
-        let all = self.ask(&["ps", "--all", "--quiet"]);
-        let ids: Vec<&str> = all.split_whitespace().collect();
+        // A suspended daemon would block the cleanup forever.
+        self.resume();
+        let listing = self.docker(&["ps", "--all", "--quiet"]);
+        let ids: Vec<&str> = listing.split_whitespace().collect();
         processes::remove_containers(Some(&self.host()), &ids);
-        // A plugin runs on without its Engine, as a container does.
-        let _ = self.ask(&["plugin", "rm", "--force", VOLUME_PLUGIN]);
+        // Plugins, like containers, outlive the daemon.
+        let _ = self.docker(&["plugin", "rm", "--force", VOLUME_PLUGIN]);
         if let Some(mut daemon) = self.daemon.take() {
             let _ = daemon.kill();
             let _ = daemon.wait();
         }
-        processes::clear_up(self.dir.path());
+        processes::clean_up(self.dir.path());
     }
 }

@@ -1,52 +1,54 @@
-//! HTTP/2 by hand: what no well-behaved client would send.
+//! Raw HTTP/2 frames, for sending what a well-behaved client would not.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// What a connection begins with.
+/// The client connection preface.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Kinds of frames, as RFC 9113 numbers them.
+/// Frame types, numbered as in RFC 9113.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A part of a body.
+    /// Part of a body.
     Data = 0,
-    /// Begins a stream.
+    /// Opens a stream.
     Headers = 1,
-    /// Ends a stream before its time.
+    /// Aborts a stream.
     ResetStream = 3,
-    /// Settings of a connection.
+    /// Connection settings.
     Settings = 4,
-    /// More headers.
+    /// Continues a header block.
     Continuation = 9,
 }
 
-/// The flag of [`Kind::Headers`] and [`Kind::Continuation`] that says that there are no more headers.
+/// Flag of [`Kind::Headers`] and [`Kind::Continuation`] that ends the header block.
 pub const END_HEADERS: u8 = 4;
 
-/// A frame.
+/// Encodes a frame.
 ///
 /// # Panics
-/// If the payload is longer than a frame can be.
+///
+/// Panics if the payload exceeds the maximum frame length.
 #[must_use]
 pub fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).expect("a frame is short").to_be_bytes();
-    assert_eq!(length[0], 0, "a frame is short");
+    let length =
+        u32::try_from(payload.len()).expect("the payload length should fit in 32 bits").to_be_bytes();
+    assert_eq!(length[0], 0, "the payload length should fit in 24 bits");
     [&length[1..], &[kind as u8, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// The beginning of a connection.
+/// Returns the connection preface followed by an empty SETTINGS frame.
 #[must_use]
-pub fn greeting() -> Vec<u8> {
+pub fn handshake() -> Vec<u8> {
     [PREFACE, &frame(Kind::Settings, 0, 0, &[])].concat()
 }
 
-/// The headers of a gRPC call, without any compression: `POST`, and the names that a server asks for.
+/// Encodes the minimal header block of a gRPC call, without Huffman coding or dynamic indexing.
 #[must_use]
 pub fn call_headers(path: &str) -> Vec<u8> {
     // `:method: POST` and `:scheme: http` are in the static table; so are the names of `:path`, `:authority` and `content-type`.
     let text = |text: &str| -> Vec<u8> {
-        let length = u8::try_from(text.len()).expect("it is short");
+        let length = u8::try_from(text.len()).expect("the value should be shorter than 256 bytes");
         [[length].as_slice(), text.as_bytes()].concat()
     };
     [
@@ -61,20 +63,23 @@ pub fn call_headers(path: &str) -> Vec<u8> {
     .concat()
 }
 
-/// One header more.
+/// Encodes one literal header.
 ///
 /// # Panics
-/// If it is long.
+///
+/// Panics if the name or value exceeds 255 bytes.
 #[must_use]
 pub fn header(name: &str, value: &str) -> Vec<u8> {
-    let length = |text: &str| vec![u8::try_from(text.len()).expect("it is short")];
+    let length =
+        |text: &str| vec![u8::try_from(text.len()).expect("the text should be shorter than 256 bytes")];
     [vec![0], length(name), name.into(), length(value), value.into()].concat()
 }
 
-/// Connects to `127.0.0.1:PORT` from another address of this machine.
+/// Connects to `address` from the local address `source`.
 ///
 /// # Errors
-/// The kernel's.
+///
+/// Returns an error if `address` is invalid or the connection fails.
 pub async fn connect_from(source: Ipv4Addr, address: &str) -> std::io::Result<TcpStream> {
     let address: SocketAddr = address.trim_start_matches("http://").parse().map_err(std::io::Error::other)?;
     let socket = TcpSocket::new_v4()?;

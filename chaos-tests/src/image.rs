@@ -1,6 +1,6 @@
-//! The test image: one static program, compiled on the spot, in an archive as `docker save` writes it.
+//! Builds the test image: one statically linked C program, in a `docker save` archive.
 
-use crate::in_time::InTime;
+use crate::command_timeout::CommandTimeout;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
@@ -11,36 +11,39 @@ use std::process::Command;
 use std::sync::LazyLock;
 use tar::{Builder, EntryType, Header};
 
-/// Its name for the installation in `dir`: others in the same Engine have names of their own, so that each can be removed.
+/// Returns the image name for the installation in `dir`. Names are unique so that installations that share a
+/// Docker daemon can remove their own.
 #[must_use]
 pub fn name(dir: &Path) -> String {
     let dir = dir.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     format!("barque/{}:test", dir.trim_start_matches('.'))
 }
 
-/// Name of another image for the installation in `dir`: the same program, and all that an image can say.
+/// Returns the name of a second image, with the same program and with users, files and image configuration.
 #[must_use]
 pub fn full_name(dir: &Path) -> String {
     name(dir).replace(":test", ":full")
 }
 
-/// The program in it.
+/// Path of the program in the image.
 pub const PROGRAM: &str = "/guest";
 
 static PROGRAM_BYTES: LazyLock<Vec<u8>> = LazyLock::new(compile);
 
-/// That program itself.
+/// Returns the compiled program.
 ///
 /// # Panics
-/// Without a C compiler.
+///
+/// Panics if no C compiler is installed.
 #[must_use]
 pub fn program() -> &'static [u8] {
     &PROGRAM_BYTES
 }
 
-/// Writes the archive of the image that says all that an image can say.
+/// Writes the archive of the [`full_name`] image into `dir`.
 ///
 /// # Panics
+///
 /// See [`archive`].
 #[must_use]
 pub fn full_archive(dir: &Path) -> PathBuf {
@@ -61,11 +64,11 @@ pub fn full_archive(dir: &Path) -> PathBuf {
     ];
     let config = json!({ "Entrypoint": [PROGRAM], "Cmd": ["variable", "FROM_IMAGE"], "WorkingDir": "/data",
         "Env": ["FROM_IMAGE=yes"], "Volumes": { "/declared": {} }, "StopSignal": "SIGUSR2" });
-    std::fs::write(&path, make(&full_name(dir), &config, &files)).expect("the directory is ours");
+    std::fs::write(&path, build_archive(&full_name(dir), &config, &files)).expect("the socket should bind");
     path
 }
 
-/// A file or, with a slash at its end, a directory of an image.
+/// A file in an image, or a directory if the path ends with a slash.
 struct Entry {
     path: &'static str,
     contents: &'static str,
@@ -73,25 +76,26 @@ struct Entry {
     owner: u64,
 }
 
-/// Writes the archive of the image for the installation in `dir`, into it.
+/// Writes the archive of the test image into `dir` and returns its path.
 ///
 /// # Panics
-/// Without a C compiler, or if the directory cannot be written.
+///
+/// Panics if no C compiler is installed or `dir` is not writable.
 #[must_use]
 pub fn archive(dir: &Path) -> PathBuf {
     let path = dir.join("guest.tar.gz");
     let config = json!({ "Entrypoint": [PROGRAM], "Cmd": ["serve", "80"], "WorkingDir": "/" });
-    std::fs::write(&path, make(&name(dir), &config, &[])).expect("the directory is ours");
+    std::fs::write(&path, build_archive(&name(dir), &config, &[])).expect("the socket should bind");
     path
 }
 
-fn make(name: &str, process: &Value, files: &[Entry]) -> Vec<u8> {
+fn build_archive(name: &str, process: &Value, files: &[Entry]) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
     append(&mut layer, PROGRAM.trim_start_matches('/'), &PROGRAM_BYTES, 0o755, 0);
     for file in files {
         append(&mut layer, file.path, file.contents.as_bytes(), file.mode, file.owner);
     }
-    let layer = layer.into_inner().expect("memory can be written");
+    let layer = layer.into_inner().expect("writing to memory should not fail");
     let diff_id = format!("sha256:{}", hex::encode(Sha256::digest(&layer)));
     let config = json!({
         "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" },
@@ -108,12 +112,12 @@ fn make(name: &str, process: &Value, files: &[Entry]) -> Vec<u8> {
     append(&mut archive, &config_name, config.as_bytes(), 0o644, 0);
     append(&mut archive, "layer.tar", &layer, 0o644, 0);
     append(&mut archive, "manifest.json", manifest.as_bytes(), 0o644, 0);
-    let archive = archive.into_inner().expect("memory can be written");
-    archive.finish().expect("memory can be written")
+    let archive = archive.into_inner().expect("writing to memory should not fail");
+    archive.finish().expect("writing to memory should not fail")
 }
 
 fn compile() -> Vec<u8> {
-    let dir = tempfile::tempdir().expect("a directory can be made");
+    let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let sources = [
         ("guest.c", include_str!("guest/guest.c")),
         ("probe.c", include_str!("guest/probe.c")),
@@ -122,16 +126,16 @@ fn compile() -> Vec<u8> {
         ("router.c", include_str!("guest/router.c")),
     ];
     for (name, text) in sources {
-        std::fs::write(dir.path().join(name), text).expect("the directory is ours");
+        std::fs::write(dir.path().join(name), text).expect("the socket should bind");
     }
     let program = dir.path().join("guest");
     let output = Command::new("cc")
         .args(["-static", "-O1", "-o", "guest", "guest.c", "probe.c", "plugin.c", "router.c"])
         .current_dir(dir.path())
-        .output_in_time();
-    let output = output.expect("a C compiler is there: Rust itself links with it");
+        .output_with_timeout();
+    let output = output.expect("cc should be installed, because Rust links with it");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    std::fs::read(&program).expect("the compiler has written it")
+    std::fs::read(&program).expect("the compiler output should exist")
 }
 
 fn append<W: Write>(archive: &mut Builder<W>, path: &str, contents: &[u8], mode: u32, owner: u64) {
@@ -144,5 +148,5 @@ fn append<W: Write>(archive: &mut Builder<W>, path: &str, contents: &[u8], mode:
     header.set_uid(owner);
     header.set_gid(owner);
     header.set_mtime(0);
-    archive.append_data(&mut header, path, contents).expect("memory can be written");
+    archive.append_data(&mut header, path, contents).expect("writing to memory should not fail");
 }

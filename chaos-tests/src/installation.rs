@@ -1,6 +1,6 @@
-//! An installation: `barque dev` in a directory of its own.
+//! A test installation: `barque dev` in a temporary directory.
 
-use crate::options::{ELSEWHERE, NOBODY, Options, Runtime};
+use crate::options::{CUSTOM_SCOPE, NOBODY, Options, Runtime};
 use crate::ports::PortBlock;
 use crate::processes::{self, Process};
 use crate::slots::Slot;
@@ -19,67 +19,67 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long a start or a stop may take.
-const PATIENCE: Duration = Duration::from_secs(100);
-/// How far apart the ports for gRPC, Raft and AWS are that `barque dev` takes after `--ports-from`.
+/// Timeout for starting or stopping.
+const TIMEOUT: Duration = Duration::from_secs(100);
+/// Offset between the gRPC, Raft and AWS port ranges that `barque dev` allocates from `--ports-from`.
 const PORTS_PER_KIND: u16 = 10;
-/// Lines of each log that a failed test shows.
+/// Number of lines of each log printed when a test fails.
 const TAIL_LINES: usize = 25;
 
-/// `dev.json`.
+/// The contents of `dev.json`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct DevFile {
-    /// Where AWS clients go.
+    /// Endpoint for AWS clients.
     pub aws: String,
-    /// Where gRPC clients go.
+    /// Endpoints for gRPC clients.
     pub grpc: Vec<String>,
     /// The masters.
     pub masters: Vec<MasterEntry>,
     /// The agents.
     pub agents: Vec<AgentEntry>,
-    /// The key that AWS clients sign with.
+    /// Access key ID for AWS clients.
     pub access_key_id: String,
-    /// Its secret.
+    /// Secret access key.
     pub secret_access_key: String,
     /// The region.
     pub region: String,
-    /// The certificate that AWS clients trust, with TLS.
+    /// CA certificate for AWS clients, if TLS is enabled.
     pub ca: Option<PathBuf>,
-    /// What gRPC clients show, with TLS.
+    /// Client credentials for gRPC, if TLS is enabled.
     pub identity: Option<PathBuf>,
 }
 
 /// A master in `dev.json`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct MasterEntry {
-    /// Its name.
+    /// Master name.
     pub name: String,
-    /// Its process; 0 while it has none.
+    /// Process ID, or 0 while it is not running.
     pub pid: u32,
-    /// Its gRPC address.
+    /// gRPC endpoint.
     pub grpc: String,
-    /// Its AWS address.
+    /// AWS endpoint.
     pub aws: String,
-    /// Its Raft address.
+    /// Raft address.
     pub raft: String,
-    /// Its zone.
+    /// Availability zone.
     pub zone: String,
-    /// Where its data lies.
+    /// Data directory.
     pub data_dir: PathBuf,
 }
 
 /// An agent in `dev.json`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct AgentEntry {
-    /// Its name.
+    /// Agent name.
     pub name: String,
-    /// Its process; 0 while it has none.
+    /// Process ID, or 0 while it is not running.
     pub pid: u32,
-    /// Its zone.
+    /// Availability zone.
     pub zone: String,
-    /// Where it serves introspection.
+    /// Introspection endpoint.
     pub introspection: String,
-    /// Where its data lies.
+    /// Data directory.
     pub data_dir: PathBuf,
 }
 
@@ -91,78 +91,82 @@ pub struct Installation {
     ports: PortBlock,
     switch: Option<Switch>,
     dir: TempDir,
-    /// What it begins with, if that is not the program under test.
-    program: Option<PathBuf>,
-    /// The Engine that runs its containers, as `DOCKER_HOST` has it, if it is not the machine's.
+    /// Initial binary, if it is not the binary under test.
+    executable: Option<PathBuf>,
+    /// `DOCKER_HOST` of the daemon that runs the containers, if it is not the host's.
     docker_host: Option<String>,
     _slot: Option<Slot>,
 }
 
 impl Installation {
-    /// Starts one and waits until it is ready.
+    /// Starts an installation and waits until it is ready.
     ///
     /// # Panics
-    /// If it does not get ready, with the end of its logs.
+    ///
+    /// Panics with the tail of its logs if it does not become ready.
     pub async fn start(options: Options) -> Self {
-        let slot = Slot::take().await;
+        let slot = Slot::acquire().await;
         Self::start_with(options, Some(slot), None, None).await
     }
 
-    /// Starts one whose containers an Engine of the test runs.
+    /// Starts an installation that uses the Docker daemon at `docker_host`.
     pub async fn start_with_engine(options: Options, docker_host: String) -> Self {
-        let slot = Slot::take().await;
+        let slot = Slot::acquire().await;
         Self::start_with(options, Some(slot), Some(docker_host), None).await
     }
 
-    /// Starts a second one beside `first`, on whose slot it runs: waiting for another could wait for ever.
+    /// Starts a second installation that shares the first one's slot, because waiting for another slot could
+    /// deadlock.
     pub async fn start_beside(_first: &Self, options: Options) -> Self {
         Self::start_with(options, None, None, None).await
     }
 
-    /// Starts one that begins with another release.
-    pub async fn start_of(program: PathBuf, options: Options) -> Self {
-        let slot = Slot::take().await;
-        Self::start_with(options, Some(slot), None, Some(program)).await
+    /// Starts an installation with the binary of another release.
+    pub async fn start_with_binary(executable: PathBuf, options: Options) -> Self {
+        let slot = Slot::acquire().await;
+        Self::start_with(options, Some(slot), None, Some(executable)).await
     }
 
     async fn start_with(
         options: Options,
         slot: Option<Slot>,
         docker_host: Option<String>,
-        program: Option<PathBuf>,
+        executable: Option<PathBuf>,
     ) -> Self {
-        let dir =
-            tempfile::Builder::new().prefix("barque-chaos-").tempdir().expect("a directory can be made");
-        let ports = PortBlock::take(dir.path());
+        let dir = tempfile::Builder::new()
+            .prefix("barque-chaos-")
+            .tempdir()
+            .expect("a temporary directory should be created");
+        let ports = PortBlock::reserve(dir.path());
         if options.runtime == Runtime::Docker {
-            // Tells those who clear up to ask the Engine.
-            fs::create_dir(dir.path().join("docker")).expect("the directory is ours");
+            // This marker makes the cleanup code query the Docker daemon.
+            fs::create_dir(dir.path().join("docker")).expect("the socket should bind");
         }
         let switch = options.switched.then(|| Switch::start(dir.path()));
         let mut installation =
-            Self { options, dev: None, ports, switch, dir, program, docker_host, _slot: slot };
-        installation.lead_to_masters();
+            Self { options, dev: None, ports, switch, dir, executable, docker_host, _slot: slot };
+        installation.route_to_masters();
         if !options.secrets.is_empty() {
-            fs::create_dir(installation.data_dir()).expect("the directory is ours");
+            fs::create_dir(installation.data_dir()).expect("the socket should bind");
             let file = installation.data_dir().join("secrets.toml");
             let secrets = options.secrets.replace("@DIR", &installation.dir.path().display().to_string());
-            fs::write(file, secrets).expect("the directory is ours");
+            fs::write(file, secrets).expect("the socket should bind");
         }
-        if let Some((user, program)) = installation.other_user() {
-            fs::copy(binary::path(), program).expect("the directory is ours");
-            chown(installation.dir.path(), Some(user), Some(user)).expect("root may give directories away");
+        if let Some((user, executable)) = installation.other_user() {
+            fs::copy(binary::path(), executable).expect("the socket should bind");
+            chown(installation.dir.path(), Some(user), Some(user)).expect("chown should succeed as root");
         }
-        installation.start_again().await;
+        installation.restart().await;
         installation
     }
 
-    /// Lets the switch lead to the masters that `barque dev` will start.
-    fn lead_to_masters(&self) {
+    /// Configures the switch to forward to the masters that `barque dev` will start.
+    fn route_to_masters(&self) {
         let Some(switch) = &self.switch else { return };
         for number in 0..self.options.masters {
             for kind in 0..3 {
                 let port = self.ports.first() + kind * PORTS_PER_KIND + number;
-                switch.lead_to(&format!("master-{}", number + 1), port);
+                switch.forward(&format!("master-{}", number + 1), port);
             }
         }
     }
@@ -170,47 +174,51 @@ impl Installation {
     /// Starts `barque dev` on the same directory and ports, and waits until it is ready.
     ///
     /// # Panics
-    /// If it does not get ready.
-    pub async fn start_again(&mut self) {
-        assert!(self.dev.is_none(), "it runs");
-        // One that was killed has left its file behind.
+    ///
+    /// Panics if it does not become ready.
+    pub async fn restart(&mut self) {
+        assert!(self.dev.is_none(), "barque dev is already running");
+        // A killed `barque dev` leaves a stale file.
         let stale = fs::read(self.file_path()).ok();
-        let output = File::create(self.dir.path().join("dev.out")).expect("the directory is ours");
+        let output = File::create(self.dir.path().join("dev.out")).expect("the socket should bind");
         let mut command = self.dev_command();
-        command.stdin(Stdio::null()).stdout(output.try_clone().expect("a file can be shared")).stderr(output);
-        self.dev = Some(command.process_group(0).spawn().expect("the program can be run"));
-        wait::until("barque dev is ready", PATIENCE, async || {
-            let ended = self.dev.as_mut().and_then(|dev| dev.try_wait().ok().flatten());
-            assert!(ended.is_none(), "barque dev has ended ({ended:?}):\n{}", self.said());
+        command
+            .stdin(Stdio::null())
+            .stdout(output.try_clone().expect("the file handle should be cloned"))
+            .stderr(output);
+        self.dev = Some(command.process_group(0).spawn().expect("barque dev should start"));
+        wait::until("barque dev is ready", TIMEOUT, async || {
+            let exit_status = self.dev.as_mut().and_then(|dev| dev.try_wait().ok().flatten());
+            assert!(exit_status.is_none(), "barque dev exited ({exit_status:?}):\n{}", self.output());
             let file = fs::read(self.file_path()).ok();
-            if file.is_some() && file != stale { Ok(()) } else { Err(self.said()) }
+            if file.is_some() && file != stale { Ok(()) } else { Err(self.output()) }
         })
         .await;
     }
 
-    /// The command line of this installation's `barque dev`.
+    /// Returns the `barque dev` command for this installation.
     #[must_use]
     pub fn dev_command(&self) -> Command {
         self.dev_command_from(self.ports.first())
     }
 
-    /// The same on other ports.
+    /// Returns the `barque dev` command with a different first port.
     #[must_use]
     pub fn dev_command_from(&self, first_port: u16) -> Command {
         let Options { masters, agents, runtime, restarts, .. } = self.options;
         let mut command = match self.other_user() {
-            None => Command::new(self.program.as_deref().unwrap_or(binary::path())),
-            Some((user, program)) => {
-                let mut command = Command::new(program);
+            None => Command::new(self.executable.as_deref().unwrap_or(binary::path())),
+            Some((user, executable)) => {
+                let mut command = Command::new(executable);
                 command.uid(user).gid(user).env("HOME", self.dir.path());
                 command
             }
         };
         command.arg("dev").arg("--data-dir").arg(self.data_dir());
-        // Off by default, as with ECS; its agents hear it from here.
+        // Off by default, as in ECS. The agents inherit this variable.
         command.env("ECS_ENABLE_CONTAINER_METADATA", "true");
-        if self.options.elsewhere {
-            let [region, account] = ELSEWHERE;
+        if self.options.custom_scope {
+            let [region, account] = CUSTOM_SCOPE;
             command.args(["--runtime", "auto", "--region", region, "--account", account]);
         } else {
             command.args(["--runtime", runtime.name()]);
@@ -233,102 +241,106 @@ impl Installation {
             command.arg("--no-restart");
         }
         if self.options.switched {
-            command.args(["--listen", &switch::BEHIND.to_string()]);
+            command.args(["--listen", &switch::BACKEND_ADDRESS.to_string()]);
         }
         command
     }
 
-    /// As whom it runs, if not as the test does, and a program that this user can reach.
+    /// Returns the UID to run as, if it differs from the test's, and a binary path that this user can access.
     fn other_user(&self) -> Option<(u32, PathBuf)> {
-        (self.options.ordinary_user && geteuid().is_root()).then(|| (NOBODY, self.dir.path().join("barque")))
+        (self.options.unprivileged && geteuid().is_root()).then(|| (NOBODY, self.dir.path().join("barque")))
     }
 
-    /// What `barque dev` has said.
+    /// Returns the output of `barque dev`.
     #[must_use]
-    pub fn said(&self) -> String {
+    pub fn output(&self) -> String {
         fs::read_to_string(self.dir.path().join("dev.out")).unwrap_or_default()
     }
 
-    /// Where its data lies.
+    /// Returns the data directory.
     #[must_use]
     pub fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
     }
 
-    /// A directory for the test's own files.
+    /// Returns a directory for the test's own files.
     #[must_use]
     pub fn scratch_dir(&self) -> &Path {
         self.dir.path()
     }
 
-    /// Name of the test image in this installation.
+    /// Returns the name of this installation's test image.
     #[must_use]
     pub fn image(&self) -> String {
         crate::image::name(self.dir.path())
     }
 
-    /// Its ports.
+    /// Returns the reserved ports.
     #[must_use]
     pub fn ports(&self) -> &PortBlock {
         &self.ports
     }
 
-    /// The network between its processes.
+    /// Returns the switch between the installation's processes.
     ///
     /// # Panics
-    /// If it was not started with one that can fail.
+    ///
+    /// Panics if the installation was started without one.
     #[must_use]
     pub fn switch(&self) -> &Switch {
-        self.switch.as_ref().expect("it was started through a switch")
+        self.switch.as_ref().expect("the installation should have a switch")
     }
 
-    /// Where its masters listen.
+    /// Returns the address that the masters bind.
     #[must_use]
-    pub fn listens_at(&self) -> Ipv4Addr {
-        if self.switch.is_some() { switch::BEHIND } else { Ipv4Addr::LOCALHOST }
+    pub fn listen_address(&self) -> Ipv4Addr {
+        if self.switch.is_some() { switch::BACKEND_ADDRESS } else { Ipv4Addr::LOCALHOST }
     }
 
-    /// What runs its containers.
+    /// Returns the container runtime.
     #[must_use]
     pub fn runtime(&self) -> Runtime {
         self.options.runtime
     }
 
-    /// Where `dev.json` is.
+    /// Returns the path of `dev.json`.
     #[must_use]
     pub fn file_path(&self) -> PathBuf {
         self.data_dir().join("dev.json")
     }
 
-    /// `dev.json` as it is now.
+    /// Reads `dev.json`.
     ///
     /// # Panics
-    /// If there is none, or it is not as documented.
+    ///
+    /// Panics if the file is missing or malformed.
     #[must_use]
     pub fn file(&self) -> DevFile {
-        let text = fs::read(self.file_path()).expect("dev.json is there while barque dev runs");
-        serde_json::from_slice(&text).expect("dev.json is as documented")
+        let text = fs::read(self.file_path()).expect("dev.json should exist while barque dev is running");
+        serde_json::from_slice(&text).expect("dev.json should match its documented format")
     }
 
-    /// A master of this name.
+    /// Returns the master with the given name.
     ///
     /// # Panics
-    /// If there is none.
+    ///
+    /// Panics if there is none.
     #[must_use]
     pub fn master(&self, name: &str) -> MasterEntry {
-        self.file().masters.into_iter().find(|master| master.name == name).expect("there is such a master")
+        self.file().masters.into_iter().find(|master| master.name == name).expect("the master should exist")
     }
 
-    /// An agent of this name.
+    /// Returns the agent with the given name.
     ///
     /// # Panics
-    /// If there is none.
+    ///
+    /// Panics if there is none.
     #[must_use]
     pub fn agent(&self, name: &str) -> AgentEntry {
-        self.file().agents.into_iter().find(|agent| agent.name == name).expect("there is such an agent")
+        self.file().agents.into_iter().find(|agent| agent.name == name).expect("the agent should exist")
     }
 
-    /// The first process of each task's container; nothing for simulated ones.
+    /// Returns the main process of each task's container. Empty for the simulated runtime.
     #[must_use]
     pub fn containers(&self) -> BTreeMap<String, Process> {
         match self.options.runtime {
@@ -338,16 +350,17 @@ impl Installation {
         }
     }
 
-    /// Sends a signal to `barque dev` itself and waits until it has ended.
+    /// Sends a signal to `barque dev` and waits for it to exit.
     ///
     /// # Panics
-    /// If it does not run, or does not end.
+    ///
+    /// Panics if it is not running or does not exit.
     pub async fn stop(&mut self, signal: Signal) -> ExitStatus {
-        let mut dev = self.dev.take().expect("it runs");
-        let pid = i32::try_from(dev.id()).expect("process ids are small");
-        Process::of(pid).expect("it runs").signal(signal);
-        wait::until("barque dev ends", PATIENCE, async || {
-            dev.try_wait().ok().flatten().ok_or_else(|| "it runs".to_owned())
+        let mut dev = self.dev.take().expect("barque dev should be running");
+        let pid = i32::try_from(dev.id()).expect("a PID should fit in i32");
+        Process::find(pid).expect("barque dev should be running").signal(signal);
+        wait::until("barque dev exits", TIMEOUT, async || {
+            dev.try_wait().ok().flatten().ok_or_else(|| "still running".to_owned())
         })
         .await
     }
@@ -362,12 +375,13 @@ impl Installation {
             let lines: Vec<&str> = text.lines().collect();
             let tail = &lines[lines.len().saturating_sub(TAIL_LINES)..];
             let name = log.file_name().unwrap_or_default().to_string_lossy();
-            eprintln!("--- the end of {name}\n{}", tail.join("\n"));
+            eprintln!("--- tail of {name}\n{}", tail.join("\n"));
         }
     }
 }
 
-/// The kernel leaves directories of overlays that nobody but root may look into, and so nobody else removes.
+/// Makes overlayfs work directories readable. The kernel leaves them accessible only to root, which prevents
+/// their removal.
 fn make_readable(dir: &Path) {
     if fs::read_dir(dir).is_err() {
         let _ = fs::set_permissions(dir, fs::Permissions::from_mode(0o700));
@@ -385,15 +399,16 @@ impl Drop for Installation {
             self.show_logs();
         }
         if let Some(mut dev) = self.dev.take() {
-            // Killed first, so that it starts nothing again; what it ran ends with its input or is killed below.
+            // Killed first so that it restarts nothing. Its children exit when their input closes, or are
+            // killed below.
             let _ = dev.kill();
             let _ = dev.wait();
         }
-        processes::clear_up(self.dir.path());
+        processes::clean_up(self.dir.path());
         make_readable(self.dir.path());
         if std::env::var_os("BARQUE_TEST_KEEP").is_some() {
             self.dir.disable_cleanup(true);
-            crate::report::say(&format!("kept: {}", self.dir.path().display()));
+            crate::report::print(&format!("kept: {}", self.dir.path().display()));
         }
     }
 }

@@ -1,32 +1,42 @@
-//! Barque as a whole, on real processes and real containers: what the tests in `tests/` are made of.
+//! Harness for the end-to-end tests in `tests/`, which run Barque as real processes with real containers.
 //!
-//! An [`Installation`] is a `barque dev` in a directory of its own, on ports of its own. Tests talk to it as users do
-//! ([`api`], [`wire`], [`frames`], [`command_line`], the AWS CLI), break it as the world does ([`processes`]), and wait for what
-//! must come true ([`wait`]).
+//! An [`Installation`] is a `barque dev` with its own directory and ports. Tests call it as users do
+//! ([`api`], [`wire`], [`frames`], [`command_line`], the AWS CLI), inject faults ([`processes`]) and wait for
+//! conditions ([`wait`]).
 //!
 //! **Invariants**
-//! - Only public interfaces: the command line, gRPC, the AWS wire, `dev.json`, the process table.
-//! - Nothing sleeps but [`wait::until`], which looks at a condition again.
-//! - Whatever a test starts ends with it, also when it fails; the next run clears up after a test that was killed.
-//! - At most two installations run on a machine at once, in however many test processes.
-//! - What a machine lacks is said (`skipped: reason`), and is a failure where `BARQUE_REQUIRE` names it.
+//! - Tests use only public interfaces: the command line, gRPC, the AWS protocol, `dev.json` and the process
+//!   table.
+//! - Nothing sleeps except [`wait::until`], which polls a condition.
+//! - Everything that a test starts is stopped with it, even if it fails. The next run cleans up after a
+//!   killed test.
+//! - At most two installations run on a host at once, across all test processes.
+//! - A missing prerequisite is reported (`skipped: reason`), and is a failure if `BARQUE_REQUIRE` names it.
 //!
-//! **Not here**: tests of one crate (they are in it), and simulated faults.
+//! **Not here**: tests of a single crate (they live in that crate), and simulated faults.
 //!
-//! Map: [`installation`], [`options`] start and stop; [`binary`] finds the program; [`ports`], [`slots`] keep tests apart;
-//! [`engine`] is a Docker Engine that may die; [`fault`] is a machine that fails under its master; [`switch`] is a network that fails between all; [`history`] is what clients were answered meanwhile, and whether that can be; [`scenarios`] runs all that the README promises; [`conformance`] tries cases of `/chaos-tests/conformance`; [`image`] makes the test image; [`need`] says what is missing; [`report`] prints figures; [`runbook`] does what `/deploy/README.md` says; [`terminal`] has somebody before it.
+//! **Modules**
+//! - [`installation`] and [`options`] start and stop Barque; [`binary`] locates the executable.
+//! - [`ports`] and [`slots`] isolate tests from each other.
+//! - [`engine`] runs a Docker daemon that tests can kill; [`fault`] injects host faults under a master;
+//!   [`switch`] injects network faults.
+//! - [`history`] records client operations during faults and checks their consistency.
+//! - [`scenarios`] runs the scenarios for the README's claims; [`conformance`] runs the cases in
+//!   `/chaos-tests/conformance`; [`runbook`] runs the procedures in `/deploy/README.md`.
+//! - [`image`] builds the test image; [`need`] checks prerequisites; [`report`] prints measurements;
+//!   [`terminal`] drives a pseudo-terminal.
 
 pub mod agent;
 pub mod api;
 pub mod binary;
 pub mod command_line;
+pub mod command_timeout;
 pub mod conformance;
 pub mod engine;
 pub mod fault;
 pub mod frames;
 pub mod history;
 pub mod image;
-pub mod in_time;
 pub mod installation;
 pub mod master;
 pub mod need;
@@ -45,4 +55,4 @@ pub mod wire;
 pub mod workload;
 
 pub use installation::Installation;
-pub use options::{ELSEWHERE, Options, Runtime};
+pub use options::{CUSTOM_SCOPE, Options, Runtime};

@@ -1,8 +1,8 @@
-//! A master of its own: `barque server --config FILE`, started by the test.
+//! A master that a test starts directly with `barque server --config FILE`.
 
 use crate::installation::{DevFile, MasterEntry};
 use crate::processes::{self, Process};
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 use crate::{Installation, binary, command_line};
 use nix::sys::signal::Signal;
 use std::ffi::OsString;
@@ -11,18 +11,18 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-/// A master that the test runs beside those of an installation.
+/// A master process owned by the test. It is killed on drop.
 #[derive(Debug)]
 pub struct Master {
-    /// Its name.
+    /// Master name.
     pub name: String,
-    /// Its zone.
+    /// Availability zone.
     pub zone: String,
-    /// Its Raft address.
+    /// Raft address.
     pub raft: String,
-    /// Its gRPC address.
+    /// gRPC address.
     pub grpc: String,
-    /// Its AWS address.
+    /// AWS address.
     pub aws: String,
     config: PathBuf,
     log: PathBuf,
@@ -31,71 +31,78 @@ pub struct Master {
 }
 
 impl Master {
-    /// Starts a master that waits to be added to the installation. `number` (0 to 5) tells it from others.
+    /// Starts a master that waits to be added to the installation. `number` (0 to 5) selects its ports.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
     pub fn start(installation: &Installation, cluster_id: &str, name: &str, number: u16) -> Self {
-        let more = format!("{}cluster_id = \"{cluster_id}\"\n", key_of(installation));
-        Self::begin(installation, (name, "us-east-1d"), number, |_| more)
+        let extra = format!("{}cluster_id = \"{cluster_id}\"\n", access_key_toml(installation));
+        Self::start_with(installation, (name, "us-east-1d"), number, |_| extra)
     }
 
-    /// Starts a master that joins the installation by itself, and as a leader replaces masters that are silent for two seconds.
+    /// Starts a master that joins the installation automatically. As leader, it replaces masters that are
+    /// unreachable for two seconds.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
     pub fn join(installation: &Installation, name: &str, zone: &str, number: u16) -> Self {
         let masters = installation.file().grpc;
         let masters: Vec<&str> = masters.iter().map(|url| url.trim_start_matches("http://")).collect();
-        let more = format!("{}join = {masters:?}\nreplace_masters_after_s = 2\n", key_of(installation));
-        Self::begin(installation, (name, zone), number, |_| more)
+        let extra =
+            format!("{}join = {masters:?}\nreplace_masters_after_s = 2\n", access_key_toml(installation));
+        Self::start_with(installation, (name, zone), number, |_| extra)
     }
 
-    /// Starts a master that joins an installation with TLS, of whose authority it has nothing but a token.
+    /// Starts a master that joins a TLS installation with only a join token.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
     pub fn join_with_token(installation: &Installation, name: &str, zone: &str, number: u16) -> Self {
         let masters = installation.file().grpc;
         let masters: Vec<&str> = masters.iter().map(|url| url.trim_start_matches("https://")).collect();
         let authority = installation.data_dir().join("authority.pem");
-        let authority = authority.to_str().expect("its name is ours");
+        let authority = authority.to_str().expect("the path should be UTF-8");
         let token =
             command_line::text(installation, &["authority", "token", "--master", "--authority", authority]);
-        let own = installation.scratch_dir().join(name).join("authority.pem");
-        let more = format!(
-            "{}join = {masters:?}\nauthority = {own:?}\njoin_token = {:?}\n",
-            key_of(installation),
+        let ca_path = installation.scratch_dir().join(name).join("authority.pem");
+        let extra = format!(
+            "{}join = {masters:?}\nauthority = {ca_path:?}\njoin_token = {:?}\n",
+            access_key_toml(installation),
             token.trim()
         );
-        Self::begin(installation, (name, zone), number, |_| more)
+        Self::start_with(installation, (name, zone), number, |_| extra)
     }
 
-    /// Starts a master that founds an installation of its own under the authority of this one, and knows of no access key.
+    /// Starts a master that bootstraps a separate installation with the same CA and no configured access key.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
-    pub fn found(installation: &Installation, name: &str, number: u16) -> Self {
+    pub fn bootstrap(installation: &Installation, name: &str, number: u16) -> Self {
         let authority = installation.data_dir().join("authority.pem");
-        Self::begin(installation, (name, "us-east-1a"), number, |itself| {
-            format!("authority = {authority:?}\n\n[[masters]]\n{itself}")
+        Self::start_with(installation, (name, "us-east-1a"), number, |member_toml| {
+            format!("authority = {authority:?}\n\n[[masters]]\n{member_toml}")
         })
     }
 
-    /// Starts a master whose file says `more` than where it is, which `more` is told.
-    fn begin(
+    /// Starts a master. `extra` receives the TOML lines with its name and addresses, and returns additional
+    /// configuration.
+    fn start_with(
         installation: &Installation,
         (name, zone): (&str, &str),
         number: u16,
-        more: impl FnOnce(&str) -> String,
+        extra: impl FnOnce(&str) -> String,
     ) -> Self {
         let address = |kind: u16| format!("127.0.0.1:{}", installation.ports().extra(3 * number + kind));
         let dir = installation.scratch_dir().join(name);
-        fs::create_dir_all(&dir).expect("the directory is ours");
+        fs::create_dir_all(&dir).expect("the socket should bind");
         let mut master = Self {
             name: name.into(),
             zone: zone.into(),
@@ -107,47 +114,50 @@ impl Master {
             environment: Vec::new(),
             process: None,
         };
-        let itself = format!(
+        let member_toml = format!(
             "name = \"{name}\"\nzone = \"{zone}\"\nraft_addr = \"{}\"\ncontrol_addr = \"{}\"\naws_addr = \"{}\"\n",
             master.raft, master.grpc, master.aws
         );
-        let mut config = format!("{itself}data_dir = {:?}\n", dir.join("data"));
-        if installation.listens_at() != Ipv4Addr::LOCALHOST {
-            config += &format!("listen = \"{}\"\n", installation.listens_at());
+        let mut config = format!("{member_toml}data_dir = {:?}\n", dir.join("data"));
+        if installation.listen_address() != Ipv4Addr::LOCALHOST {
+            config += &format!("listen = \"{}\"\n", installation.listen_address());
             for address in [&master.raft, &master.grpc, &master.aws] {
-                installation.switch().lead_to(name, processes::port_of(address));
+                installation.switch().forward(name, processes::port_of(address));
             }
         }
-        fs::write(&master.config, config + &more(&itself)).expect("the directory is ours");
+        fs::write(&master.config, config + &extra(&member_toml)).expect("the socket should bind");
         master.run();
         master
     }
 
-    /// Ends it for good, with `kill -9`.
+    /// Kills the master with `SIGKILL`.
     ///
     /// # Panics
-    /// If it does not run.
+    ///
+    /// Panics if it is not running.
     pub fn kill(&mut self) {
-        let mut process = self.process.take().expect("it runs");
+        let mut process = self.process.take().expect("the master should be running");
         processes::kill_now(process.id());
-        process.wait().expect("it was killed");
+        process.wait().expect("the master should be reaped");
     }
 
-    /// Starts a master of the installation, which has died, on its own data and configuration.
+    /// Restarts an exited master of the installation with its existing data and configuration.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
-    pub fn again(installation: &Installation, name: &str) -> Self {
-        Self::again_under(installation, name, Vec::new())
+    pub fn restart(installation: &Installation, name: &str) -> Self {
+        Self::restart_with_env(installation, name, Vec::new())
     }
 
-    /// The same with more in its environment.
+    /// Like [`Self::restart`], with additional environment variables.
     ///
     /// # Panics
-    /// If it cannot be started.
+    ///
+    /// Panics if it cannot be started.
     #[must_use]
-    pub fn again_under(
+    pub fn restart_with_env(
         installation: &Installation,
         name: &str,
         environment: Vec<(&'static str, OsString)>,
@@ -155,75 +165,76 @@ impl Master {
         let MasterEntry { zone, raft, grpc, aws, .. } = installation.master(name);
         let config = Self::config_of(installation, name);
         let log = installation.scratch_dir().join(format!("{name}-again.log"));
-        // Who was killed has them for a moment.
+        // A killed master holds its ports briefly.
         let is_free = |address: &String| {
-            TcpListener::bind((installation.listens_at(), processes::port_of(address))).is_ok()
+            TcpListener::bind((installation.listen_address(), processes::port_of(address))).is_ok()
         };
-        let are_free = wait::blocking(PATIENCE, || [&raft, &grpc, &aws].into_iter().all(is_free));
-        assert!(are_free, "somebody else listens where {name} is to");
+        let are_free = wait::blocking(TIMEOUT, || [&raft, &grpc, &aws].into_iter().all(is_free));
+        assert!(are_free, "the ports of {name} are still in use");
         let mut master =
             Self { name: name.into(), zone, raft, grpc, aws, config, log, environment, process: None };
         master.run();
         master
     }
 
-    /// The configuration of a master of the installation.
+    /// Returns the configuration path of one of the installation's masters.
     #[must_use]
     pub fn config_of(installation: &Installation, name: &str) -> PathBuf {
         installation.data_dir().join("masters").join(format!("{name}.toml"))
     }
 
     fn run(&mut self) {
-        let log = File::options().create(true).append(true).open(&self.log).expect("the directory is ours");
+        let log = File::options().create(true).append(true).open(&self.log).expect("the socket should bind");
         let mut command = Command::new(binary::path());
         command.arg("server").arg("--config").arg(&self.config).stdin(Stdio::null());
         command.envs(self.environment.iter().cloned());
-        command.stdout(log.try_clone().expect("a file can be shared")).stderr(log);
-        self.process = Some(command.spawn().expect("the program can be run"));
+        command.stdout(log.try_clone().expect("the file handle should be cloned")).stderr(log);
+        self.process = Some(command.spawn().expect("the master should start"));
     }
 
-    /// `kill -9`, and a start on the same data.
+    /// Kills the master with `SIGKILL` and restarts it on the same data.
     ///
     /// # Panics
-    /// If it does not run.
+    ///
+    /// Panics if it is not running.
     pub fn kill_and_restart(&mut self) {
-        let mut process = self.process.take().expect("it runs");
+        let mut process = self.process.take().expect("the master should be running");
         processes::kill_now(process.id());
-        process.wait().expect("it was killed");
+        process.wait().expect("the master should be reaped");
         self.run();
     }
 
-    /// The words that the command line wants to know of it.
+    /// Returns the CLI arguments that specify this master's name, zone and addresses.
     #[must_use]
     pub fn arguments(&self) -> Vec<&str> {
         let Self { name, zone, raft, grpc, aws, .. } = self;
         vec![name, "--zone", zone, "--raft-addr", raft, "--control-addr", grpc, "--aws-addr", aws]
     }
 
-    /// Whether its process runs.
+    /// Returns whether the process is running.
     #[must_use]
-    pub fn lives(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         let pid = self.process.as_ref().and_then(|process| i32::try_from(process.id()).ok());
-        pid.and_then(Process::of).is_some()
+        pid.and_then(Process::find).is_some()
     }
 
-    /// All that it has said.
+    /// Returns the master's complete log.
     #[must_use]
-    pub fn said(&self) -> String {
+    pub fn full_log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// The end of that.
+    /// Returns the tail of the master's log.
     #[must_use]
-    pub fn log(&self) -> String {
-        let text = self.said();
+    pub fn log_tail(&self) -> String {
+        let text = self.full_log();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(20)..].join("\n")
     }
 }
 
-/// The lines that tell a master the key of the installation.
-fn key_of(installation: &Installation) -> String {
+/// Returns the TOML lines with the installation's access key.
+fn access_key_toml(installation: &Installation) -> String {
     let DevFile { access_key_id, secret_access_key, .. } = installation.file();
     format!("access_key_id = \"{access_key_id}\"\nsecret_access_key = \"{secret_access_key}\"\n")
 }
@@ -231,10 +242,10 @@ fn key_of(installation: &Installation) -> String {
 impl Drop for Master {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("--- the end of the log of {}\n{}", self.name, self.log());
+            eprintln!("--- tail of the log of {}\n{}", self.name, self.log_tail());
         }
         if let Some(mut process) = self.process.take() {
-            if let Some(process) = i32::try_from(process.id()).ok().and_then(Process::of) {
+            if let Some(process) = i32::try_from(process.id()).ok().and_then(Process::find) {
                 process.signal(Signal::SIGKILL);
             }
             let _ = process.wait();

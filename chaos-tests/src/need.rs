@@ -1,12 +1,12 @@
-//! What a test needs of the machine. Absence is said aloud and skips the test, unless `BARQUE_REQUIRE` (a comma list of
-//! `root`, `userns`, `docker`, `python`, `programs`) names it: then it is a failure.
+//! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
+//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python` and `programs`.
 
 use crate::options::{NOBODY, Runtime};
 use crate::report;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-/// What the `oci` runtime needs: root, or user namespaces for users without rights.
+/// Checks the `oci` runtime's prerequisite: root, or unprivileged user namespaces.
 #[must_use]
 pub fn oci() -> bool {
     if nix::unistd::geteuid().is_root() {
@@ -14,20 +14,20 @@ pub fn oci() -> bool {
     }
     let is_required =
         std::env::var("BARQUE_REQUIRE").is_ok_and(|names| names.split(',').any(|name| name == "root"));
-    assert!(!is_required, "BARQUE_REQUIRE names root, but this user is not");
+    assert!(!is_required, "BARQUE_REQUIRE names root, but this user is not root");
     user_namespaces()
 }
 
-/// Root.
+/// Checks that the test runs as root.
 #[must_use]
 pub fn root() -> bool {
     require("root", "this user is not root", || nix::unistd::geteuid().is_root())
 }
 
-/// User namespaces for users without rights: the `oci` runtime makes containers of them where it is not root.
+/// Checks for unprivileged user namespaces, which the `oci` runtime uses when it is not root.
 #[must_use]
 pub fn user_namespaces() -> bool {
-    require("userns", "users without rights may not make user namespaces", || {
+    require("userns", "unprivileged user namespaces are unavailable", || {
         let mut command = Command::new("unshare");
         if nix::unistd::geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY);
@@ -37,27 +37,28 @@ pub fn user_namespaces() -> bool {
     })
 }
 
-/// A Docker Engine that answers.
+/// Checks for a running Docker daemon.
 #[must_use]
 pub fn docker() -> bool {
-    require("docker", "no Docker Engine answers", || {
+    require("docker", "no Docker daemon is reachable", || {
         let mut command = Command::new("docker");
         command.args(["version", "--format", "{{.Server.Version}}"]);
         command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
     })
 }
 
-/// A Python with boto3, the AWS CLI and gRPC: that of `BARQUE_TEST_PYTHON`, or `python3`.
+/// Checks that `BARQUE_TEST_PYTHON`, or `python3`, has boto3, the AWS CLI and gRPC.
 #[must_use]
 pub fn python() -> bool {
-    let absence = "no Python with boto3, awscli and grpcio-tools (BARQUE_TEST_PYTHON names one)";
-    require("python", absence, || imports("boto3, awscli, grpc_tools"))
+    let missing_reason = "no Python with boto3, awscli and grpcio-tools (set BARQUE_TEST_PYTHON)";
+    require("python", missing_reason, || imports("boto3, awscli, grpc_tools"))
 }
 
-/// What plays CloudWatch Logs: moto's server, in that Python.
+/// Checks for the moto server, which emulates CloudWatch Logs.
 #[must_use]
 pub fn cloud_watch() -> bool {
-    python() && require("python", "no moto with its server in that Python", || imports("moto.server"))
+    python()
+        && require("python", "moto.server is not installed in the test Python", || imports("moto.server"))
 }
 
 fn imports(modules: &str) -> bool {
@@ -66,37 +67,39 @@ fn imports(modules: &str) -> bool {
     command.status().is_ok_and(|status| status.success())
 }
 
-/// Programs that scripts of users take for granted.
+/// Checks that the given programs are installed.
 #[must_use]
 pub fn programs(names: &[&str]) -> bool {
-    let is_there = |name: &&str| {
+    let is_installed = |name: &&str| {
         let mut command = Command::new(name);
         command.arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
     };
-    require("programs", &format!("{} are not all there", names.join(", ")), || names.iter().all(is_there))
+    require("programs", &format!("at least one of {} is not installed", names.join(", ")), || {
+        names.iter().all(is_installed)
+    })
 }
 
-/// Real containers where possible, simulated ones elsewhere.
+/// Returns the `oci` runtime if it is available, otherwise the simulated one.
 #[must_use]
 pub fn best_runtime() -> Runtime {
     if oci() {
         Runtime::Oci
     } else {
-        report::say("containers are simulated in this test");
+        report::print("containers are simulated in this test");
         Runtime::Sim
     }
 }
 
-fn require(name: &str, absence: &str, there: impl FnOnce() -> bool) -> bool {
-    if there() {
+fn require(name: &str, missing_reason: &str, is_available: impl FnOnce() -> bool) -> bool {
+    if is_available() {
         return true;
     }
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
     assert!(
-        !required.split(',').any(|word| word.trim() == name),
-        "BARQUE_REQUIRE names {name}, but {absence}"
+        !required.split(',').any(|entry| entry.trim() == name),
+        "BARQUE_REQUIRE names {name}, but {missing_reason}"
     );
     let test = std::thread::current().name().unwrap_or_default().to_owned();
-    report::say(&format!("skipped: {absence} ({test})"));
+    report::print(&format!("skipped: {missing_reason} ({test})"));
     false
 }

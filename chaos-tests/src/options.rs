@@ -1,24 +1,24 @@
-//! How an installation is set up.
+//! Options of a test installation.
 
-/// A user without rights, on every Linux.
+/// UID of the unprivileged user `nobody`.
 pub const NOBODY: u32 = 65_534;
 
-/// Where an installation is that is [elsewhere](Options::elsewhere): its region and its account.
-pub const ELSEWHERE: [&str; 2] = ["eu-west-1", "123456789012"];
+/// Non-default region and account, for installations that use a custom scope.
+pub const CUSTOM_SCOPE: [&str; 2] = ["eu-west-1", "123456789012"];
 
-/// What runs containers.
+/// Container runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Runtime {
-    /// Barque's own.
+    /// Barque's built-in runtime.
     Oci,
-    /// A Docker Engine.
+    /// Docker Engine.
     Docker,
-    /// Simulated.
+    /// The simulated runtime.
     Sim,
 }
 
 impl Runtime {
-    /// As on the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -28,7 +28,7 @@ impl Runtime {
         }
     }
 
-    /// Whether its containers are processes.
+    /// Returns whether containers are real processes.
     #[must_use]
     pub fn is_real(self) -> bool {
         self != Self::Sim
@@ -38,32 +38,32 @@ impl Runtime {
 /// Options of `barque dev`.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// How many masters.
+    /// Number of masters.
     pub masters: u16,
-    /// How many agents.
+    /// Number of agents.
     pub agents: u16,
-    /// What runs containers.
+    /// Container runtime.
     pub runtime: Runtime,
-    /// Whether processes that die are started again.
+    /// Whether exited processes are restarted.
     pub restarts: bool,
-    /// Run by a user without rights, even if the test is root.
-    pub ordinary_user: bool,
+    /// Whether to run as an unprivileged user even if the test is root.
+    pub unprivileged: bool,
     /// Whether connections are encrypted.
     pub tls: bool,
     /// Whether every connection to a master goes through a [`Switch`](crate::switch::Switch).
     pub switched: bool,
     /// Whether the demo is deployed.
     pub demo: bool,
-    /// In a region and an account of its own, and `barque dev` chooses what runs containers.
-    pub elsewhere: bool,
-    /// Contents of `secrets.toml`, for tasks that name secrets; empty for none. `@DIR` stands for the test's own directory.
+    /// Whether to use a non-default region and account, and let `barque dev` select the runtime.
+    pub custom_scope: bool,
+    /// Contents of `secrets.toml`, or empty for none. `@DIR` expands to the test's scratch directory.
     pub secrets: &'static str,
-    /// Whether tasks may mount the machine's Python, which may be installed in a home directory.
+    /// Whether tasks may mount the host's Python, which may be installed in a home directory.
     pub mounts_python: bool,
 }
 
 impl Options {
-    /// Three masters and three agents, in three zones.
+    /// Returns options for three masters and three agents in three zones.
     #[must_use]
     pub fn new(runtime: Runtime) -> Self {
         Self {
@@ -71,47 +71,47 @@ impl Options {
             agents: 3,
             runtime,
             restarts: true,
-            ordinary_user: false,
+            unprivileged: false,
             tls: false,
             switched: false,
             demo: false,
-            elsewhere: false,
+            custom_scope: false,
             secrets: "",
             mounts_python: false,
         }
     }
 
-    /// Masters alone.
+    /// Returns options for three masters and no agents.
     #[must_use]
     pub fn without_agents() -> Self {
         Self { agents: 0, ..Self::new(Runtime::Sim) }
     }
 
-    /// Run by a user without rights.
+    /// Runs the installation as an unprivileged user.
     #[must_use]
-    pub fn by_an_ordinary_user(self) -> Self {
-        Self { ordinary_user: true, ..self }
+    pub fn as_unprivileged_user(self) -> Self {
+        Self { unprivileged: true, ..self }
     }
 
-    /// In [another region and account](ELSEWHERE), on the runtime that `barque dev` finds best.
+    /// Uses [a non-default region and account](CUSTOM_SCOPE) and the runtime that `barque dev` selects.
     #[must_use]
-    pub fn elsewhere(self) -> Self {
-        Self { elsewhere: true, ..self }
+    pub fn custom_scope(self) -> Self {
+        Self { custom_scope: true, ..self }
     }
 
-    /// Every connection encrypted, everybody asked who he is.
+    /// Encrypts and authenticates all connections.
     #[must_use]
     pub fn with_tls(self) -> Self {
         Self { tls: true, ..self }
     }
 
-    /// On a network that can fail.
+    /// Routes connections through a switch that can inject network faults.
     #[must_use]
-    pub fn through_a_switch(self) -> Self {
+    pub fn with_switch(self) -> Self {
         Self { switched: true, ..self }
     }
 
-    /// What dies stays dead.
+    /// Disables restarting of exited processes.
     #[must_use]
     pub fn no_restart(self) -> Self {
         Self { restarts: false, ..self }

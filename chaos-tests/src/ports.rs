@@ -1,4 +1,4 @@
-//! Ports that no two installations share.
+//! Allocates disjoint port ranges to installations.
 
 use crate::{processes, slots};
 use nix::fcntl::{Flock, FlockArg};
@@ -7,13 +7,13 @@ use std::io::{Read, Seek, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-/// Ports of one block: what `barque dev` takes after `--ports-from`, and some for masters that tests add.
-const BLOCK: u16 = 100;
-/// Below what Linux gives to clients and what containers get.
+/// Ports per block: those that `barque dev` uses from `--ports-from`, plus some for masters that tests add.
+const BLOCK_SIZE: u16 = 100;
+/// The range lies below Linux's ephemeral ports and the dynamic ports of containers.
 const FIRST: u16 = 20_000;
 const LAST: u16 = 32_000;
 
-/// A block of ports, held until it is dropped or this process ends.
+/// A block of ports, reserved until it is dropped or this process exits.
 #[derive(Debug)]
 pub struct PortBlock {
     lock: Flock<File>,
@@ -21,48 +21,49 @@ pub struct PortBlock {
 }
 
 impl PortBlock {
-    /// Takes a block for an installation in `data_dir`. A block whose last holder was killed still names a directory: what
-    /// was left there is cleared up first.
+    /// Reserves a block for the installation in `data_dir`. If the block's previous owner was killed, its
+    /// processes and directory are cleaned up first.
     ///
     /// # Panics
-    /// If every block is taken.
+    ///
+    /// Panics if no block is free.
     #[must_use]
-    pub fn take(data_dir: &Path) -> Self {
-        let blocks = (LAST - FIRST) / BLOCK;
-        let begin = rand::random_range(0..blocks);
+    pub fn reserve(data_dir: &Path) -> Self {
+        let blocks = (LAST - FIRST) / BLOCK_SIZE;
+        let offset = rand::random_range(0..blocks);
         (0..blocks)
-            .map(|number| FIRST + (begin + number) % blocks * BLOCK)
-            .find_map(|first| Self::try_take(first, data_dir))
-            .expect("there are more ports than tests")
+            .map(|number| FIRST + (offset + number) % blocks * BLOCK_SIZE)
+            .find_map(|first| Self::try_reserve(first, data_dir))
+            .expect("a port block should be free")
     }
 
-    fn try_take(first: u16, data_dir: &Path) -> Option<Self> {
+    fn try_reserve(first: u16, data_dir: &Path) -> Option<Self> {
         let path = slots::lock_dir().join(format!("ports-{first}"));
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path).ok()?;
         let mut lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).ok()?;
-        let mut left = String::new();
-        lock.read_to_string(&mut left).ok()?;
-        if !left.is_empty() {
-            processes::clear_up(&PathBuf::from(&left));
-            let _ = fs::remove_dir_all(&left);
+        let mut stale_dir = String::new();
+        lock.read_to_string(&mut stale_dir).ok()?;
+        if !stale_dir.is_empty() {
+            processes::clean_up(&PathBuf::from(&stale_dir));
+            let _ = fs::remove_dir_all(&stale_dir);
         }
         lock.set_len(0).ok()?;
         lock.rewind().ok()?;
         lock.write_all(data_dir.as_os_str().as_encoded_bytes()).ok()?;
-        let free = (first..first + BLOCK).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+        let free = (first..first + BLOCK_SIZE).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
         free.then_some(Self { lock, first })
     }
 
-    /// The first port.
+    /// Returns the first port.
     #[must_use]
     pub fn first(&self) -> u16 {
         self.first
     }
 
-    /// A port for something that the test itself starts; `number` is below 20.
+    /// Returns a port for a process that the test starts. `number` must be below 20.
     #[must_use]
     pub fn extra(&self, number: u16) -> u16 {
-        self.first + BLOCK - 20 + number
+        self.first + BLOCK_SIZE - 20 + number
     }
 }
 

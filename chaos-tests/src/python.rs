@@ -1,33 +1,36 @@
-//! AWS clients as users have them: boto3 and the AWS CLI, told nothing but another endpoint and a key.
+//! Runs boto3 and the AWS CLI unmodified, configured only with an endpoint and an access key.
 
-use crate::in_time::{InTime, Limit};
+use crate::command_timeout::{CommandTimeout, Watchdog};
 use crate::installation::DevFile;
-use crate::wait::PATIENCE;
+use crate::wait::TIMEOUT;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 
-/// Python: that of `BARQUE_TEST_PYTHON`, or `python3`.
+/// Returns `BARQUE_TEST_PYTHON`, or `python3`.
 #[must_use]
 pub fn program() -> String {
     std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned())
 }
 
-/// What a container needs of the machine to run that Python: its program, and directories with where they belong.
+/// Returns the Python executable and the (host, container) directory pairs that a container must mount to run
+/// it.
 ///
 /// # Panics
-/// If Python cannot be run.
+///
+/// Panics if Python cannot be started.
 #[must_use]
 pub fn for_containers() -> (String, Vec<(String, String)>) {
     let script = "import sys; print(sys.executable, sys.prefix, sys.base_prefix, sep='\\n')";
-    let output = Command::new(program()).args(["-c", script]).output_in_time().expect("Python can be run");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    let mut lines = said.lines().map(str::to_owned);
-    let own = |path: String| (path.clone(), path);
-    let of_system = ["/usr/lib", "/usr/lib64"].map(|path| (path.to_owned(), path.replacen("/usr", "", 1)));
-    let program = lines.next().expect("it says where it is");
-    let mut directories: Vec<_> = lines.filter(|path| !path.starts_with("/usr")).map(own).collect();
-    directories.extend(of_system.into_iter().chain([own("/usr".to_owned())]));
+    let output =
+        Command::new(program()).args(["-c", script]).output_with_timeout().expect("Python should start");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let mut lines = stdout.lines().map(str::to_owned);
+    let same_path = |path: String| (path.clone(), path);
+    let system_dirs = ["/usr/lib", "/usr/lib64"].map(|path| (path.to_owned(), path.replacen("/usr", "", 1)));
+    let program = lines.next().expect("Python should print its executable path");
+    let mut directories: Vec<_> = lines.filter(|path| !path.starts_with("/usr")).map(same_path).collect();
+    directories.extend(system_dirs.into_iter().chain([same_path("/usr".to_owned())]));
     directories.retain(|(path, _)| std::path::Path::new(path).exists());
     directories.dedup();
     (program, directories)
@@ -50,45 +53,50 @@ fn command(file: &DevFile, endpoint: &str) -> Command {
     command
 }
 
-/// Runs a script of `chaos-tests/python` with arguments; what it says is shown.
+/// Runs a script from `chaos-tests/python` and prints its output.
 ///
 /// # Panics
-/// If it fails.
+///
+/// Panics if the script fails.
 pub fn script(file: &DevFile, name: &str, arguments: &[&str]) {
     let path = format!("{}/python/{name}", env!("CARGO_MANIFEST_DIR"));
-    let output =
-        command(file, &file.aws).arg(path).args(arguments).output_in_time().expect("Python can be run");
-    let said = String::from_utf8_lossy(&output.stdout);
-    for line in said.lines() {
-        crate::report::say(line);
+    let output = command(file, &file.aws)
+        .arg(path)
+        .args(arguments)
+        .output_with_timeout()
+        .expect("Python should start");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    for line in stdout.lines() {
+        crate::report::print(line);
     }
     assert!(output.status.success(), "{name} failed:\n{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// A script of `chaos-tests/python` that serves something until this is dropped.
+/// A server script from `chaos-tests/python`, which is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     child: Child,
-    /// Where: the first line that it says.
+    /// Listen address, from the first line of the script's output.
     pub address: String,
 }
 
 impl Server {
-    /// Starts it.
+    /// Starts the script `name`.
     ///
     /// # Panics
-    /// If it does not say where it serves.
+    ///
+    /// Panics if it does not print its address.
     #[must_use]
     pub fn start(name: &str) -> Self {
         let path = format!("{}/python/{name}", env!("CARGO_MANIFEST_DIR"));
         let mut command = Command::new(program());
         command.arg(path).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("Python can be run");
-        let _limit = Limit::of(&child, PATIENCE);
+        let mut child = command.spawn().expect("Python should start");
+        let _watchdog = Watchdog::arm(&child, TIMEOUT);
         let mut address = String::new();
-        let mut said = BufReader::new(child.stdout.take().expect("it is piped"));
-        said.read_line(&mut address).expect("it says where it serves");
-        assert!(!address.is_empty(), "{name} serves nothing");
+        let mut stdout = BufReader::new(child.stdout.take().expect("stdout should be piped"));
+        stdout.read_line(&mut address).expect("the server should print its address");
+        assert!(!address.is_empty(), "{name} printed no address");
         Self { child, address: address.trim().to_owned() }
     }
 }
@@ -103,37 +111,41 @@ impl Drop for Server {
 /// Runs `aws ...` against one master.
 ///
 /// # Panics
-/// If Python cannot be run.
+///
+/// Panics if Python cannot be started.
 #[must_use]
 pub fn aws_raw(file: &DevFile, endpoint: &str, arguments: &[&str]) -> Output {
     let mut command = command(file, endpoint);
     command
         .args(["-m", "awscli", "--output", "json"])
         .args(arguments)
-        .output_in_time()
-        .expect("Python can be run")
+        .output_with_timeout()
+        .expect("Python should start")
 }
 
-/// Runs a script of a machine's owner, in which `aws` is the AWS CLI; gives what it printed.
+/// Runs a user data shell script in which `aws` is the AWS CLI, and returns its output.
 ///
 /// # Panics
-/// If it fails.
+///
+/// Panics if the script fails.
 #[must_use]
 pub fn user_data(file: &DevFile, script: &str) -> String {
     let python = command(file, &file.aws);
     let environment = python.get_envs().filter_map(|(name, value)| Some((name, value?)));
     let script = format!("set -e\naws() {{ {} -m awscli --output json \"$@\"; }}\n{script}", program());
     let mut bash = Command::new("bash");
-    let output = bash.envs(environment).args(["-c", &script]).output_in_time().expect("there is a shell");
+    let output =
+        bash.envs(environment).args(["-c", &script]).output_with_timeout().expect("bash should start");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{error}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Runs `aws ecs ...` and gives its answer.
+/// Runs `aws ecs ...` and returns the parsed response.
 ///
 /// # Panics
-/// If the call fails.
+///
+/// Panics if the call fails.
 pub fn aws_ecs(file: &DevFile, arguments: &[&str]) -> Value {
     let output = aws_raw(file, &file.aws, &[&["ecs"], arguments].concat());
     let error = String::from_utf8_lossy(&output.stderr);
@@ -144,10 +156,12 @@ pub fn aws_ecs(file: &DevFile, arguments: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).expect("the CLI prints JSON")
 }
 
-/// Runs `aws ecs execute-command ...` with a plugin of the tests' own, types `typed`, and gives what was shown.
+/// Runs `aws ecs execute-command ...` with the test Session Manager plugin, sends `typed` as input and
+/// returns the output.
 ///
 /// # Panics
-/// If it fails.
+///
+/// Panics if the command fails.
 #[must_use]
 pub fn aws_terminal(file: &DevFile, arguments: &[&str], typed: &str) -> String {
     let plugin = concat!(env!("CARGO_MANIFEST_DIR"), "/python/plugin");
@@ -155,12 +169,12 @@ pub fn aws_terminal(file: &DevFile, arguments: &[&str], typed: &str) -> String {
     let mut command = command(file, &file.aws);
     command.args(["-m", "awscli", "ecs", "execute-command", "--interactive"]).args(arguments);
     command.env("PATH", path).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn_in_time().expect("Python can be run");
-    let mut input = child.stdin.take().expect("it is piped");
-    input.write_all(typed.as_bytes()).expect("it is read");
+    let mut child = command.spawn_with_timeout().expect("Python should start");
+    let mut input = child.stdin.take().expect("stdin should be piped");
+    input.write_all(typed.as_bytes()).expect("the input should be written");
     drop(input);
-    let output = child.wait_with_output().expect("it ends");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
-    said
+    let output = child.wait_with_output().expect("the AWS CLI should exit");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    stdout
 }

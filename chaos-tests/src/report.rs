@@ -1,21 +1,22 @@
-//! Figures and remarks of a test, on standard error: the test harness hides what `println!` says of a test that passes.
+//! Prints measurements and notes directly to standard error, because the test harness captures `println!` in
+//! passing tests.
 
 use std::io::Write;
 use std::time::Duration;
 
-/// Prints one line that is always seen.
-pub fn say(line: &str) {
+/// Prints a line that bypasses output capture.
+pub fn print(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Prints the distribution of some times.
-pub fn distribution(what: &str, times: &[Duration]) {
+/// Prints the minimum, median and maximum of `times`, followed by all values.
+pub fn distribution(label: &str, times: &[Duration]) {
     let mut sorted = times.to_vec();
     sorted.sort();
     let (Some(first), Some(last)) = (sorted.first(), sorted.last()) else { return };
     let all: Vec<String> = times.iter().map(|time| seconds(*time)).collect();
-    say(&format!(
-        "figure: {what}: min {} median {} max {} of {} ({})",
+    print(&format!(
+        "figure: {label}: min {} median {} max {} of {} ({})",
         seconds(*first),
         seconds(sorted[sorted.len() / 2]),
         seconds(*last),
@@ -24,9 +25,9 @@ pub fn distribution(what: &str, times: &[Duration]) {
     ));
 }
 
-/// Prints one time.
-pub fn figure(what: &str, time: Duration) {
-    say(&format!("figure: {what}: {}", seconds(time)));
+/// Prints a single measured duration.
+pub fn figure(label: &str, time: Duration) {
+    print(&format!("figure: {label}: {}", seconds(time)));
 }
 
 fn seconds(time: Duration) -> String {

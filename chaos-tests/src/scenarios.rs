@@ -1,6 +1,7 @@
-//! Faults and what is promised under them: the table in `/chaos-tests/README.md`, and a run of all of it with a verdict of one page.
+//! Parses the table of faults and guarantees in `/chaos-tests/README.md`, runs its tests and prints a
+//! summary.
 
-use crate::report::say;
+use crate::report::print;
 use anyhow::{Context, bail};
 use serde_json::Value;
 use std::fs;
@@ -8,85 +9,88 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-const PAGE: &str = include_str!("../README.md");
-/// Where the table is.
+const README: &str = include_str!("../README.md");
+/// Heading of the section that contains the table.
 const TITLE: &str = "## The scenarios";
 
-/// A line of the table.
+/// A row of the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// What happens.
+    /// The injected fault.
     pub fault: String,
-    /// What holds nevertheless.
-    pub promise: String,
-    /// The test that shows it: `file::name`.
+    /// The guarantee that holds despite the fault.
+    pub guarantee: String,
+    /// The test that verifies it, as `file::name`.
     pub test: String,
 }
 
-/// How a scenario went.
-enum Verdict {
-    Holds,
-    Broken,
-    /// With what this machine lacks.
+/// Result of a scenario.
+enum Outcome {
+    Passed,
+    Failed,
+    /// Skipped, with the missing prerequisite.
     Skipped(String),
 }
 
-/// All of the table.
+/// Returns all rows of the table.
 ///
 /// # Panics
-/// If the page has none.
+///
+/// Panics if the README has no scenarios section.
 #[must_use]
 pub fn all() -> Vec<Scenario> {
-    let below = PAGE.split_once(TITLE).expect("the page has the scenarios").1;
-    let section = below.split("\n## ").next().unwrap_or_default();
+    let rest = README.split_once(TITLE).expect("the README should have a scenarios section").1;
+    let section = rest.split("\n## ").next().unwrap_or_default();
     let rows = section.lines().filter_map(|line| {
         let cells: Vec<&str> = line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect();
-        let [fault, promise, test] = cells.as_slice() else { return None };
+        let [fault, guarantee, test] = cells.as_slice() else { return None };
         let test = test.strip_prefix('`')?.strip_suffix('`')?;
-        Some(Scenario { fault: (*fault).into(), promise: (*promise).into(), test: test.into() })
+        Some(Scenario { fault: (*fault).into(), guarantee: (*guarantee).into(), test: test.into() })
     });
     rows.collect()
 }
 
-/// Runs those whose line contains every one of `parts`, one after the other, the long ones too. Tells whether all hold.
+/// Sequentially runs the scenarios whose row contains every one of `parts`, including slow ones. Returns
+/// whether at least one passed and none failed.
 ///
 /// # Errors
-/// Why the tests cannot be run.
+///
+/// Returns a message if no scenario matches or the tests cannot be built or started.
 pub fn run(parts: &[String]) -> anyhow::Result<bool> {
     let has_all = |scenario: &Scenario| {
-        let line = format!("{} {} {}", scenario.fault, scenario.promise, scenario.test);
+        let line = format!("{} {} {}", scenario.fault, scenario.guarantee, scenario.test);
         parts.iter().all(|part| line.contains(part.as_str()))
     };
-    let chosen: Vec<Scenario> = all().into_iter().filter(has_all).collect();
-    if chosen.is_empty() {
-        bail!("no scenario is called so: chaos-tests/README.md lists them");
+    let selected: Vec<Scenario> = all().into_iter().filter(has_all).collect();
+    if selected.is_empty() {
+        bail!("no scenario matches: see the list in chaos-tests/README.md");
     }
     let suite = suite()?;
     let logs = suite.with_file_name("scenarios");
     fs::create_dir_all(&logs).with_context(|| logs.display().to_string())?;
-    let (begun, mut page) = (Instant::now(), Vec::new());
-    let (mut held, mut broken, mut skipped) = (0, 0, 0);
-    for (number, scenario) in chosen.iter().enumerate() {
-        say(&format!("{} of {}: {}: {}", number + 1, chosen.len(), scenario.fault, scenario.promise));
+    let (started, mut summary) = (Instant::now(), Vec::new());
+    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    for (number, scenario) in selected.iter().enumerate() {
+        print(&format!("{} of {}: {}: {}", number + 1, selected.len(), scenario.fault, scenario.guarantee));
         let log = logs.join(format!("{}.log", scenario.test.replace("::", "-")));
-        let (verdict, took, figures) = attempt(&suite, &scenario.test, &log)?;
-        let (word, remark) = match verdict {
-            Verdict::Holds => (("ok", &mut held), figures),
-            Verdict::Broken => (("BROKEN", &mut broken), format!("see {}", log.display())),
-            Verdict::Skipped(why) => (("skipped", &mut skipped), why),
+        let (outcome, elapsed, figures) = run_test(&suite, &scenario.test, &log)?;
+        let (status, remark) = match outcome {
+            Outcome::Passed => (("ok", &mut passed), figures),
+            Outcome::Failed => (("BROKEN", &mut failed), format!("see {}", log.display())),
+            Outcome::Skipped(reason) => (("skipped", &mut skipped), reason),
         };
-        *word.1 += 1;
-        page.push(format!("{:7} {:4.0} s  {}  {remark}", word.0, took.as_secs_f64(), scenario.test));
+        *status.1 += 1;
+        summary.push(format!("{:7} {:4.0} s  {}  {remark}", status.0, elapsed.as_secs_f64(), scenario.test));
     }
-    println!("\n{}\n", page.join("\n"));
+    println!("\n{}\n", summary.join("\n"));
     println!(
-        "{held} hold, {broken} are broken, {skipped} skipped, in {:.0} s",
-        begun.elapsed().as_secs_f64()
+        "{passed} passed, {failed} failed, {skipped} skipped in {:.0} s",
+        started.elapsed().as_secs_f64()
     );
-    Ok(broken == 0 && held > 0)
+    Ok(failed == 0 && passed > 0)
 }
 
-/// The program with the tests, which cargo builds if it must.
+/// Builds the test suite if necessary and returns its executable.
 fn suite() -> anyhow::Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["test", "--quiet", "--package", "chaos-tests", "--test", "suite", "--no-run"]);
@@ -101,22 +105,23 @@ fn suite() -> anyhow::Result<PathBuf> {
     built.context("failed to build the test suite")
 }
 
-fn attempt(suite: &Path, test: &str, log: &Path) -> anyhow::Result<(Verdict, Duration, String)> {
-    let begun = Instant::now();
+fn run_test(suite: &Path, test: &str, log: &Path) -> anyhow::Result<(Outcome, Duration, String)> {
+    let started = Instant::now();
     let mut command = Command::new(suite);
     command.args(["--exact", test, "--include-ignored", "--nocapture"]);
     let output = command.output().with_context(|| suite.display().to_string())?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    fs::write(log, &said).with_context(|| log.display().to_string())?;
-    let after =
-        |word: &'static str| said.lines().filter_map(move |line| line.split_once(word).map(|(_, rest)| rest));
-    let verdict = match after("skipped: ").next() {
-        _ if !output.status.success() || !said.contains("1 passed") => Verdict::Broken,
-        Some(why) => Verdict::Skipped(why.to_owned()),
-        None => Verdict::Holds,
+    let combined = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    fs::write(log, &combined).with_context(|| log.display().to_string())?;
+    let after = |marker: &'static str| {
+        combined.lines().filter_map(move |line| line.split_once(marker).map(|(_, rest)| rest))
     };
-    // Single times of a distribution are in the log.
+    let outcome = match after("skipped: ").next() {
+        _ if !output.status.success() || !combined.contains("1 passed") => Outcome::Failed,
+        Some(reason) => Outcome::Skipped(reason.to_owned()),
+        None => Outcome::Passed,
+    };
+    // Omit the individual samples of a distribution, which are in the log.
     let figures: Vec<&str> =
         after("figure: ").map(|figure| figure.split(" (").next().unwrap_or_default()).collect();
-    Ok((verdict, begun.elapsed(), figures.join("; ")))
+    Ok((outcome, started.elapsed(), figures.join("; ")))
 }

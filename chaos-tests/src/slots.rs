@@ -1,26 +1,26 @@
-//! How many installations run at once on this machine: each is a dozen processes.
+//! Limits the number of concurrent installations on this host, because each runs about a dozen processes.
 
 use nix::fcntl::{Flock, FlockArg};
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Installations at once. More would make each other slow, and a slow machine is a different test.
+/// Maximum number of concurrent installations. More would slow each other down and distort the tests' timing.
 const SLOTS: usize = 2;
-/// Tests that wait behind others may wait for long.
-const PATIENCE: Duration = Duration::from_secs(1200);
+/// Timeout for acquiring a slot. Long, because tests queue behind each other.
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(1200);
 
-/// The right to run an installation. The kernel gives it back however the holder ends.
+/// Permit to run an installation. The kernel releases it however its owner exits.
 #[derive(Debug)]
 pub struct Slot {
     _lock: Flock<File>,
 }
 
-/// Where locks of tests lie.
+/// Returns the directory of the test lock files.
 #[must_use]
 pub fn lock_dir() -> PathBuf {
     let dir = std::env::temp_dir().join(format!("barque-chaos-tests-{}", nix::unistd::geteuid()));
-    std::fs::create_dir_all(&dir).expect("the directory for temporary files is writable");
+    std::fs::create_dir_all(&dir).expect("the temporary directory should be writable");
     dir
 }
 
@@ -28,15 +28,16 @@ impl Slot {
     /// Waits for a free slot.
     ///
     /// # Panics
-    /// If none becomes free.
-    pub async fn take() -> Self {
-        crate::wait::until("a free slot for an installation", PATIENCE, async || {
-            (0..SLOTS).find_map(Self::try_take).ok_or_else(|| "all are taken".to_owned())
+    ///
+    /// Panics if none becomes free in time.
+    pub async fn acquire() -> Self {
+        crate::wait::until("a free slot for an installation", ACQUIRE_TIMEOUT, async || {
+            (0..SLOTS).find_map(Self::try_acquire).ok_or_else(|| "all slots are in use".to_owned())
         })
         .await
     }
 
-    fn try_take(number: usize) -> Option<Self> {
+    fn try_acquire(number: usize) -> Option<Self> {
         let file = File::options()
             .write(true)
             .create(true)

@@ -1,6 +1,6 @@
-//! A terminal with somebody before it.
+//! Drives a program through a pseudo-terminal.
 
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 use nix::pty::openpty;
 use nix::sys::termios::{LocalFlags, tcgetattr};
 use rustix::termios::{Winsize, tcsetwinsize};
@@ -10,87 +10,91 @@ use std::os::fd::OwnedFd;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A terminal and the program that has it.
+/// A pseudo-terminal and the program attached to it.
 #[derive(Debug)]
 pub struct Terminal {
-    /// The person's side.
-    person: File,
-    /// The program's side, to look at.
-    line: OwnedFd,
-    shown: Arc<Mutex<String>>,
+    /// The user's side of the terminal.
+    pty_master: File,
+    /// The program's side, kept for inspecting terminal modes.
+    pty_slave: OwnedFd,
+    output: Arc<Mutex<String>>,
     program: Child,
 }
 
 impl Terminal {
-    /// Starts a program in a terminal of this size in characters, as its own session's.
+    /// Starts a program in a new session, on a terminal of the given size in characters.
     ///
     /// # Panics
-    /// If there are no terminals on this machine, or no `setsid`.
+    ///
+    /// Panics if no pseudo-terminal can be opened or `setsid` is missing.
     #[must_use]
     pub fn start(command: &Command, columns: u16, rows: u16) -> Self {
-        let pair = openpty(None, None).expect("there are terminals");
-        let person = File::from(pair.master);
-        tcsetwinsize(&person, winsize(columns, rows)).expect("it can be resized");
+        let pair = openpty(None, None).expect("a pseudo-terminal should open");
+        let pty_master = File::from(pair.master);
+        tcsetwinsize(&pty_master, winsize(columns, rows)).expect("the window size should be set");
         let mut session = Command::new("setsid");
         session.args(["--ctty", "--wait"]).arg(command.get_program()).args(command.get_args());
         session.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        let side = || pair.slave.try_clone().expect("a descriptor can be shared");
+        let side = || pair.slave.try_clone().expect("the descriptor should be cloned");
         session.stdin(side()).stdout(side()).stderr(side());
-        let program = session.spawn().expect("setsid is there: it is of the same package as mount");
-        let shown: Arc<Mutex<String>> = Arc::default();
-        let (mut reader, seen) =
-            (person.try_clone().expect("a descriptor can be shared"), Arc::clone(&shown));
+        let program = session.spawn().expect("setsid (util-linux) should be installed");
+        let output: Arc<Mutex<String>> = Arc::default();
+        let (mut reader, output_sink) =
+            (pty_master.try_clone().expect("the descriptor should be cloned"), Arc::clone(&output));
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = reader.read(&mut bytes) {
                 let text = String::from_utf8_lossy(&bytes[..count]).into_owned();
-                seen.lock().unwrap_or_else(PoisonError::into_inner).push_str(&text);
+                output_sink.lock().unwrap_or_else(PoisonError::into_inner).push_str(&text);
             }
         });
-        Self { person, line: pair.slave, shown, program }
+        Self { pty_master, pty_slave: pair.slave, output, program }
     }
 
-    /// Types.
+    /// Sends keystrokes.
     ///
     /// # Panics
-    /// If the terminal is gone.
+    ///
+    /// Panics if the terminal is closed.
     pub fn press(&mut self, keys: &str) {
-        self.person.write_all(keys.as_bytes()).expect("somebody has the terminal");
+        self.pty_master.write_all(keys.as_bytes()).expect("the terminal should be open");
     }
 
-    /// Pulls at its corner.
+    /// Resizes the terminal.
     ///
     /// # Panics
-    /// If the terminal is gone.
+    ///
+    /// Panics if the terminal is closed.
     pub fn resize(&self, columns: u16, rows: u16) {
-        tcsetwinsize(&self.person, winsize(columns, rows)).expect("it can be resized");
+        tcsetwinsize(&self.pty_master, winsize(columns, rows)).expect("the window size should be set");
     }
 
-    /// Waits until this is shown.
-    pub async fn shows(&self, text: &str) {
-        wait::until(&format!("the terminal shows {text:?}"), PATIENCE, async || {
-            let shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            if shown.contains(text) { Ok(()) } else { Err(shown) }
+    /// Waits until the output contains `text`.
+    pub async fn wait_for_output(&self, text: &str) {
+        wait::until(&format!("the terminal shows {text:?}"), TIMEOUT, async || {
+            let output = self.output.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            if output.contains(text) { Ok(()) } else { Err(output) }
         })
         .await;
     }
 
-    /// Waits until the program has ended; gives its exit code.
-    pub async fn ended(&mut self) -> Option<i32> {
-        wait::until("the program in the terminal ends", PATIENCE, async || {
+    /// Waits for the program to exit and returns its exit code.
+    pub async fn wait_for_exit(&mut self) -> Option<i32> {
+        wait::until("the program in the terminal exits", TIMEOUT, async || {
             let ended = self.program.try_wait().ok().flatten();
-            ended.map(|status| status.code()).ok_or_else(|| "it runs".to_owned())
+            ended.map(|status| status.code()).ok_or_else(|| "still running".to_owned())
         })
         .await
     }
 
-    /// Whether it shows what is typed and waits for whole lines, as terminals do for who is no program.
+    /// Returns whether the terminal is in canonical mode with echo enabled.
     ///
     /// # Panics
-    /// If the terminal is gone.
+    ///
+    /// Panics if the terminal is closed.
     #[must_use]
-    pub fn is_for_people(&self) -> bool {
-        let flags = tcgetattr(&self.line).expect("it is a terminal").local_flags;
+    pub fn is_cooked(&self) -> bool {
+        let flags = tcgetattr(&self.pty_slave).expect("the descriptor should be a terminal").local_flags;
         flags.contains(LocalFlags::ECHO | LocalFlags::ICANON)
     }
 }

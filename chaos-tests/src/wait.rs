@@ -1,44 +1,49 @@
-//! Waiting until something is so.
+//! Polls for conditions.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(20);
-/// Nothing here takes so long unless it is stuck, even on a machine that compiles at the same time.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Interval between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Default timeout. Only a stuck operation takes this long, even on a host that is also compiling.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Looks until `look` gives a value; its errors say what is there instead.
+/// Polls `poll` until it returns a value. Its errors describe the state observed instead.
 ///
 /// # Panics
-/// After `patience`, with what was waited for and what was there instead.
+///
+/// Panics after `timeout`, with `description` and the last observed state.
 pub async fn until<T, E: Display>(
-    what: &str,
-    patience: Duration,
-    mut look: impl AsyncFnMut() -> Result<T, E>,
+    description: &str,
+    timeout: Duration,
+    mut poll: impl AsyncFnMut() -> Result<T, E>,
 ) -> T {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let instead = match tokio::time::timeout(patience, look()).await {
+        let observed = match tokio::time::timeout(timeout, poll()).await {
             Ok(Ok(value)) => return value,
-            Ok(Err(instead)) => format!("{instead:#}"),
-            Err(_) => "no answer at all".to_owned(),
+            Ok(Err(observed)) => format!("{observed:#}"),
+            Err(_) => "no response".to_owned(),
         };
-        assert!(begun.elapsed() < patience, "not within {patience:?}: {what}; instead: {instead}");
-        // polls: the condition of the caller.
-        tokio::time::sleep(LOOK).await;
+        assert!(
+            started.elapsed() < timeout,
+            "timed out after {timeout:?} waiting until: {description}; last observed: {observed}"
+        );
+        // polls: the caller's condition.
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The same outside of async code, such as in destructors; tells whether it came true.
-pub fn blocking(patience: Duration, mut holds: impl FnMut() -> bool) -> bool {
-    let begun = Instant::now();
-    while !holds() {
-        if begun.elapsed() > patience {
+/// Blocking variant of [`until`], for destructors and other synchronous code. Returns whether the condition
+/// became true.
+pub fn blocking(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let started = Instant::now();
+    while !condition() {
+        if started.elapsed() > timeout {
             return false;
         }
-        // polls: the condition of the caller.
-        std::thread::sleep(LOOK);
+        // polls: the caller's condition.
+        std::thread::sleep(POLL_INTERVAL);
     }
     true
 }

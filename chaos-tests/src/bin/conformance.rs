@@ -1,4 +1,5 @@
-//! `conformance --runtime oci|docker [PART]...`: tries the cases whose `file: promise` contains every PART.
+//! `conformance --runtime oci|docker [PART]...`: runs the cases whose name (`file: description`) contains
+//! every PART.
 
 use chaos_tests::{Runtime, conformance};
 use std::process::ExitCode;

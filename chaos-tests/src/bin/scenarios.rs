@@ -1,4 +1,5 @@
-//! `scenarios [PART]...`: runs the scenarios of `/chaos-tests/README.md` whose line contains every PART, and ends with a verdict.
+//! `scenarios [PART]...`: runs the scenarios in `/chaos-tests/README.md` whose line contains every PART, and
+//! prints a summary.
 
 use chaos_tests::scenarios;
 use std::process::ExitCode;

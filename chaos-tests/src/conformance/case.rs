@@ -1,12 +1,12 @@
-//! Cases as they are written.
+//! The format of conformance cases.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// The files of cases, each with a subject of its own.
+/// The case files, one per topic.
 const FILES: &[(&str, &str)] = &[
-    // First, for its cases take a minute, beside all others.
+    // Listed first because its cases take a minute and should overlap with the rest.
     ("restart", include_str!("../../conformance/restart.json")),
     ("life", include_str!("../../conformance/life.json")),
     ("volumes", include_str!("../../conformance/volumes.json")),
@@ -17,93 +17,99 @@ const FILES: &[(&str, &str)] = &[
     ("network", include_str!("../../conformance/network.json")),
 ];
 
-/// A promise, what is asked for, and what must come of it.
+/// A conformance case: a task definition and its expected outcome.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Case {
-    /// The promise, in plain words.
-    pub(super) it: String,
-    /// Containers of another task with the same fields, which runs to its end before.
+    /// The behaviour under test.
+    #[serde(rename = "it")]
+    pub(super) description: String,
+    /// Containers of a setup task that shares the `task` fields and runs to completion first.
     #[serde(default)]
     pub(super) before: BTreeMap<String, Map<String, Value>>,
-    /// Fields of the task definition beside its containers.
+    /// Task definition fields other than the containers.
     #[serde(default)]
     pub(super) task: Map<String, Value>,
-    /// Container definitions by name. `run` stands for `command`, in one text.
+    /// Container definitions by name. `run` is shorthand for a whitespace-separated `command`.
     pub(super) containers: BTreeMap<String, Map<String, Value>>,
     /// Overrides for `RunTask`.
     #[serde(default)]
     pub(super) overrides: Value,
-    /// Stop the task once it is RUNNING and each container with an expected exit code has logged this line; nothing for an empty text.
+    /// If set, stops the task once it is RUNNING and each container with an expected exit code has logged
+    /// this line. An empty string waits for no line.
     #[serde(default)]
     pub(super) stop: Option<String>,
-    /// What must come of the containers.
+    /// Expected results by container name.
     #[serde(default)]
     pub(super) expect: BTreeMap<String, Expected>,
-    /// `stopCode: stoppedReason` of the task.
+    /// Expected `stopCode: stoppedReason` of the task.
     #[serde(default)]
     pub(super) stopped: Option<String>,
-    /// The definition is refused with this.
+    /// Expected error when the task definition is registered.
     #[serde(default)]
     pub(super) refused: Option<String>,
-    /// Runtimes that do not do this, by the attribute that they lack: there the task finds no place.
+    /// Runtimes that do not support the case, with the missing attribute. Placement must fail on them.
     #[serde(default)]
     pub(super) lacks: BTreeMap<String, String>,
-    /// What not every machine has, as a refusal names it: where it is missing, the task finds no place.
+    /// Optional host feature, as named in the placement failure. The case counts as unsupported if the
+    /// feature is missing.
     #[serde(default)]
     pub(super) may_lack: Option<String>,
     #[serde(skip)]
     file: &'static str,
 }
 
-/// What must come of a container.
+/// Expected result of a container.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Expected {
-    /// Its exit code.
+    /// An exit code.
     Code(i64),
-    /// Exit code 0, and these lines.
+    /// Exit code 0 and exactly these log lines.
     Lines(Vec<String>),
-    /// More than that.
-    Whole(Whole),
+    /// The long form.
+    Expectation(Expectation),
 }
 
-/// All that can be expected of a container.
+/// All expectations for a container.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct Whole {
-    /// Its exit code; if it is not given, it has none.
+pub(super) struct Expectation {
+    /// Expected exit code. If unset, the container must have none.
     pub(super) exit_code: Option<i64>,
-    /// Its lines; if they are not given, they do not matter.
+    /// Expected log lines. If unset, the log is not compared.
     pub(super) log: Option<Vec<String>>,
-    /// It has no more lines than this.
+    /// Maximum number of log lines.
     pub(super) lines_max: Option<usize>,
-    /// Its reason; none if it is not given.
+    /// Expected `reason`. Defaults to none.
     #[serde(default)]
     pub(super) reason: String,
 }
 
 impl Expected {
-    pub(super) fn whole(&self) -> Whole {
+    pub(super) fn expand(&self) -> Expectation {
         match self.clone() {
-            Self::Code(code) => Whole { exit_code: Some(code), ..Whole::default() },
-            Self::Lines(lines) => Whole { exit_code: Some(0), log: Some(lines), ..Whole::default() },
-            Self::Whole(whole) => whole,
+            Self::Code(code) => Expectation { exit_code: Some(code), ..Expectation::default() },
+            Self::Lines(lines) => {
+                Expectation { exit_code: Some(0), log: Some(lines), ..Expectation::default() }
+            }
+            Self::Expectation(whole) => whole,
         }
     }
 }
 
 impl Case {
-    /// `file: promise`.
+    /// Returns `file: description`.
     pub(super) fn name(&self) -> String {
-        format!("{}: {}", self.file, self.it)
+        format!("{}: {}", self.file, self.description)
     }
 }
 
-/// Every case.
+/// Returns all cases.
 ///
 /// # Panics
-/// If a file is not as it should be.
+///
+/// Panics if a case file is malformed.
 pub(super) fn all() -> Vec<Case> {
     let read = |(file, text): &(&'static str, &str)| {
         let cases: Vec<Case> =
@@ -113,17 +119,17 @@ pub(super) fn all() -> Vec<Case> {
     FILES.iter().flat_map(read).collect()
 }
 
-/// Whether a line is as expected: `*` stands for anything.
+/// Returns whether `line` matches `pattern`, in which `*` matches any text.
 pub(super) fn matches(pattern: &str, line: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == line };
-    let Some(mut left) = line.strip_prefix(start) else { return false };
+    let Some(mut remaining) = line.strip_prefix(start) else { return false };
     let parts: Vec<&str> = rest.split('*').collect();
     let Some((end, middle)) = parts.split_last() else { return true };
     for part in middle {
-        let Some(at) = left.find(part) else { return false };
-        left = &left[at + part.len()..];
+        let Some(offset) = remaining.find(part) else { return false };
+        remaining = &remaining[offset + part.len()..];
     }
-    left.ends_with(end)
+    remaining.ends_with(end)
 }
 
 #[cfg(test)]
@@ -131,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_can_be_read_and_no_promise_is_made_twice() {
+    fn case_files_parse_and_names_are_unique() {
         let mut names: Vec<String> = all().iter().map(Case::name).collect();
         names.sort();
         let count = names.len();
@@ -140,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_stands_for_anything() {
+    fn wildcard_matches_any_text() {
         for (pattern, line, expected) in [
             ("a", "a", true),
             ("a", "ab", false),

@@ -1,7 +1,7 @@
-//! Disks of their own: an ext4 in a file, which can fill up and lose its power. What was not synced is lost then, as the kernel itself
-//! understands it: directories, renames and all that no library sees.
+//! Loop-mounted ext4 file systems that can fill up or lose power. A power loss discards whatever the kernel
+//! had not synced, including directory entries and renames, which a preloaded library cannot model.
 
-use crate::in_time::InTime;
+use crate::command_timeout::CommandTimeout;
 use std::fs::{self, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -9,117 +9,129 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
-static POWER: LazyLock<Vec<u8>> = LazyLock::new(|| super::compile(include_str!("power.c"), &["-static"]));
+static POWER_CUT_HELPER: LazyLock<Vec<u8>> =
+    LazyLock::new(|| super::compile(include_str!("power.c"), &["-static"]));
 
-/// What [`Disk::fill`] writes.
-const JUNK: &str = "junk";
+/// Name of the file that [`Disk::fill`] writes.
+const FILLER_FILE: &str = "junk";
 
-/// A disk of its own, mounted where a directory was.
+/// A file system mounted over an existing directory.
 #[derive(Debug)]
 pub struct Disk {
     image: PathBuf,
-    at: PathBuf,
+    mount_point: PathBuf,
 }
 
 impl Disk {
-    /// Puts what lies in a directory that nobody uses on a disk of so many MiB. The file of the disk is `image`.
+    /// Copies the unused directory `mount_point` into a file system of `size_mib` MiB, backed by `image`, and
+    /// mounts it there.
     ///
     /// # Panics
-    /// If this machine does not let that happen.
+    ///
+    /// Panics if the file system cannot be created or mounted.
     #[must_use]
-    pub fn below(at: &Path, image: &Path, size_mib: u32) -> Self {
-        let mut make = Command::new("mkfs.ext4");
-        // No blocks for root alone: masters under test are root.
-        make.args(["-q", "-F", "-m", "0", "-d"]).args([at, image]).arg(format!("{size_mib}M"));
-        done(&mut make);
-        let disk = Self { image: image.to_owned(), at: at.to_owned() };
+    pub fn mount_over(mount_point: &Path, image: &Path, size_mib: u32) -> Self {
+        let mut mkfs = Command::new("mkfs.ext4");
+        // No reserved blocks, because the masters under test run as root.
+        mkfs.args(["-q", "-F", "-m", "0", "-d"]).args([mount_point, image]).arg(format!("{size_mib}M"));
+        run_checked(&mut mkfs);
+        let disk = Self { image: image.to_owned(), mount_point: mount_point.to_owned() };
         disk.mount();
         disk
     }
 
-    /// Gives the disk its power back. Whoever used it must have ended.
+    /// Remounts the disk after a power loss. All processes that used it must have exited.
     ///
     /// # Panics
-    /// If it cannot be mounted again.
-    pub fn repair(&self) {
-        done(Command::new("umount").arg("--lazy").arg(&self.at));
-        // A container that was begun meanwhile has a copy of all mounts, and with it holds the disk that has no power: another one with
-        // the same contents takes its place.
+    ///
+    /// Panics if it cannot be remounted.
+    pub fn restore_power(&self) {
+        run_checked(Command::new("umount").arg("--lazy").arg(&self.mount_point));
+        // A container started in the meantime has a copy of all mounts and pins the failed device, so mount a
+        // copy of the image instead.
         let copy = self.image.with_extension("copy");
-        done(Command::new("cp").arg("--sparse=always").args([&self.image, &copy]));
-        fs::rename(&copy, &self.image).expect("the directory is ours");
+        run_checked(Command::new("cp").arg("--sparse=always").args([&self.image, &copy]));
+        fs::rename(&copy, &self.image).expect("the socket should bind");
         self.mount();
     }
 
-    /// Fills it until so many bytes are left.
+    /// Fills the disk until about `left_bytes` are free.
     ///
     /// # Panics
-    /// If it cannot be written.
+    ///
+    /// Panics if the filler file cannot be opened.
     pub fn fill(&self, left_bytes: u64) {
-        let mut junk =
-            File::options().create(true).append(true).open(self.at.join(JUNK)).expect("it is a disk");
-        // Small pieces at the end, so that nothing is left where nothing shall be.
-        for piece in [1 << 20, 1 << 12] {
-            while self.free_bytes() >= left_bytes + piece && junk.write_all(&vec![1; piece as usize]).is_ok()
-            {
-            }
+        let mut filler = File::options()
+            .create(true)
+            .append(true)
+            .open(self.mount_point.join(FILLER_FILE))
+            .expect("the filler file should open");
+        // Finishes with small writes to get close to the target.
+        for chunk_bytes in [1 << 20, 1 << 12] {
+            while self.free_bytes() >= left_bytes + chunk_bytes
+                && filler.write_all(&vec![1; chunk_bytes as usize]).is_ok()
+            {}
         }
     }
 
-    /// Takes away what filled it.
+    /// Removes the filler file.
     ///
     /// # Panics
-    /// If nothing did.
+    ///
+    /// Panics if the disk was not filled.
     pub fn clear(&self) {
-        fs::remove_file(self.at.join(JUNK)).expect("it was filled");
+        fs::remove_file(self.mount_point.join(FILLER_FILE)).expect("the filler file should exist");
     }
 
     fn free_bytes(&self) -> u64 {
-        let disk = rustix::fs::statvfs(&self.at).expect("it is mounted");
+        let disk = rustix::fs::statvfs(&self.mount_point).expect("the disk should be mounted");
         disk.f_bavail * disk.f_frsize
     }
 
     fn mount(&self) {
-        done(Command::new("mount").args(["-o", "loop"]).args([&self.image, &self.at]));
+        run_checked(Command::new("mount").args(["-o", "loop"]).args([&self.image, &self.mount_point]));
     }
 }
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(&self.at).output_in_time();
+        let _ = Command::new("umount").arg("--lazy").arg(&self.mount_point).output_with_timeout();
     }
 }
 
-/// Cuts the power of all these disks at once. Whoever uses them hears of errors from then on.
+/// Simulates a simultaneous power loss of `disks`. All later I/O on them fails.
 ///
 /// # Panics
-/// If that is not possible.
+///
+/// Panics if the helper program fails.
 pub fn cut_power<'a>(disks: impl IntoIterator<Item = &'a Disk>) {
-    let dir = tempfile::tempdir().expect("a directory can be made");
+    let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let program = dir.path().join("power");
-    fs::write(&program, &*POWER).expect("the directory is ours");
-    fs::set_permissions(&program, Permissions::from_mode(0o700)).expect("the file is ours");
-    done(Command::new(&program).args(disks.into_iter().map(|disk| &disk.at)));
+    fs::write(&program, &*POWER_CUT_HELPER).expect("the socket should bind");
+    fs::set_permissions(&program, Permissions::from_mode(0o700))
+        .expect("the helper should be made executable");
+    run_checked(Command::new(&program).args(disks.into_iter().map(|disk| &disk.mount_point)));
 }
 
-/// Flips a bit in the middle of what the last file with this ending holds, and names the file.
+/// Flips a bit in the middle of the last file in `dir` with the given extension, and returns its path.
 ///
 /// # Panics
-/// If there is none.
+///
+/// Panics if there is no such file.
 #[must_use]
-pub fn rot(dir: &Path, ending: &str) -> PathBuf {
-    let entries = fs::read_dir(dir).expect("there is such a directory").flatten().map(|entry| entry.path());
-    let file = entries.filter(|path| path.extension().is_some_and(|found| found == ending)).max();
-    let file = file.expect("there is such a file");
-    let mut bytes = fs::read(&file).expect("it can be read");
-    // Logs take room ahead, which is empty.
-    let end = bytes.iter().rposition(|byte| *byte != 0).expect("it holds something");
+pub fn flip_bit(dir: &Path, extension: &str) -> PathBuf {
+    let entries = fs::read_dir(dir).expect("the directory should exist").flatten().map(|entry| entry.path());
+    let file = entries.filter(|path| path.extension().is_some_and(|found| found == extension)).max();
+    let file = file.expect("a file with this extension should exist");
+    let mut bytes = fs::read(&file).expect("the snapshot should decode");
+    // Log files are preallocated with zeros.
+    let end = bytes.iter().rposition(|byte| *byte != 0).expect("the file should contain data");
     bytes[end / 2] ^= 1;
-    fs::write(&file, bytes).expect("it can be written");
+    fs::write(&file, bytes).expect("the file should be writable");
     file
 }
 
-fn done(command: &mut Command) {
-    let output = command.output_in_time().expect("the program is there");
+fn run_checked(command: &mut Command) {
+    let output = command.output_with_timeout().expect("the command should start");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }

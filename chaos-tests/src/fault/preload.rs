@@ -1,4 +1,4 @@
-//! What a process hears from its machine: see `preload.c`.
+//! Controls the `LD_PRELOAD` fault injection library in `preload.c`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -10,9 +10,9 @@ use std::time::Duration;
 static LIBRARY: LazyLock<Vec<u8>> =
     LazyLock::new(|| super::compile(include_str!("preload.c"), &["-shared", "-fPIC", "-ldl"]));
 
-/// The numbers of `preload.c`, in their order.
+/// Slots of the control file, in the order that `preload.c` expects.
 #[derive(Clone, Copy)]
-enum Number {
+enum Slot {
     Syncs,
     SyncFailsIn,
     SyncTakesMs,
@@ -21,88 +21,96 @@ enum Number {
     ClockAheadS,
 }
 
-/// Faults of one process, which can be changed while it runs.
+/// Fault settings of one process, which can be changed while it runs.
 #[derive(Debug)]
 pub struct Faults {
-    numbers: File,
+    control: File,
     file: PathBuf,
     library: PathBuf,
-    below: PathBuf,
+    target_dir: PathBuf,
 }
 
 impl Faults {
-    /// For a process whose files below `below` are to have faults. `dir` is for what this needs itself.
+    /// Creates fault settings that affect files under `target_dir`. The control file and the library are
+    /// stored in `dir`.
     ///
     /// # Panics
-    /// If `dir` cannot be written.
+    ///
+    /// Panics if `dir` is not writable.
     #[must_use]
-    pub fn new(dir: &Path, name: &str, below: &Path) -> Self {
+    pub fn new(dir: &Path, name: &str, target_dir: &Path) -> Self {
         let (file, library) = (dir.join(format!("{name}.faults")), dir.join("faults.so"));
         if !library.exists() {
-            std::fs::write(&library, &*LIBRARY).expect("the directory is ours");
+            std::fs::write(&library, &*LIBRARY).expect("the socket should bind");
         }
-        std::fs::write(&file, [0; size_of::<i64>() * (Number::ClockAheadS as usize + 1)])
-            .expect("the directory is ours");
-        let numbers = File::options().read(true).write(true).open(&file).expect("it was just written");
-        Self { numbers, file, library, below: below.to_owned() }
+        std::fs::write(&file, [0; size_of::<i64>() * (Slot::ClockAheadS as usize + 1)])
+            .expect("the socket should bind");
+        let control =
+            File::options().read(true).write(true).open(&file).expect("the control file should open");
+        Self { control, file, library, target_dir: target_dir.to_owned() }
     }
 
-    /// What has to be in the environment of the process.
+    /// Returns the environment variables that enable fault injection.
     #[must_use]
     pub fn environment(&self) -> Vec<(&'static str, OsString)> {
         vec![
             ("LD_PRELOAD", self.library.clone().into()),
             ("FAULTS_FILE", self.file.clone().into()),
-            ("FAULTS_BELOW", self.below.clone().into()),
+            ("FAULTS_BELOW", self.target_dir.clone().into()),
         ]
     }
 
-    /// The next sync fails.
+    /// Makes the next sync fail.
     pub fn fail_next_sync(&self) {
-        self.set(Number::SyncFailsIn, 1);
+        self.set(Slot::SyncFailsIn, 1);
     }
 
-    /// Each sync takes so much longer.
-    pub fn delay_syncs(&self, by: Duration) {
-        self.set(Number::SyncTakesMs, i64::try_from(by.as_millis()).unwrap_or(i64::MAX));
+    /// Delays every sync.
+    pub fn delay_syncs(&self, delay: Duration) {
+        self.set(Slot::SyncTakesMs, i64::try_from(delay.as_millis()).unwrap_or(i64::MAX));
     }
 
     /// Delays every lookup of a host name.
-    pub fn delay_lookups(&self, by: Duration) {
-        self.set(Number::LookupTakesMs, i64::try_from(by.as_millis()).unwrap_or(i64::MAX));
+    pub fn delay_lookups(&self, delay: Duration) {
+        self.set(Slot::LookupTakesMs, i64::try_from(delay.as_millis()).unwrap_or(i64::MAX));
     }
 
-    /// The process dies in the middle of the next write.
+    /// Makes the process die in the middle of its next write.
     pub fn tear_next_write(&self) {
-        self.set(Number::WriteTearsIn, 1);
+        self.set(Slot::WriteTearsIn, 1);
     }
 
-    /// Writes are whole again, if none was torn yet.
-    pub fn write_on(&self) {
-        self.set(Number::WriteTearsIn, 0);
+    /// Cancels a pending torn write.
+    pub fn cancel_torn_write(&self) {
+        self.set(Slot::WriteTearsIn, 0);
     }
 
-    /// The wall clock jumps to so many seconds from the true time.
+    /// Sets the wall clock's offset from real time, in seconds.
     pub fn shift_clock(&self, ahead_s: i64) {
-        self.set(Number::ClockAheadS, ahead_s);
+        self.set(Slot::ClockAheadS, ahead_s);
     }
 
-    /// How many syncs were asked for.
+    /// Returns the number of syncs that the process has requested.
     ///
     /// # Panics
-    /// If the file is gone.
+    ///
+    /// Panics if the control file cannot be read.
     #[must_use]
-    pub fn syncs(&self) -> i64 {
+    pub fn sync_count(&self) -> i64 {
         let mut bytes = [0; size_of::<i64>()];
-        self.numbers.read_exact_at(&mut bytes, place(Number::Syncs)).expect("the file is ours");
+        self.control
+            .read_exact_at(&mut bytes, offset(Slot::Syncs))
+            .expect("the control file should be readable");
         i64::from_ne_bytes(bytes)
     }
 
-    fn set(&self, number: Number, value: i64) {
-        self.numbers.write_all_at(&value.to_ne_bytes(), place(number)).expect("the file is ours");
+    fn set(&self, slot: Slot, value: i64) {
+        self.control
+            .write_all_at(&value.to_ne_bytes(), offset(slot))
+            .expect("the control file should be writable");
     }
 }
 
-fn place(number: Number) -> u64 {
-    (number as usize * size_of::<i64>()) as u64
+fn offset(slot: Slot) -> u64 {
+    (slot as usize * size_of::<i64>()) as u64
 }

@@ -1,8 +1,8 @@
-//! Whether answers fit the log: one point in it for each call, between its beginning and its end.
+//! Checks linearizability against the log, by assigning each call a linearization point in it.
 //!
-//! A write's point is its entry. A read saw the log from what it read on until that register was written again, and at least up to the index
-//! that its answer names. Whoever began after another had ended must have a later point, whatever register either asked: so one pass in the
-//! order of time is enough.
+//! A write's point is its entry. A read's point lies between the write that it observed and the next write to
+//! that register, and not before the index in its response. A call that began after another one ended must
+//! not have an earlier point, regardless of register, so one pass in time order suffices.
 
 use super::log::Entry;
 use super::{Call, Operation};
@@ -48,13 +48,14 @@ pub enum Violation {
     },
 }
 
-/// The least point that a call can have, and the first one that it cannot.
-type Points = (u64, u64);
+/// Half-open range of log indices at which a call can be linearized.
+type PointRange = (u64, u64);
 
-/// Compares what clients were answered with the writes that happened.
+/// Checks the clients' responses against the committed writes.
 ///
 /// # Errors
-/// What cannot be, in words.
+///
+/// Returns a description of the first violation.
 pub fn check(operations: &[Operation], log: &[Entry]) -> Result<(), Violation> {
     let mut writes = BTreeMap::new();
     let mut registers: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
@@ -86,11 +87,11 @@ pub fn check(operations: &[Operation], log: &[Entry]) -> Result<(), Violation> {
         }
         calls.push((operation, points));
     }
-    in_order(calls)
+    check_real_time_order(calls)
 }
 
-/// From where to where in the log a register holds `seen`, and at least from `index`.
-fn seen_between(seen: Option<u64>, written: &[(u64, u64)], index: u64) -> Option<Points> {
+/// Returns the log range, starting no earlier than `index`, in which the register holds `seen`.
+fn seen_between(seen: Option<u64>, written: &[(u64, u64)], index: u64) -> Option<PointRange> {
     let next = match seen {
         None => 0,
         Some(number) => written.iter().position(|(_, written)| *written == number)? + 1,
@@ -99,25 +100,25 @@ fn seen_between(seen: Option<u64>, written: &[(u64, u64)], index: u64) -> Option
     Some((since.max(index), written.get(next).map_or(u64::MAX, |(index, _)| *index)))
 }
 
-/// Nobody has a point before that of a call that had ended when he began.
-fn in_order(mut calls: Vec<(&Operation, Points)>) -> Result<(), Violation> {
+/// Checks real-time order: no call is linearized before a call that ended before it began.
+fn check_real_time_order(mut calls: Vec<(&Operation, PointRange)>) -> Result<(), Violation> {
     let mut ended: Vec<(Duration, u64, &Operation)> =
         calls.iter().filter_map(|(call, points)| Some((call.ended?, points.0, *call))).collect();
-    ended.sort_by_key(|(at, ..)| *at);
+    ended.sort_by_key(|(time, ..)| *time);
     calls.sort_by_key(|(call, _)| call.began);
     let (mut ended, mut latest) = (ended.into_iter().peekable(), None);
-    for (call, (_, too_late)) in calls {
-        while let Some((_, point, before)) = ended.next_if(|(at, ..)| *at < call.began) {
+    for (call, (_, upper_bound)) in calls {
+        while let Some((_, point, predecessor)) = ended.next_if(|(time, ..)| *time < call.began) {
             if latest.is_none_or(|(latest, _)| point > latest) {
-                latest = Some((point, before));
+                latest = Some((point, predecessor));
             }
         }
-        // A write has a point that nobody else has: who had ended before has an earlier one.
-        let limit = if matches!(call.call, Call::Write(_)) { too_late - 1 } else { too_late };
-        if let Some((point, before)) = latest.filter(|(point, _)| *point >= limit) {
+        // A write's point is exclusive, so calls that ended earlier must have a strictly earlier one.
+        let limit = if matches!(call.call, Call::Write(_)) { upper_bound - 1 } else { upper_bound };
+        if let Some((point, predecessor)) = latest.filter(|(point, _)| *point >= limit) {
             return Err(Violation::Reordered {
                 later: call.clone(),
-                earlier: before.clone(),
+                earlier: predecessor.clone(),
                 limit,
                 observed: point,
             });

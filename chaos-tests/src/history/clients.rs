@@ -1,8 +1,8 @@
-//! Clients who write and read, and remember everything.
+//! Clients that read and write registers and record every operation.
 
-use super::{Call, Operation, REGISTER};
+use super::{Call, Operation, REGISTER_PREFIX};
 use crate::api::Api;
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 use crate::workload;
 use barque_proto::control::v1::{ListTaskDefinitionsRequest, RegisterTaskDefinitionRequest};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,143 +12,144 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tonic::{Response, Status};
 
-/// Clients of each master.
-const CLIENTS: usize = 2;
-/// Registers that are written and read at a time.
+/// Number of clients per master.
+const CLIENTS_PER_MASTER: usize = 2;
+/// Number of registers in use at a time.
 const REGISTERS: u64 = 3;
-/// After so many calls other registers are taken, for checkers that cannot bear long histories.
+/// Number of calls after which new registers are used, to keep histories short enough for the checker.
 const CALLS_PER_REGISTERS: u64 = 1800;
-/// A client calls no faster. Whoever is refused at once would do nothing else.
-const PACE: Duration = Duration::from_millis(15);
-/// After so long a client asks no more, and never learns what became of his call.
-const CALL_TIME_MAX: Duration = Duration::from_millis(1500);
+/// Minimum interval between calls, so that a client whose calls fail immediately does not spin.
+const CALL_INTERVAL: Duration = Duration::from_millis(15);
+/// Call timeout, after which the outcome of a call is unknown.
+const CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// What all clients share.
+/// History shared by all clients.
 #[derive(Debug)]
-struct Notes {
+struct Recorder {
     began: Instant,
     calls: AtomicU64,
     operations: Mutex<Vec<Operation>>,
 }
 
-impl Notes {
+impl Recorder {
     fn operations(&self) -> MutexGuard<'_, Vec<Operation>> {
         self.operations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Clients at work, some at each master. Each stays with his own, whatever becomes of it.
+/// Running clients. Each is pinned to one master and never fails over.
 #[derive(Debug)]
 pub struct Clients {
-    notes: Arc<Notes>,
+    recorder: Arc<Recorder>,
     tasks: JoinSet<()>,
 }
 
 impl Clients {
-    /// Lets some begin at each of these masters.
+    /// Starts clients for each of `masters`.
     #[must_use]
     pub fn start(masters: &[Api]) -> Self {
-        let notes = Notes { began: Instant::now(), calls: AtomicU64::new(0), operations: Mutex::default() };
-        let mut clients = Self { notes: Arc::new(notes), tasks: JoinSet::new() };
-        masters.iter().for_each(|master| clients.join(master));
+        let recorder =
+            Recorder { began: Instant::now(), calls: AtomicU64::new(0), operations: Mutex::default() };
+        let mut clients = Self { recorder: Arc::new(recorder), tasks: JoinSet::new() };
+        masters.iter().for_each(|master| clients.add_master(master));
         clients
     }
 
-    /// Lets some begin at one more master.
-    pub fn join(&mut self, master: &Api) {
-        for _ in 0..CLIENTS {
-            self.tasks.spawn(work(master.clone(), Arc::clone(&self.notes)));
+    /// Starts clients for an additional master.
+    pub fn add_master(&mut self, master: &Api) {
+        for _ in 0..CLIENTS_PER_MASTER {
+            self.tasks.spawn(run_client(master.clone(), Arc::clone(&self.recorder)));
         }
     }
 
-    /// Waits until so many more writes, and as many reads, were answered.
-    pub async fn go_on(&self, count: usize) {
-        let before = self.answered();
-        wait::until(&format!("{count} writes and as many reads are answered"), PATIENCE, async || {
-            let now = self.answered();
-            let more = (now.0 - before.0, now.1 - before.1);
-            if more.0.min(more.1) >= count { Ok(()) } else { Err(format!("{more:?}")) }
+    /// Waits until `count` more writes and `count` more reads have completed.
+    pub async fn wait_for_progress(&self, count: usize) {
+        let before = self.completed();
+        wait::until(&format!("{count} writes and {count} reads complete"), TIMEOUT, async || {
+            let now = self.completed();
+            let progress = (now.0 - before.0, now.1 - before.1);
+            if progress.0.min(progress.1) >= count { Ok(()) } else { Err(format!("{progress:?}")) }
         })
         .await;
     }
 
-    /// How many writes and reads were answered.
+    /// Returns the number of completed writes and reads.
     #[must_use]
-    pub fn answered(&self) -> (usize, usize) {
-        let operations = self.notes.operations();
+    pub fn completed(&self) -> (usize, usize) {
+        let operations = self.recorder.operations();
         let answered = operations.iter().filter(|operation| operation.ended.is_some());
         let writes = answered.clone().filter(|operation| matches!(operation.call, Call::Write(_))).count();
         (writes, answered.count() - writes)
     }
 
-    /// Ends them, and gives what they remember.
-    pub async fn end(mut self) -> Vec<Operation> {
-        // Their calls under way stay without an answer; each is noted before it is made.
+    /// Stops the clients and returns the history.
+    pub async fn stop(mut self) -> Vec<Operation> {
+        // In-flight writes stay in the history as incomplete, because each is recorded before it is sent.
         self.tasks.shutdown().await;
-        std::mem::take(&mut *self.notes.operations())
+        std::mem::take(&mut *self.recorder.operations())
     }
 }
 
-async fn work(master: Api, notes: Arc<Notes>) {
-    let mut pace = tokio::time::interval(PACE);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn run_client(master: Api, recorder: Arc<Recorder>) {
+    let mut ticker = tokio::time::interval(CALL_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        pace.tick().await;
-        let number = notes.calls.fetch_add(1, Ordering::Relaxed);
+        ticker.tick().await;
+        let number = recorder.calls.fetch_add(1, Ordering::Relaxed);
         let register =
-            format!("{REGISTER}{}-{}", number / CALLS_PER_REGISTERS, rand::random_range(0..REGISTERS));
+            format!("{REGISTER_PREFIX}{}-{}", number / CALLS_PER_REGISTERS, rand::random_range(0..REGISTERS));
         if rand::random() {
-            write(&master, &notes, register, number).await;
+            write(&master, &recorder, register, number).await;
         } else {
-            read(&master, &notes, register).await;
+            read(&master, &recorder, register).await;
         }
     }
 }
 
-async fn write(master: &Api, notes: &Notes, register: String, number: u64) {
+async fn write(master: &Api, recorder: &Recorder, register: String, number: u64) {
     let spec = workload::definition("guest", &register, &["say", &number.to_string()]);
     let operation = Operation {
         register,
         call: Call::Write(number),
-        began: notes.began.elapsed(),
+        began: recorder.began.elapsed(),
         ended: None,
         index: 0,
     };
-    let place = {
-        let mut operations = notes.operations();
+    let position = {
+        let mut operations = recorder.operations();
         operations.push(operation);
         operations.len() - 1
     };
     let mut definitions = master.task_definitions();
     let call = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec) });
-    if let Some(answer) = in_time(call).await {
-        let mut operations = notes.operations();
-        operations[place].ended = Some(notes.began.elapsed());
-        operations[place].index = index_of(&answer);
+    if let Some(response) = with_timeout(call).await {
+        let mut operations = recorder.operations();
+        operations[position].ended = Some(recorder.began.elapsed());
+        operations[position].index = index_of(&response);
     }
 }
 
-async fn read(master: &Api, notes: &Notes, register: String) {
+async fn read(master: &Api, recorder: &Recorder, register: String) {
     let request = ListTaskDefinitionsRequest {
         family: register.clone(),
         descending: true,
         page_size: 1,
         ..ListTaskDefinitionsRequest::default()
     };
-    let (began, mut definitions) = (notes.began.elapsed(), master.task_definitions());
-    // What nobody answered says nothing.
-    let Some(answer) = in_time(definitions.list_task_definitions(request)).await else { return };
-    let (ended, index) = (Some(notes.began.elapsed()), index_of(&answer));
-    let newest = answer.into_inner().task_definitions.into_iter().next();
+    let (began, mut definitions) = (recorder.began.elapsed(), master.task_definitions());
+    // A read without a response constrains nothing.
+    let Some(response) = with_timeout(definitions.list_task_definitions(request)).await else { return };
+    let (ended, index) = (Some(recorder.began.elapsed()), index_of(&response));
+    let newest = response.into_inner().task_definitions.into_iter().next();
     let call = Call::Read(newest.and_then(|definition| super::log::number(&definition)));
-    notes.operations().push(Operation { register, call, began, ended, index });
+    recorder.operations().push(Operation { register, call, began, ended, index });
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Option<Response<T>> {
-    tokio::time::timeout(CALL_TIME_MAX, call).await.ok()?.ok()
+async fn with_timeout<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Option<Response<T>> {
+    tokio::time::timeout(CALL_TIMEOUT, call).await.ok()?.ok()
 }
 
-fn index_of<T>(answer: &Response<T>) -> u64 {
-    let index = answer.metadata().get("barque-index").and_then(|index| index.to_str().ok()?.parse().ok());
-    index.expect("each answer has an index")
+fn index_of<T>(response: &Response<T>) -> u64 {
+    let index = response.metadata().get("barque-index").and_then(|index| index.to_str().ok()?.parse().ok());
+    index.expect("every response should have an index")
 }

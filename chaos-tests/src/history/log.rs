@@ -1,8 +1,8 @@
-//! What the masters say has happened, in the order of their log.
+//! Reads the committed writes from the masters, in log order.
 
-use super::REGISTER;
+use super::REGISTER_PREFIX;
 use crate::api::Api;
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 use crate::workload;
 use anyhow::{Context, bail};
 use barque_proto::control::v1::change::Value;
@@ -10,52 +10,56 @@ use barque_proto::control::v1::{Change, RegisterTaskDefinitionRequest, WatchRequ
 use barque_proto::types::v1::TaskDefinition;
 use tonic::Code;
 
-/// A write that happened.
+/// A committed write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place in the log.
+    /// Log index.
     pub index: u64,
-    /// Which register.
+    /// Register name.
     pub register: String,
-    /// What was written.
+    /// Value written.
     pub number: u64,
 }
 
-/// The number that a revision holds.
+/// Returns the value that a task definition revision encodes.
 #[must_use]
 pub fn number(definition: &TaskDefinition) -> Option<u64> {
     definition.spec.as_ref()?.containers.first()?.command.get(1)?.parse().ok()
 }
 
-/// All writes after an index, as each of these masters tells them. One that was brought up to date by a snapshot cannot.
+/// Returns all writes after `after_index` and checks that the masters agree on them. Masters that caught up
+/// through a snapshot are skipped.
 ///
 /// # Panics
-/// If none can, or two tell different ones.
+///
+/// Panics if no master has the complete log, or if two masters disagree.
 pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
-    // A family that no client writes.
-    let end = format!("end-{}", rand::random::<u64>());
-    wait::until("a last write is acknowledged", PATIENCE, async || {
-        let spec = Some(workload::definition("guest", &end, &["say", "0"]));
-        let mut definitions = masters.first().context("there is no master")?.task_definitions();
-        let made = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec }).await;
-        made?;
+    // A sentinel family that no client writes.
+    let sentinel = format!("end-{}", rand::random::<u64>());
+    wait::until("the sentinel write is acknowledged", TIMEOUT, async || {
+        let spec = Some(workload::definition("guest", &sentinel, &["say", "0"]));
+        let mut definitions = masters.first().context("no masters were given")?.task_definitions();
+        let result = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec }).await;
+        result?;
         anyhow::Ok(())
     })
     .await;
-    let mut told: Option<Vec<Entry>> = None;
+    let mut reference: Option<Vec<Entry>> = None;
     for master in masters {
-        let tell = async || tell(master, after_index, &end).await;
-        match (&told, wait::until("a master tells its log", PATIENCE, tell).await) {
-            (Some(told), Some(again)) => assert!(*told == again, "two masters tell different logs"),
-            (None, again) => told = again,
+        let tell = async || read_from(master, after_index, &sentinel).await;
+        match (&reference, wait::until("a master streams its log", TIMEOUT, tell).await) {
+            (Some(reference), Some(entries)) => {
+                assert!(*reference == entries, "two masters report different logs")
+            }
+            (None, entries) => reference = entries,
             (Some(_), None) => {}
         }
     }
-    told.expect("a master has the whole log")
+    reference.expect("at least one master should have the complete log")
 }
 
-/// The writes of a master up to that of the family `end`, `None` if it does not have them all.
-async fn tell(master: &Api, after_index: u64, end: &str) -> anyhow::Result<Option<Vec<Entry>>> {
+/// Returns a master's writes up to the `sentinel` family, or `None` if it no longer has all of them.
+async fn read_from(master: &Api, after_index: u64, sentinel: &str) -> anyhow::Result<Option<Vec<Entry>>> {
     let request = WatchRequest { after_index, ..WatchRequest::default() };
     let watch = master.watches().watch(request).await?;
     let (mut watch, mut entries) = (watch.into_inner(), Vec::new());
@@ -63,10 +67,10 @@ async fn tell(master: &Api, after_index: u64, end: &str) -> anyhow::Result<Optio
         match watch.message().await {
             Ok(Some(response)) => {
                 for definition in response.changes.into_iter().filter_map(registered) {
-                    if definition.family == end {
+                    if definition.family == sentinel {
                         return Ok(Some(entries));
                     }
-                    if !definition.family.starts_with(REGISTER) {
+                    if !definition.family.starts_with(REGISTER_PREFIX) {
                         continue;
                     }
                     let number = number(&definition).context("a write without a number")?;
@@ -74,7 +78,7 @@ async fn tell(master: &Api, after_index: u64, end: &str) -> anyhow::Result<Optio
                 }
             }
             Err(status) if status.code() == Code::OutOfRange => return Ok(None),
-            ended => bail!("the watch has ended: {ended:?}"),
+            ended => bail!("the watch ended: {ended:?}"),
         }
     }
 }

@@ -1,13 +1,13 @@
-//! An agent's data directory is copied or deleted under running tasks.
+//! Tests copying or deleting an agent's data directory while its tasks are running.
 
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, workload};
 use std::path::Path;
 use std::process::Command;
 
-/// One master and two agents, each of which runs one task. Returns the tasks of `agent-1` and `agent-2`.
+/// Starts one master and two agents with one task each. Returns the tasks of `agent-1` and `agent-2`.
 async fn start(runtime: Runtime) -> (Installation, [String; 2]) {
     let installation =
         Installation::start(Options { masters: 1, agents: 2, ..Options::new(runtime).no_restart() }).await;
@@ -20,17 +20,17 @@ async fn start(runtime: Runtime) -> (Installation, [String; 2]) {
 async fn run_on(installation: &Installation, agent: &str) -> String {
     let api = Api::first(installation);
     let task = workload::start_on(&api, "web", agent).await.unwrap();
-    workload::task_is(&api, &task, "RUNNING").await;
+    workload::wait_for_status(&api, &task, "RUNNING").await;
     task
 }
 
 /// Copies the directory of a running agent, lets `disguise` edit the copy, and starts an agent on it.
-async fn a_copy_is_refused(disguise: fn(&Path, &str)) {
+async fn assert_copy_is_rejected(disguise: fn(&Path, &str)) {
     let (installation, [task, _]) = start(Runtime::Oci).await;
     let before = installation.containers();
     let original = installation.agent("agent-1").data_dir;
     let copy = original.with_file_name("copy");
-    // Files of the running agent may vanish meanwhile, so the exit status says little.
+    // The exit status is ignored, because the running agent may delete files during the copy.
     Command::new("cp").arg("-a").args([&original, &copy]).status().unwrap();
     disguise(&copy, &task);
 
@@ -46,15 +46,15 @@ async fn a_copy_is_refused(disguise: fn(&Path, &str)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_of_a_running_agent_is_refused_and_shown_in_the_status() {
+async fn rejects_copy_of_running_agent_and_raises_alarm() {
     if need::oci() {
-        a_copy_is_refused(|_, _| {}).await;
+        assert_copy_is_rejected(|_, _| {}).await;
     }
 }
 
-/// A cloned disk passes the agent's own check, and its records of processes are from another boot.
+/// A cloned disk passes the agent's own check, and its process records are from another boot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_looks_like_a_reboot_is_refused_by_the_master() {
+async fn master_rejects_copy_that_resembles_reboot() {
     fn disguise(copy: &Path, task: &str) {
         std::fs::remove_file(copy.join("origin")).unwrap();
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
@@ -65,39 +65,40 @@ async fn a_copy_that_looks_like_a_reboot_is_refused_by_the_master() {
         }
     }
     if need::oci() {
-        a_copy_is_refused(disguise).await;
+        assert_copy_is_rejected(disguise).await;
     }
 }
 
-async fn containers_of_a_deleted_directory_are_killed(runtime: Runtime) {
+async fn assert_orphans_are_killed(runtime: Runtime) {
     let (installation, [orphan, neighbor]) = start(runtime).await;
     let containers = installation.containers();
     let agent = installation.agent("agent-1");
     processes::kill_now(agent.pid);
     std::fs::remove_dir_all(&agent.data_dir).unwrap();
-    assert!(containers[&orphan].lives());
+    assert!(containers[&orphan].is_running());
 
-    let _agent = Agent::again(&installation, "agent-1");
-    let is_gone = async || if containers[&orphan].lives() { Err("it runs".to_owned()) } else { Ok(()) };
-    wait::until("the orphaned container is killed", PATIENCE, is_gone).await;
-    wait::until("the agent has joined as a new instance", PATIENCE, async || {
+    let _agent = Agent::restart(&installation, "agent-1");
+    let is_gone =
+        async || if containers[&orphan].is_running() { Err("still running".to_owned()) } else { Ok(()) };
+    wait::until("the orphaned container is killed", TIMEOUT, is_gone).await;
+    wait::until("the agent has joined as a new instance", TIMEOUT, async || {
         let count = Api::first(&installation).list_instances().await.unwrap().len();
         if count == 3 { Ok(()) } else { Err(format!("{count} instances")) }
     })
     .await;
-    assert!(containers[&neighbor].lives(), "the other agent's container is not touched");
+    assert!(containers[&neighbor].is_running(), "the other agent's container is unaffected");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_lost_its_directory_kills_its_old_containers() {
+async fn kills_orphans_after_directory_loss() {
     if need::oci() {
-        containers_of_a_deleted_directory_are_killed(Runtime::Oci).await;
+        assert_orphans_are_killed(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_lost_its_directory_kills_its_old_docker_containers() {
+async fn kills_docker_orphans_after_directory_loss() {
     if need::docker() {
-        containers_of_a_deleted_directory_are_killed(Runtime::Docker).await;
+        assert_orphans_are_killed(Runtime::Docker).await;
     }
 }

@@ -1,9 +1,9 @@
-//! All machines lose their power at once: masters, agents, containers.
+//! Tests a simultaneous power loss of all masters, agents and containers.
 
-use crate::linearizable::judge;
+use crate::linearizable::assert_linearizable;
 use chaos_tests::api::Api;
 use chaos_tests::history::Clients;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -12,7 +12,7 @@ const TASKS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "half a minute: cargo xtask chaos scenarios all_machines"]
-async fn after_all_machines_have_lost_their_power_at_once_everything_runs_again_and_once() {
+async fn service_recovers_without_duplicates_after_total_power_loss() {
     if !need::oci() {
         return;
     }
@@ -23,9 +23,9 @@ async fn after_all_machines_have_lost_their_power_at_once_everything_runs_again_
     workload::create_service(&api, "web", "web", TASKS).await;
     let tasks = workload::steady(&api, "web", TASKS).await;
     let before: BTreeSet<String> = tasks.iter().map(workload::id).collect();
-    let begin = api.status().await.unwrap().applied_index;
+    let start_index = api.status().await.unwrap().applied_index;
     let clients = Clients::start(&Api::all(&installation));
-    clients.go_on(60).await;
+    clients.wait_for_progress(60).await;
 
     let file = installation.file();
     for master in &file.masters {
@@ -34,21 +34,21 @@ async fn after_all_machines_have_lost_their_power_at_once_everything_runs_again_
     for agent in &file.agents {
         processes::power_off(agent.pid, &agent.data_dir);
     }
-    let begun = Instant::now();
-    clients.go_on(1).await;
-    report::figure("power gone to first acknowledged write", begun.elapsed());
-    wait::until("the service runs again, and nothing else does", PATIENCE, async || {
+    let started = Instant::now();
+    clients.wait_for_progress(1).await;
+    report::figure("power loss to first acknowledged write", started.elapsed());
+    wait::until("the service has recovered and no other containers run", TIMEOUT, async || {
         let tasks = api.tasks_of("web", "RUNNING").await.map_err(|status| status.to_string())?;
         let running = tasks.iter().filter(|task| task.connected && workload::last_status(task) == "RUNNING");
-        let shown: BTreeSet<String> = running.map(workload::id).collect();
+        let reported: BTreeSet<String> = running.map(workload::id).collect();
         let containers: BTreeSet<String> = installation.containers().into_keys().collect();
-        let is_whole = shown.len() == TASKS as usize && shown == containers;
-        if is_whole { Ok(()) } else { Err(format!("{shown:?} are shown, {containers:?} run")) }
+        let is_recovered = reported.len() == TASKS as usize && reported == containers;
+        if is_recovered { Ok(()) } else { Err(format!("reported: {reported:?}, running: {containers:?}")) }
     })
     .await;
-    report::figure("power gone to the service as it was", begun.elapsed());
-    let again = installation.containers().into_keys().filter(|task| before.contains(task)).count();
-    assert_eq!(again, 0, "what has run once does not run again");
-    clients.go_on(60).await;
-    judge(clients, &Api::all(&installation), begin).await;
+    report::figure("power loss to service recovery", started.elapsed());
+    let restarted = installation.containers().into_keys().filter(|task| before.contains(task)).count();
+    assert_eq!(restarted, 0, "tasks from before the power loss must not restart");
+    clients.wait_for_progress(60).await;
+    assert_linearizable(clients, &Api::all(&installation), start_index).await;
 }

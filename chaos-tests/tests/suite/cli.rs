@@ -1,17 +1,17 @@
-//! The commands for people, on real containers.
+//! Tests the `barque` CLI with real containers.
 
 use chaos_tests::command_line::{command, failure, json, run, text};
-use chaos_tests::in_time::InTime;
+use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::{Installation, Options, Runtime, image, need, workload};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
-/// The only task in an answer such as that of `barque run -o json`.
-fn only_task(answer: &Value) -> String {
-    assert_eq!(answer["tasks"].as_array().map(Vec::len), Some(1), "{answer}");
-    answer["tasks"][0]["task"]["id"].as_str().unwrap().to_owned()
+/// Returns the ID of the only task in a response such as that of `barque run -o json`.
+fn only_task(response: &Value) -> String {
+    assert_eq!(response["tasks"].as_array().map(Vec::len), Some(1), "{response}");
+    response["tasks"][0]["task"]["id"].as_str().unwrap().to_owned()
 }
 
 fn write_definition(installation: &Installation, family: &str) -> String {
@@ -28,104 +28,115 @@ fn write_definition(installation: &Installation, family: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn people_see_and_change_clusters_instances_definitions_and_services() {
+async fn manages_clusters_instances_definitions_and_services() {
     let installation = Installation::start(Options::new(need::best_runtime())).await;
-    let on = &installation;
-    workload::load_image(on);
+    let installation_ref = &installation;
+    workload::load_image(installation_ref);
 
-    let status = json(on, &["status"]);
-    let masters: Vec<String> = on.file().masters.into_iter().map(|master| master.name).collect();
+    let status = json(installation_ref, &["status"]);
+    let masters: Vec<String> =
+        installation_ref.file().masters.into_iter().map(|master| master.name).collect();
     assert!(masters.iter().any(|name| status["leader"] == **name), "{status}");
     assert_eq!(
         (&status["connected_instance_count"], &status["cluster_count"]),
         (&3.into(), &1.into()),
         "{status}"
     );
-    let people = text(on, &["status"]);
+    let summary = text(installation_ref, &["status"]);
     assert!(
-        people.contains("leader") && people.contains("3 (3 connected)") && people.contains("us-east-1b"),
-        "{people}"
+        summary.contains("leader") && summary.contains("3 (3 connected)") && summary.contains("us-east-1b"),
+        "{summary}"
     );
-    assert_eq!(json(on, &["status", "--stale"])["leader"], status["leader"]);
+    assert_eq!(json(installation_ref, &["status", "--stale"])["leader"], status["leader"]);
 
-    clusters(on);
-    instances(on);
-    definitions(on);
-    services(on);
-    mistakes(on);
+    clusters(installation_ref);
+    instances(installation_ref);
+    definitions(installation_ref);
+    services(installation_ref);
+    error_messages(installation_ref);
 }
 
-fn clusters(on: &Installation) {
-    let made = json(on, &["cluster", "create", "blue"]);
-    assert_eq!(made["cluster"]["cluster"]["name"], "blue", "{made}");
-    let listed = text(on, &["cluster", "ls"]);
+fn clusters(installation: &Installation) {
+    let created = json(installation, &["cluster", "create", "blue"]);
+    assert_eq!(created["cluster"]["cluster"]["name"], "blue", "{created}");
+    let listed = text(installation, &["cluster", "ls"]);
     assert!(listed.contains("blue") && listed.contains("default"), "{listed}");
-    assert!(text(on, &["cluster", "show", "blue"]).contains("ACTIVE"));
-    text(on, &["cluster", "rm", "blue"]);
-    assert!(!text(on, &["cluster", "ls"]).contains("blue"));
+    assert!(text(installation, &["cluster", "show", "blue"]).contains("ACTIVE"));
+    text(installation, &["cluster", "rm", "blue"]);
+    assert!(!text(installation, &["cluster", "ls"]).contains("blue"));
 }
 
-fn instances(on: &Installation) {
-    let listed = json(on, &["instance", "ls"]);
+fn instances(installation: &Installation) {
+    let listed = json(installation, &["instance", "ls"]);
     assert_eq!(listed["instances"].as_array().map(Vec::len), Some(3), "{listed}");
-    let one = json(on, &["instance", "ls", "--filter", "attribute:ecs.availability-zone == us-east-1b"]);
-    assert_eq!(one["instances"][0]["instance"]["name"], "agent-2", "{one}");
-    assert!(text(on, &["instance", "show", "agent-2"]).contains("us-east-1b"));
-    assert_eq!(json(on, &["instance", "drain", "agent-2"])["instance"]["instance"]["status"], "DRAINING");
-    assert_eq!(json(on, &["instance", "activate", "agent-2"])["instance"]["instance"]["status"], "ACTIVE");
+    let filtered =
+        json(installation, &["instance", "ls", "--filter", "attribute:ecs.availability-zone == us-east-1b"]);
+    assert_eq!(filtered["instances"][0]["instance"]["name"], "agent-2", "{filtered}");
+    assert!(text(installation, &["instance", "show", "agent-2"]).contains("us-east-1b"));
+    assert_eq!(
+        json(installation, &["instance", "drain", "agent-2"])["instance"]["instance"]["status"],
+        "DRAINING"
+    );
+    assert_eq!(
+        json(installation, &["instance", "activate", "agent-2"])["instance"]["instance"]["status"],
+        "ACTIVE"
+    );
 }
 
-fn definitions(on: &Installation) {
-    let file = write_definition(on, "web");
+fn definitions(installation: &Installation) {
+    let file = write_definition(installation, "web");
     for revision in 1..=2 {
-        let made = json(on, &["taskdef", "register", &file]);
-        assert_eq!(made["task_definition"]["revision"], revision, "{made}");
+        let created = json(installation, &["taskdef", "register", &file]);
+        assert_eq!(created["task_definition"]["revision"], revision, "{created}");
     }
-    let listed = text(on, &["taskdef", "ls", "--family", "web"]);
+    let listed = text(installation, &["taskdef", "ls", "--family", "web"]);
     assert!(listed.contains("web:1") && listed.contains("web:2"), "{listed}");
-    assert!(text(on, &["taskdef", "show", "web"]).contains("dynamic->80"));
-    text(on, &["taskdef", "deregister", "web:1"]);
-    assert!(!text(on, &["taskdef", "ls"]).contains("web:1"));
-    assert!(text(on, &["taskdef", "ls", "--inactive"]).contains("web:1"));
+    assert!(text(installation, &["taskdef", "show", "web"]).contains("dynamic->80"));
+    text(installation, &["taskdef", "deregister", "web:1"]);
+    assert!(!text(installation, &["taskdef", "ls"]).contains("web:1"));
+    assert!(text(installation, &["taskdef", "ls", "--inactive"]).contains("web:1"));
 }
 
-fn services(on: &Installation) {
+fn services(installation: &Installation) {
     let create = ["service", "create", "web", "--taskdef", "web", "--count", "3", "--wait"];
     let arguments = [&create[..], &["--strategy", "spread:attribute:ecs.availability-zone"]].concat();
-    let made = json(on, &arguments);
-    assert_eq!(made["service"]["running_count"], 3, "{made}");
-    assert!(text(on, &["service", "ls"]).contains("web:2"));
-    let tasks = json(on, &["task", "ls", "--service", "web"]);
+    let created = json(installation, &arguments);
+    assert_eq!(created["service"]["running_count"], 3, "{created}");
+    assert!(text(installation, &["service", "ls"]).contains("web:2"));
+    let tasks = json(installation, &["task", "ls", "--service", "web"]);
     assert_eq!(tasks["tasks"].as_array().map(Vec::len), Some(3), "{tasks}");
-    // A deployment replaces them all.
-    text(on, &["service", "update", "web", "--force", "--count", "2", "--wait"]);
-    let after = json(on, &["task", "ls", "--service", "web"]);
+    // A forced deployment replaces all tasks.
+    text(installation, &["service", "update", "web", "--force", "--count", "2", "--wait"]);
+    let after = json(installation, &["task", "ls", "--service", "web"]);
     assert_eq!(after["tasks"].as_array().map(Vec::len), Some(2), "{after}");
-    let shown = text(on, &["service", "show", "web"]);
+    let shown = text(installation, &["service", "show", "web"]);
     assert!(shown.contains("has reached a steady state"), "{shown}");
-    assert!(failure(on, &["service", "rm", "web"]).contains("force"), "it runs tasks");
-    text(on, &["service", "rm", "web", "--force", "--wait"]);
-    let left = json(on, &["task", "ls", "--service", "web"]);
-    assert_eq!(left["tasks"].as_array().map(Vec::len), Some(0), "{left}");
-    history(on);
+    assert!(
+        failure(installation, &["service", "rm", "web"]).contains("force"),
+        "the service still has tasks"
+    );
+    text(installation, &["service", "rm", "web", "--force", "--wait"]);
+    let remaining = json(installation, &["task", "ls", "--service", "web"]);
+    assert_eq!(remaining["tasks"].as_array().map(Vec::len), Some(0), "{remaining}");
+    history(installation);
 }
 
-/// What was, after it is gone.
-fn history(on: &Installation) {
-    let stopped = text(on, &["task", "ls", "--stopped", "--since", "1h", "--service", "web"]);
-    assert!(stopped.lines().count() > 5, "three tasks, then two others: {stopped}");
-    let told = text(on, &["events", "web", "--since", "1h"]);
+/// Checks that the history of a deleted service is still available.
+fn history(installation: &Installation) {
+    let stopped = text(installation, &["task", "ls", "--stopped", "--since", "1h", "--service", "web"]);
+    assert!(stopped.lines().count() > 5, "three original tasks and two replacements: {stopped}");
+    let events = text(installation, &["events", "web", "--since", "1h"]);
     for expected in
         ["was created", "was placed on agent-", "is RUNNING on agent-", "has stopped", "steady state"]
     {
-        assert!(told.contains(expected), "{expected}: {told}");
+        assert!(events.contains(expected), "{expected}: {events}");
     }
-    assert_eq!(text(on, &["events", "-n", "1"]).lines().count(), 1);
-    assert!(text(on, &["events", "agent-2", "--since", "1h"]).contains("was changed: DRAINING"));
+    assert_eq!(text(installation, &["events", "-n", "1"]).lines().count(), 1);
+    assert!(text(installation, &["events", "agent-2", "--since", "1h"]).contains("was changed: DRAINING"));
 }
 
-/// What goes wrong is said in words, with what to do next.
-fn mistakes(on: &Installation) {
+/// Checks that errors state the problem and the next step.
+fn error_messages(installation: &Installation) {
     for (arguments, expected) in [
         (&["task", "ls", "--cluster", "nope"][..], "barque cluster ls"),
         (&["service", "show", "nope"], "barque service ls"),
@@ -137,80 +148,98 @@ fn mistakes(on: &Installation) {
         (&["image", "load", "/does/not/exist"], "/does/not/exist"),
         (
             &["image", "load", "/dev/null"],
-            if on.runtime().is_real() { "archive" } else { "does not support loading images" },
+            if installation.runtime().is_real() { "archive" } else { "does not support loading images" },
         ),
-        (&["run", "--image", &on.image(), "--port", "http"], "is not a port"),
+        (&["run", "--image", &installation.image(), "--port", "http"], "is not a port"),
     ] {
-        let said = failure(on, arguments);
-        assert!(said.starts_with("barque: ") && said.contains(expected), "{arguments:?}: {said}");
-        assert!(!said.contains("panicked"), "{arguments:?}: {said}");
+        let output = failure(installation, arguments);
+        assert!(output.starts_with("barque: ") && output.contains(expected), "{arguments:?}: {output}");
+        assert!(!output.contains("panicked"), "{arguments:?}: {output}");
     }
-    let nobody = command(on).args(["status", "--endpoint", "http://127.0.0.1:9"]).output_in_time().unwrap();
-    let said = String::from_utf8_lossy(&nobody.stderr);
-    assert!(!nobody.status.success() && said.contains("barque dev") && said.contains("--endpoint"), "{said}");
-    // The first address that answers is taken.
-    let second = format!("http://127.0.0.1:9,{}", on.file().grpc[1]);
-    assert!(command(on).args(["status", "--endpoint", &second]).output_in_time().unwrap().status.success());
-    assert!(text(on, &["completions", "bash"]).contains("barque"));
+    let unreachable = command(installation)
+        .args(["status", "--endpoint", "http://127.0.0.1:9"])
+        .output_with_timeout()
+        .unwrap();
+    let output = String::from_utf8_lossy(&unreachable.stderr);
+    assert!(
+        !unreachable.status.success() && output.contains("barque dev") && output.contains("--endpoint"),
+        "{output}"
+    );
+    // The CLI uses the first endpoint that responds.
+    let second = format!("http://127.0.0.1:9,{}", installation.file().grpc[1]);
+    assert!(
+        command(installation)
+            .args(["status", "--endpoint", &second])
+            .output_with_timeout()
+            .unwrap()
+            .status
+            .success()
+    );
+    assert!(text(installation, &["completions", "bash"]).contains("barque"));
 }
 
-fn tasks(on: &Installation) {
-    let answer = json(on, &["run", "--image", &on.image(), "--port", "80", "--wait", "--", "count"]);
-    let task = only_task(&answer);
+fn tasks(installation: &Installation) {
+    let response = json(
+        installation,
+        &["run", "--image", &installation.image(), "--port", "80", "--wait", "--", "count"],
+    );
+    let task = only_task(&response);
     let short = &task[..8];
-    assert_eq!(answer["tasks"][0]["task"]["last_status"], "RUNNING", "{answer}");
-    assert!(text(on, &["task", "show", short]).contains("RUNNING"));
-    assert!(text(on, &["task", "ls"]).contains(short));
+    assert_eq!(response["tasks"][0]["task"]["last_status"], "RUNNING", "{response}");
+    assert!(text(installation, &["task", "show", short]).contains("RUNNING"));
+    assert!(text(installation, &["task", "ls"]).contains(short));
 
-    logs(on, &task);
-    exec(on, &task);
+    logs(installation, &task);
+    exec(installation, &task);
 
-    let stopped = json(on, &["task", "stop", short, "--reason", "enough", "--wait"]);
+    let stopped = json(installation, &["task", "stop", short, "--reason", "enough", "--wait"]);
     let stopped = &stopped["task"]["task"];
     assert_eq!(
         (&stopped["stop_code"], &stopped["stopped_reason"]),
         (&"UserInitiated".into(), &"enough".into())
     );
     assert_eq!(stopped["containers"][0]["exit_code"], 0, "{stopped}");
-    assert!(text(on, &["task", "ls", "--stopped"]).contains(short));
-    let logged = text(on, &["logs", short, "--tail", "1"]);
+    assert!(text(installation, &["task", "ls", "--stopped"]).contains(short));
+    let logged = text(installation, &["logs", short, "--tail", "1"]);
     assert_eq!(logged, "stopping\n", "the log outlives its container");
-    let ended = run(on, &["exec", short, "--", image::PROGRAM, "exit"]);
-    assert!(!ended.status.success());
+    let result = run(installation, &["exec", short, "--", image::PROGRAM, "exit"]);
+    assert!(!result.status.success());
 
-    // A task that ends before it runs is no success of --wait.
-    let said = failure(on, &["run", "--image", "barque/no-such-image:1", "--wait"]);
-    assert!(said.contains("CannotPullContainerError"), "{said}");
+    // `--wait` fails if the task stops before it is running.
+    let output = failure(installation, &["run", "--image", "barque/no-such-image:1", "--wait"]);
+    assert!(output.contains("CannotPullContainerError"), "{output}");
 }
 
-fn logs(on: &Installation, task: &str) {
-    let mut follow = command(on).args(["logs", "-f", task]).stdout(Stdio::piped()).spawn_in_time().unwrap();
+fn logs(installation: &Installation, task: &str) {
+    let mut follow =
+        command(installation).args(["logs", "-f", task]).stdout(Stdio::piped()).spawn_with_timeout().unwrap();
     let lines = BufReader::new(follow.stdout.take().unwrap()).lines().map(Result::unwrap);
     let first: Vec<String> = lines.take(20).collect();
     let expected: Vec<String> = (1..=20).map(|number| format!("line {number}")).collect();
-    assert_eq!(first, expected, "every line once, in order, as they are written");
+    assert_eq!(first, expected, "lines arrive exactly once and in order");
     follow.kill().unwrap();
     follow.wait().unwrap();
-    let stamped = text(on, &["logs", task, "--tail", "2", "--timestamps"]);
+    let stamped = text(installation, &["logs", task, "--tail", "2", "--timestamps"]);
     assert_eq!(stamped.lines().count(), 2, "{stamped}");
     assert!(stamped.contains("Z line "), "{stamped}");
-    assert!(text(on, &["logs", task, "--since", "1h"]).starts_with("line 1\n"));
-    assert_eq!(text(on, &["logs", task, "--since", "2200-01-01T00:00:00Z"]), "");
+    assert!(text(installation, &["logs", task, "--since", "1h"]).starts_with("line 1\n"));
+    assert_eq!(text(installation, &["logs", task, "--since", "2200-01-01T00:00:00Z"]), "");
 }
 
-fn exec(on: &Installation, task: &str) {
-    let said = run(on, &["exec", task, "--", image::PROGRAM, "say", "one", "two words"]);
-    assert!(said.status.success(), "{said:?}");
-    assert_eq!(String::from_utf8_lossy(&said.stdout), "one\ntwo words\n");
-    assert_eq!(String::from_utf8_lossy(&said.stderr), "said\n");
+fn exec(installation: &Installation, task: &str) {
+    let output = run(installation, &["exec", task, "--", image::PROGRAM, "say", "one", "two words"]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "one\ntwo words\n");
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "said\n");
     for code in [0, 1, 42, 255] {
-        let ended = run(on, &["exec", task, "-c", "main", "--", image::PROGRAM, "exit", &code.to_string()]);
-        assert_eq!(ended.status.code(), Some(code), "{ended:?}");
+        let result =
+            run(installation, &["exec", task, "-c", "main", "--", image::PROGRAM, "exit", &code.to_string()]);
+        assert_eq!(result.status.code(), Some(code), "{result:?}");
     }
-    let mut cat = command(on);
+    let mut cat = command(installation);
     cat.args(["exec", "-i", task, "--", image::PROGRAM, "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut cat = cat.spawn_in_time().unwrap();
-    // More than pipes hold, so that both directions must flow at once.
+    let mut cat = cat.spawn_with_timeout().unwrap();
+    // Exceeds the pipe buffers, so both directions must flow concurrently.
     let input: Vec<u8> = (0..1_000_000_u32).map(|number| (number % 251) as u8).collect();
     let mut pipe = cat.stdin.take().unwrap();
     let sent = input.clone();
@@ -218,19 +247,20 @@ fn exec(on: &Installation, task: &str) {
     let output = cat.wait_with_output().unwrap();
     writer.join().unwrap().unwrap();
     assert!(output.status.success(), "{}", output.status);
-    assert!(output.stdout == input, "{} bytes came back of {}", output.stdout.len(), input.len());
-    let unknown = failure(on, &["exec", task, "-c", "nope", "--", "x"]);
+    assert!(output.stdout == input, "received {} of {} bytes", output.stdout.len(), input.len());
+    let unknown = failure(installation, &["exec", task, "-c", "nope", "--", "x"]);
     assert!(unknown.contains("nope"), "{unknown}");
-    // An Engine says so on standard output.
-    let missing = run(on, &["exec", task, "--", "/no/such/program"]);
-    let said = String::from_utf8_lossy(&[missing.stdout, missing.stderr].concat()).into_owned();
-    assert!(!missing.status.success() && said.contains("/no/such/program"), "{said:?}");
+    // Docker reports this error on standard output.
+    let missing = run(installation, &["exec", task, "--", "/no/such/program"]);
+    let output = String::from_utf8_lossy(&[missing.stdout, missing.stderr].concat()).into_owned();
+    assert!(!missing.status.success() && output.contains("/no/such/program"), "{output:?}");
 }
 
-/// `logs -f` ends by itself with its task.
-fn following_ends(on: &Installation) {
-    let task = only_task(&json(on, &["run", "--image", &on.image(), "--", "say", "hello"]));
-    let followed = run(on, &["logs", "-f", &task]);
+/// Checks that `logs -f` exits when its task stops.
+fn follow_ends_with_task(installation: &Installation) {
+    let task =
+        only_task(&json(installation, &["run", "--image", &installation.image(), "--", "say", "hello"]));
+    let followed = run(installation, &["logs", "-f", &task]);
     assert!(followed.status.success(), "{followed:?}");
     assert_eq!(String::from_utf8_lossy(&followed.stdout), "hello\n");
     assert_eq!(String::from_utf8_lossy(&followed.stderr), "said\n");
@@ -240,18 +270,18 @@ async fn tasks_logs_and_exec(runtime: Runtime) {
     let installation = Installation::start(Options { agents: 1, masters: 3, ..Options::new(runtime) }).await;
     workload::load_image(&installation);
     tasks(&installation);
-    following_ends(&installation);
+    follow_ends_with_task(&installation);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tasks_run_are_read_and_entered() {
+async fn runs_tasks_with_logs_and_exec() {
     if need::oci() {
         tasks_logs_and_exec(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tasks_of_docker_run_are_read_and_entered() {
+async fn runs_docker_tasks_with_logs_and_exec() {
     if need::docker() {
         tasks_logs_and_exec(Runtime::Docker).await;
     }

@@ -1,13 +1,13 @@
-//! A majority of the masters is gone for good, or all of them: what is left goes on, or a backup does, under containers that run.
+//! Tests recovery after quorum loss and restoring from a backup, while containers keep running.
 
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, WatchRequest};
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{self, failure, json, text};
-use chaos_tests::in_time::InTime;
+use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::master::Master;
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::runbook::Operator;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, binary, need, processes, workload};
 use std::fs;
 use std::io::Write;
@@ -15,28 +15,28 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use tonic::Code;
 
-/// A command on the machine of a master.
-fn on_machine(installation: &Installation, arguments: &[&str]) -> Command {
+/// Returns a `barque` command that uses the configuration of `master-1`.
+fn master_command(installation: &Installation, arguments: &[&str]) -> Command {
     let mut command = Command::new(binary::path());
     command.args(arguments).arg("--config").arg(Master::config_of(installation, "master-1"));
     command.stdin(Stdio::null());
     command
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.clone(), output.stderr.clone()].concat()).into_owned()
 }
 
-fn done(mut command: Command) -> String {
-    let output = command.output_in_time().unwrap();
-    assert!(output.status.success(), "{}", said(&output));
-    said(&output)
+fn run_ok(mut command: Command) -> String {
+    let output = command.output_with_timeout().unwrap();
+    assert!(output.status.success(), "{}", output_text(&output));
+    output_text(&output)
 }
 
-fn refused(mut command: Command) -> String {
-    let output = command.output_in_time().unwrap();
-    assert!(!output.status.success(), "{}", said(&output));
-    said(&output)
+fn run_failing(mut command: Command) -> String {
+    let output = command.output_with_timeout().unwrap();
+    assert!(!output.status.success(), "{}", output_text(&output));
+    output_text(&output)
 }
 
 fn change_config(installation: &Installation, change: impl FnOnce(String) -> String) {
@@ -45,15 +45,15 @@ fn change_config(installation: &Installation, change: impl FnOnce(String) -> Str
     fs::write(path, changed).unwrap();
 }
 
-/// A cursor of before the disaster is told that it has expired; it does not just stay silent.
-async fn expires(api: &Api, after_index: u64) {
+/// Asserts that a watch cursor from before the disaster is explicitly reported as expired.
+async fn assert_cursor_expired(api: &Api, after_index: u64) {
     let request = WatchRequest { after_index, ..WatchRequest::default() };
     let mut watch = api.watches().watch(request).await.unwrap().into_inner();
     let mut expired = None;
     let end = loop {
-        match tokio::time::timeout(PATIENCE, watch.message()).await.expect("it says something") {
+        match tokio::time::timeout(TIMEOUT, watch.message()).await.expect("the watch should respond") {
             Ok(Some(response)) => expired = expired.or(response.expired),
-            Ok(None) => panic!("it ended without a word"),
+            Ok(None) => panic!("the watch ended without an error"),
             Err(status) => break status,
         }
     };
@@ -62,7 +62,7 @@ async fn expires(api: &Api, after_index: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_three_masters_goes_on_under_running_containers() {
+async fn recovers_from_sole_survivor_without_stopping_tasks() {
     let options = Options { agents: 2, ..Options::new(need::best_runtime()).no_restart() };
     let installation = Installation::start(options).await;
     let first = Api::first(&installation);
@@ -73,34 +73,39 @@ async fn the_last_of_three_masters_goes_on_under_running_containers() {
     let containers = installation.containers();
     let before = first.status().await.unwrap();
 
-    let left = installation.master("master-1").data_dir.display().to_string();
-    let recover = || on_machine(&installation, &["recover", &left]);
-    assert!(refused(recover()).contains("locked by another process"));
+    let survivor_dir = installation.master("master-1").data_dir.display().to_string();
+    let recover = || master_command(&installation, &["recover", &survivor_dir]);
+    assert!(run_failing(recover()).contains("locked by another process"));
     for master in installation.file().masters {
         processes::kill_now(master.pid);
     }
     fs::remove_dir_all(installation.master("master-2").data_dir).unwrap();
-    let third = Master::again(&installation, "master-3");
-    wait::until("another master answers, and recovery is refused", PATIENCE, async || {
-        let output = recover().arg("--dry-run").output_in_time().unwrap();
-        if said(&output).contains("Nothing is lost") { Ok(()) } else { Err(said(&output)) }
+    let third = Master::restart(&installation, "master-3");
+    wait::until("another master is reachable and recovery is rejected", TIMEOUT, async || {
+        let output = recover().arg("--dry-run").output_with_timeout().unwrap();
+        if output_text(&output).contains("Recovery is not needed") {
+            Ok(())
+        } else {
+            Err(output_text(&output))
+        }
     })
     .await;
     drop(third);
-    // Its disk is found again when nobody expects it.
+    // The data of master-3 is kept, so that it can reappear later.
     let mut operator = Operator::new(&installation);
     assert!(operator.follow("**A majority is gone, one is left.**").contains("master-3"));
 
-    let again: Vec<String> = workload::steady(&first, "web", 2).await.iter().map(workload::id).collect();
-    assert_eq!((again, installation.containers()), (tasks, containers), "everything runs on");
-    let now = first.status().await.unwrap();
-    assert!(now.cluster_id != before.cluster_id && now.masters.len() == 1, "{now:?}");
-    expires(&first, before.applied_index).await;
+    let tasks_after: Vec<String> =
+        workload::steady(&first, "web", 2).await.iter().map(workload::id).collect();
+    assert_eq!((tasks_after, installation.containers()), (tasks, containers), "all tasks keep running");
+    let current = first.status().await.unwrap();
+    assert!(current.cluster_id != before.cluster_id && current.masters.len() == 1, "{current:?}");
+    assert_cursor_expired(&first, before.applied_index).await;
     workload::scale(&first, "web", 3).await;
     workload::steady(&first, "web", 3).await;
 
-    let third = Master::again(&installation, "master-3");
-    let fourth = Master::start(&installation, &now.cluster_id, "master-4", 0);
+    let third = Master::restart(&installation, "master-3");
+    let fourth = Master::start(&installation, &current.cluster_id, "master-4", 0);
     text(&installation, &[&["master", "add"][..], &fourth.arguments()].concat());
     text(&installation, &["master", "promote", "master-4"]);
     let service = Api::new(&fourth.grpc).service("web").await.unwrap().service.unwrap_or_default();
@@ -110,123 +115,131 @@ async fn the_last_of_three_masters_goes_on_under_running_containers() {
     let error = old.service("web").await.unwrap_err();
     assert!(
         matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled),
-        "nobody vouches for it: {error}"
+        "the old master must not serve linearizable reads: {error}"
     );
 }
 
-/// Runs a task of the test image until somebody stops it.
-fn run(on: &Installation) -> String {
-    let run = json(on, &["run", "--image", &on.image(), "--wait", "--", "serve", "80", "x"]);
+/// Runs a long-lived task and returns its ID.
+fn run(installation: &Installation) -> String {
+    let run =
+        json(installation, &["run", "--image", &installation.image(), "--wait", "--", "serve", "80", "x"]);
     run["tasks"][0]["task"]["id"].as_str().unwrap().to_owned()
 }
 
-async fn task_says(on: &Installation, task: &str, word: &str) {
-    wait::until(&format!("{task} is {word}"), PATIENCE, async || {
-        let output = command_line::run(on, &["task", "show", task]);
-        if said(&output).contains(word) { Ok(()) } else { Err(said(&output)) }
+async fn wait_for_task_status(installation: &Installation, task: &str, status: &str) {
+    wait::until(&format!("{task} is {status}"), TIMEOUT, async || {
+        let output = command_line::run(installation, &["task", "show", task]);
+        if output_text(&output).contains(status) { Ok(()) } else { Err(output_text(&output)) }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_backup_comes_back_under_newer_agents() {
+async fn restores_old_backup_under_running_agents() {
     let options = Options { masters: 1, agents: 1, ..Options::new(need::best_runtime()).with_tls() };
     let installation = Installation::start(options.no_restart()).await;
-    let on = &installation;
-    let etc = on.scratch_dir().display();
+    let inst = &installation;
+    let etc = inst.scratch_dir().display();
     let backup = format!("\n[backup]\nto = \"{etc}/backups\"\nkey_file = \"{etc}/backup.key\"\n");
-    workload::load_image(on);
-    change_config(on, |config| config + &backup);
-    processes::kill_now(on.master("master-1").pid);
-    let mut operator = Operator::new(on);
+    workload::load_image(inst);
+    change_config(inst, |config| config + &backup);
+    processes::kill_now(inst.master("master-1").pid);
+    let mut operator = Operator::new(inst);
     operator.follow("## Backups");
-    let (kept, ended) = (run(on), run(on));
-    let rehearsed = operator.follow("**Now, and for certain.**");
-    let listed = json(on, &["backup", "ls"]);
-    let made = listed["backups"][0]["name"].as_str().unwrap();
-    assert!(rehearsed.contains(&format!("{made}, made by master-1")), "{rehearsed}\n{listed}");
+    let (kept, ended) = (run(inst), run(inst));
+    let dry_run = operator.follow("**Now, and for certain.**");
+    let listed = json(inst, &["backup", "ls"]);
+    let backup_name = listed["backups"][0]["name"].as_str().unwrap();
+    assert!(dry_run.contains(&format!("{backup_name}, created by master-1")), "{dry_run}\n{listed}");
 
-    // What happens after it is lost with the master.
-    text(on, &["task", "stop", &ended, "--wait"]);
-    let later = run(on);
-    let containers = on.containers();
-    let before = Api::first(on).status().await.unwrap();
+    // Changes after the backup are lost with the master.
+    text(inst, &["task", "stop", &ended, "--wait"]);
+    let later = run(inst);
+    let containers = inst.containers();
+    let before = Api::first(inst).status().await.unwrap();
     operator.server = None;
-    let data_dir = on.master("master-1").data_dir;
-    let authority = on.data_dir().join("authority.pem");
-    fs::rename(&data_dir, on.scratch_dir().join("lost")).unwrap();
+    let data_dir = inst.master("master-1").data_dir;
+    let authority = inst.data_dir().join("authority.pem");
+    fs::rename(&data_dir, inst.scratch_dir().join("lost")).unwrap();
     fs::remove_file(&authority).unwrap();
 
-    let rehearsed = done(on_machine(on, &["restore", "--dry-run"]));
+    let dry_run = run_ok(master_command(inst, &["restore", "--dry-run"]));
     assert!(
-        rehearsed.contains("can be restored here") && !data_dir.exists() && !authority.exists(),
-        "{rehearsed}"
+        dry_run.contains("can be restored here") && !data_dir.exists() && !authority.exists(),
+        "{dry_run}"
     );
-    let mut wrong = on_machine(on, &["restore", made, "--dry-run"]);
-    wrong.env("BARQUE_BACKUP_KEY", "open");
-    assert!(refused(wrong).contains("encrypted with another key"));
+    let mut wrong_key = master_command(inst, &["restore", backup_name, "--dry-run"]);
+    wrong_key.env("BARQUE_BACKUP_KEY", "open");
+    assert!(run_failing(wrong_key).contains("encrypted with another key"));
     operator.follow("**All are gone.**");
-    assert!(refused(on_machine(on, &["restore"])).contains("is not empty"));
+    assert!(run_failing(master_command(inst, &["restore"])).contains("is not empty"));
 
-    // The backup has it running; its machine knows better.
-    task_says(on, &ended, "STOPPED").await;
-    task_says(on, &kept, "RUNNING").await;
-    if on.runtime().is_real() {
-        wait::until("what the backup does not know is gone", PATIENCE, async || {
-            let now = on.containers();
-            if now.contains_key(&later) { Err(format!("{now:?}")) } else { Ok(()) }
+    // The task is RUNNING in the backup, but the agent reports that it has stopped.
+    wait_for_task_status(inst, &ended, "STOPPED").await;
+    wait_for_task_status(inst, &kept, "RUNNING").await;
+    if inst.runtime().is_real() {
+        wait::until("the task unknown to the backup is removed", TIMEOUT, async || {
+            let current = inst.containers();
+            if current.contains_key(&later) { Err(format!("{current:?}")) } else { Ok(()) }
         })
         .await;
-        let now = on.containers();
-        assert_eq!(now.get(&kept), containers.get(&kept), "it runs on");
-        assert_eq!(now.len(), 1, "what has run once does not run again: {now:?}");
+        let current = inst.containers();
+        assert_eq!(current.get(&kept), containers.get(&kept), "the task keeps running");
+        assert_eq!(current.len(), 1, "the stopped task must not restart: {current:?}");
     }
-    assert!(failure(on, &["task", "show", &later]).contains("barque task ls"), "nobody has heard of it");
-    expires(&Api::first(on), before.applied_index).await;
+    assert!(
+        failure(inst, &["task", "show", &later]).contains("barque task ls"),
+        "the restored state does not know the task"
+    );
+    assert_cursor_expired(&Api::first(inst), before.applied_index).await;
 }
 
-/// Whether a file below a directory holds these bytes.
-fn holds(dir: &Path, needle: &[u8]) -> bool {
+/// Returns whether any file under `dir` contains `needle`.
+fn contains_bytes(dir: &Path, needle: &[u8]) -> bool {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     entries.filter(|entry| !entry.ends_with("RESERVE")).any(|entry| {
         let in_file = |bytes: Vec<u8>| {
-            let begins = bytes.iter().enumerate().filter(|(_, byte)| **byte == needle[0]);
-            begins.map(|(at, _)| &bytes[at..]).any(|rest| rest.starts_with(needle))
+            let candidates = bytes.iter().enumerate().filter(|(_, byte)| **byte == needle[0]);
+            candidates.map(|(offset, _)| &bytes[offset..]).any(|rest| rest.starts_with(needle))
         };
-        if entry.is_dir() { holds(&entry, needle) } else { fs::read(&entry).is_ok_and(in_file) }
+        if entry.is_dir() { contains_bytes(&entry, needle) } else { fs::read(&entry).is_ok_and(in_file) }
     })
 }
 
-fn unlock(on: &Installation, passphrase: &str) -> Output {
-    let mut unlock = on_machine(on, &["unlock"]);
-    let mut unlock =
-        unlock.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn_in_time().unwrap();
+fn unlock(installation: &Installation, passphrase: &str) -> Output {
+    let mut unlock = master_command(installation, &["unlock"]);
+    let mut unlock = unlock
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn_with_timeout()
+        .unwrap();
     writeln!(unlock.stdin.take().unwrap(), "{passphrase}").unwrap();
     unlock.wait_with_output().unwrap()
 }
 
-async fn unlocked(on: &Installation, passphrase: &str) {
-    wait::until("the master takes the passphrase", PATIENCE, async || {
-        let output = unlock(on, passphrase);
-        if output.status.success() { Ok(()) } else { Err(said(&output)) }
+async fn wait_until_unlocked(installation: &Installation, passphrase: &str) {
+    wait::until("the master accepts the passphrase", TIMEOUT, async || {
+        let output = unlock(installation, passphrase);
+        if output.status.success() { Ok(()) } else { Err(output_text(&output)) }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn backups_go_to_s3_and_disks_open_with_a_passphrase_only() {
+async fn backs_up_to_s3_and_requires_passphrase() {
     if !need::cloud_watch() {
         return;
     }
     let installation =
         Installation::start(Options { masters: 1, ..Options::without_agents() }.no_restart()).await;
-    let on = &installation;
-    // moto plays all services of AWS.
+    let inst = &installation;
+    // moto also emulates S3.
     let s3 = Server::start("cloud_watch.py");
-    let call = |arguments: &[&str]| said(&aws_raw(&on.file(), &s3.address, arguments));
+    let call = |arguments: &[&str]| output_text(&aws_raw(&inst.file(), &s3.address, arguments));
     call(&["s3api", "create-bucket", "--bucket", "backups"]);
-    let key = on.scratch_dir().join("backup.key");
+    let key = inst.scratch_dir().join("backup.key");
     fs::write(&key, "open sesame").unwrap();
     let backup = format!(
         "\n[backup]\nto = \"s3://backups/of/barque\"\nendpoint = \"{}\"\nregion = \"us-east-1\"\naccess_key_id = \"a\"\n\
@@ -234,23 +247,23 @@ async fn backups_go_to_s3_and_disks_open_with_a_passphrase_only() {
         s3.address,
         key.display()
     );
-    change_config(on, |config| config.replace("passphrase = false", "passphrase = true") + &backup);
-    processes::kill_now(on.master("master-1").pid);
-    let mut master = Master::again(on, "master-1");
-    unlocked(on, "first of all").await;
-    let api = Api::first(on);
+    change_config(inst, |config| config.replace("passphrase = false", "passphrase = true") + &backup);
+    processes::kill_now(inst.master("master-1").pid);
+    let mut master = Master::restart(inst, "master-1");
+    wait_until_unlocked(inst, "first of all").await;
+    let api = Api::first(inst);
     let mut spec = workload::definition("guest", "keeper", &["say"]);
     spec.containers[0].environment.insert("PASSWORD".into(), "planted-where-nobody-looks".into());
-    wait::until("the master serves", PATIENCE, async || {
+    wait::until("the master serves requests", TIMEOUT, async || {
         let request = RegisterTaskDefinitionRequest { spec: Some(spec.clone()) };
         api.task_definitions().register_task_definition(request).await.map_err(|status| status.to_string())
     })
     .await;
 
-    // One is due, for there is none.
-    wait::until("a backup is made by itself", PATIENCE, async || {
-        let listed = json(on, &["backup", "ls"]);
-        if listed["backups"].as_array().is_some_and(|made| made.len() == 1) {
+    // A backup is due because none exists.
+    wait::until("a scheduled backup is created", TIMEOUT, async || {
+        let listed = json(inst, &["backup", "ls"]);
+        if listed["backups"].as_array().is_some_and(|backup_name| backup_name.len() == 1) {
             Ok(())
         } else {
             Err(listed.to_string())
@@ -258,34 +271,39 @@ async fn backups_go_to_s3_and_disks_open_with_a_passphrase_only() {
     })
     .await;
     for name in ["one", "two"] {
-        text(on, &["cluster", "create", name]);
-        let made = text(on, &["backup", "create"]);
+        text(inst, &["cluster", "create", name]);
+        let backup_name = text(inst, &["backup", "create"]);
         let stored = call(&["s3api", "list-objects-v2", "--bucket", "backups", "--prefix", "of/barque/"]);
-        assert!(stored.contains(made.trim()), "{made}: {stored}");
+        assert!(stored.contains(backup_name.trim()), "{backup_name}: {stored}");
     }
-    assert_eq!(json(on, &["backup", "ls"])["backups"].as_array().map(Vec::len), Some(2), "two are kept");
+    assert_eq!(
+        json(inst, &["backup", "ls"])["backups"].as_array().map(Vec::len),
+        Some(2),
+        "two backups are retained"
+    );
 
     master.kill_and_restart();
-    wait::until("it asks again, and takes no other passphrase", PATIENCE, async || {
-        let output = unlock(on, "another");
-        if said(&output).contains("passphrase or key is incorrect") { Ok(()) } else { Err(said(&output)) }
+    wait::until("the restarted master rejects a wrong passphrase", TIMEOUT, async || {
+        let output = unlock(inst, "another");
+        if output_text(&output).contains("passphrase or key is incorrect") {
+            Ok(())
+        } else {
+            Err(output_text(&output))
+        }
     })
     .await;
-    unlocked(on, "first of all").await;
-    wait::until("the master serves", PATIENCE, async || {
+    wait_until_unlocked(inst, "first of all").await;
+    wait::until("the master serves requests", TIMEOUT, async || {
         api.status().await.map_err(|status| status.to_string())
     })
     .await;
-    let data_dir = on.master("master-1").data_dir;
+    let data_dir = inst.master("master-1").data_dir;
     let cluster_id = api.status().await.unwrap().cluster_id;
-    assert!(holds(&data_dir, cluster_id.as_bytes()), "what is no secret is found");
-    assert!(!holds(&data_dir, b"planted-where-nobody-looks"));
+    assert!(contains_bytes(&data_dir, cluster_id.as_bytes()), "the search finds unencrypted data");
+    assert!(!contains_bytes(&data_dir, b"planted-where-nobody-looks"));
     drop(master);
 
-    fs::rename(&data_dir, on.scratch_dir().join("lost")).unwrap();
-    let rehearsed = done(on_machine(on, &["restore", "--dry-run"]));
-    assert!(
-        rehearsed.contains("1 task definitions") && rehearsed.contains("can be restored here"),
-        "{rehearsed}"
-    );
+    fs::rename(&data_dir, inst.scratch_dir().join("lost")).unwrap();
+    let dry_run = run_ok(master_command(inst, &["restore", "--dry-run"]));
+    assert!(dry_run.contains("1 task definitions") && dry_run.contains("can be restored here"), "{dry_run}");
 }

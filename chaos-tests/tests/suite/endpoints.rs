@@ -1,4 +1,5 @@
-//! What containers are told at 169.254.170.2 and in their metadata file, against the fields that ECS documents (`endpoints.json`).
+//! Compares the endpoints at 169.254.170.2 and the container metadata file with the fields that ECS documents
+//! (`endpoints.json`).
 
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest};
 use barque_proto::types::v1::{
@@ -6,7 +7,7 @@ use barque_proto::types::v1::{
 };
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, image, need, python, workload};
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,15 +15,15 @@ use std::collections::BTreeMap;
 
 const ROLE: &str = "arn:aws:iam::000000000000:role/web";
 
-/// An address, and what kind of value each place of its answer has.
+/// An endpoint, with the expected value kind at each JSON pointer of its response.
 #[derive(Deserialize)]
 struct Endpoint {
     ask: String,
     fields: BTreeMap<String, String>,
 }
 
-fn guest(installation: &Installation, task: &str, words: &[&str]) -> String {
-    let arguments = [&["exec", task, "--", image::PROGRAM], words].concat();
+fn guest(installation: &Installation, task: &str, args: &[&str]) -> String {
+    let arguments = [&["exec", task, "--", image::PROGRAM], args].concat();
     command_line::text(installation, &arguments).trim().to_owned()
 }
 
@@ -30,15 +31,15 @@ fn document(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
-/// The value at a place; `*` stands for whatever comes first.
-fn at<'a>(answer: &'a Value, place: &str) -> Option<&'a Value> {
-    match place.strip_prefix("/*") {
-        Some(rest) => answer.as_object()?.values().next()?.pointer(rest),
-        None => answer.pointer(place),
+/// Returns the value at a JSON pointer. A leading `/*` matches the first member.
+fn at<'a>(response: &'a Value, pointer: &str) -> Option<&'a Value> {
+    match pointer.strip_prefix("/*") {
+        Some(rest) => response.as_object()?.values().next()?.pointer(rest),
+        None => response.pointer(pointer),
     }
 }
 
-fn is(kind: &str, value: &Value) -> bool {
+fn has_kind(kind: &str, value: &Value) -> bool {
     let text = value.as_str().unwrap_or_default();
     match kind {
         "text" => value.is_string(),
@@ -50,12 +51,12 @@ fn is(kind: &str, value: &Value) -> bool {
         "list" => value.is_array(),
         "object" => value.is_object(),
         "nothing" => value.is_null(),
-        _ => panic!("no such kind: {kind}"),
+        _ => panic!("unknown kind: {kind}"),
     }
 }
 
-/// A web server that has everything of which the endpoints tell.
-fn everything(installation: &Installation) -> TaskDefinitionSpec {
+/// Returns a task definition that populates every metadata field.
+fn full_definition(installation: &Installation) -> TaskDefinitionSpec {
     let mut spec = workload::definition(&installation.image(), "full", &["serve", "80"]);
     ROLE.clone_into(&mut spec.task_role_arn);
     (spec.cpu_units, spec.memory_mib) = (Some(128), Some(64));
@@ -93,67 +94,67 @@ async fn register(api: &Api, spec: TaskDefinitionSpec) {
     api.task_definitions().register_task_definition(register).await.unwrap();
 }
 
-async fn the_documented_fields_are_there(runtime: Runtime) {
+async fn assert_documented_fields(runtime: Runtime) {
     let installation = Installation::start(Options::new(runtime)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
-    register(&api, everything(&installation)).await;
+    register(&api, full_definition(&installation)).await;
     workload::create_service(&api, "full", "full", 1).await;
     let task = workload::id(&workload::steady(&api, "full", 1).await[0]);
     let v4 = "ECS_CONTAINER_METADATA_URI_V4";
-    wait::until("it is found healthy", PATIENCE, async || {
-        let answer = document(&guest(&installation, &task, &["ask", v4]));
-        if answer["Health"]["status"] == "HEALTHY" { Ok(()) } else { Err(answer.to_string()) }
+    wait::until("the container is HEALTHY", TIMEOUT, async || {
+        let response = document(&guest(&installation, &task, &["ask", v4]));
+        if response["Health"]["status"] == "HEALTHY" { Ok(()) } else { Err(response.to_string()) }
     })
     .await;
 
     let table: Vec<Endpoint> = serde_json::from_str(include_str!("../../endpoints.json")).unwrap();
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for Endpoint { ask, fields } in table {
-        let answer = document(&guest(&installation, &task, &["ask", &ask]));
-        for (place, kind) in fields {
-            if !at(&answer, &place).is_some_and(|value| is(&kind, value)) {
-                wrong.push(format!("{ask} {place} is no {kind}: {answer}"));
+        let response = document(&guest(&installation, &task, &["ask", &ask]));
+        for (pointer, kind) in fields {
+            if !at(&response, &pointer).is_some_and(|value| has_kind(&kind, value)) {
+                mismatches.push(format!("{ask} {pointer} is not a {kind}: {response}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
-    it_finds_its_neighbour(&installation, &task);
-    it_protects_itself(&installation, &api, &task).await;
-    its_file_is_ready(&installation, &task);
-    containers_in_the_machines_network_are_told_too(&installation, &api, &task).await;
+    check_v2_neighbour(&installation, &task);
+    check_task_protection(&installation, &api, &task).await;
+    check_metadata_file(&installation, &task);
+    check_host_network_metadata(&installation, &api, &task).await;
 }
 
-/// Version 2 names containers by the runtime's ids.
-fn it_finds_its_neighbour(installation: &Installation, task: &str) {
-    let ask = |path: &str| document(&guest(installation, task, &["ask", path]));
-    let all = ask("http://169.254.170.2/v2/metadata");
-    let containers = all["Containers"].as_array().unwrap();
+/// Checks version 2, which addresses containers by runtime ID.
+fn check_v2_neighbour(installation: &Installation, task: &str) {
+    let fetch = |path: &str| document(&guest(installation, task, &["ask", path]));
+    let metadata = fetch("http://169.254.170.2/v2/metadata");
+    let containers = metadata["Containers"].as_array().unwrap();
     let other = containers.iter().find(|container| container["Name"] == "neighbour").unwrap();
     assert!(other["Networks"][0]["IPv4Addresses"][0].is_string(), "{other}");
     let id = other["DockerId"].as_str().unwrap();
-    assert_eq!(ask(&format!("http://169.254.170.2/v2/metadata/{id}"))["Name"], "neighbour");
-    assert_eq!(ask(&format!("http://169.254.170.2/v2/stats/{id}"))["id"], *id);
+    assert_eq!(fetch(&format!("http://169.254.170.2/v2/metadata/{id}"))["Name"], "neighbour");
+    assert_eq!(fetch(&format!("http://169.254.170.2/v2/stats/{id}"))["id"], *id);
 }
 
-async fn it_protects_itself(installation: &Installation, api: &Api, task: &str) {
+async fn check_task_protection(installation: &Installation, api: &Api, task: &str) {
     let state = "ECS_AGENT_URI/task-protection/v1/state";
-    let put = |wish: &str| document(&guest(installation, task, &["put", state, wish]));
-    let answer = put(r#"{"ProtectionEnabled":true,"ExpiresInMinutes":60}"#);
-    assert!(answer["protection"]["ExpirationDate"].is_string(), "{answer}");
+    let put = |body: &str| document(&guest(installation, task, &["put", state, body]));
+    let response = put(r#"{"ProtectionEnabled":true,"ExpiresInMinutes":60}"#);
+    assert!(response["protection"]["ExpirationDate"].is_string(), "{response}");
     assert_ne!(api.task(task).await.unwrap().task.unwrap().protected_until_ms, 0);
-    let answer = put(r#"{"ProtectionEnabled":true,"ExpiresInMinutes":2881}"#);
-    assert_eq!(answer["error"]["Code"], "InvalidParameterException", "{answer}");
+    let response = put(r#"{"ProtectionEnabled":true,"ExpiresInMinutes":2881}"#);
+    assert_eq!(response["error"]["Code"], "InvalidParameterException", "{response}");
     assert_eq!(put(r#"{"ProtectionEnabled":false}"#)["protection"]["ProtectionEnabled"], false);
 }
 
-fn its_file_is_ready(installation: &Installation, task: &str) {
+fn check_metadata_file(installation: &Installation, task: &str) {
     let path = guest(installation, task, &["variable", "ECS_CONTAINER_METADATA_FILE"]);
     let file = document(&guest(installation, task, &["read", &path]));
     assert_eq!(file["MetadataFileStatus"], "READY", "{file}");
     assert!(file["TaskARN"].as_str().unwrap().ends_with(task), "{file}");
-    for (place, kind) in [
+    for (pointer, kind) in [
         ("/Cluster", "text"),
         ("/ContainerInstanceARN", "arn"),
         ("/TaskDefinitionFamily", "text"),
@@ -171,44 +172,47 @@ fn its_file_is_ready(installation: &Installation, task: &str) {
         ("/Networks/0/IPv4Addresses/0", "text"),
         ("/AvailabilityZone", "text"),
     ] {
-        assert!(file.pointer(place).is_some_and(|value| is(kind, value)), "{place} is no {kind}: {file}");
+        assert!(
+            file.pointer(pointer).is_some_and(|value| has_kind(kind, value)),
+            "{pointer} is not a {kind}: {file}"
+        );
     }
-    let written = [&["exec", task, "--", image::PROGRAM, "write"][..], &[&path, "mine"]].concat();
-    let refused = command_line::run(installation, &written);
-    assert!(String::from_utf8_lossy(&refused.stdout).contains("Read-only"), "{refused:?}");
+    let write_args = [&["exec", task, "--", image::PROGRAM, "write"][..], &[&path, "mine"]].concat();
+    let result = command_line::run(installation, &write_args);
+    assert!(String::from_utf8_lossy(&result.stdout).contains("Read-only"), "{result:?}");
 }
 
-/// Each by a path that nobody else knows.
-async fn containers_in_the_machines_network_are_told_too(
-    installation: &Installation,
-    api: &Api,
-    other: &str,
-) {
+/// Checks that containers in `host` network mode get metadata through an unguessable path.
+async fn check_host_network_metadata(installation: &Installation, api: &Api, other: &str) {
     let mut spec = workload::definition(&installation.image(), "host", &["count"]);
     ROLE.clone_into(&mut spec.task_role_arn);
     spec.network_mode = "host".into();
     spec.containers[0].port_mappings.clear();
     register(api, spec).await;
     let request = RunTaskRequest { task_definition: "host".into(), count: 1, ..RunTaskRequest::default() };
-    let ran = api.tasks().run_task(request).await.unwrap().into_inner();
-    let task = workload::id(&ran.tasks[0]);
-    workload::task_is(api, &task, "RUNNING").await;
+    let launched = api.tasks().run_task(request).await.unwrap().into_inner();
+    let task = workload::id(&launched.tasks[0]);
+    workload::wait_for_status(api, &task, "RUNNING").await;
     let url = guest(installation, &task, &["variable", "ECS_CONTAINER_METADATA_URI_V4"]);
     assert!(url.starts_with("http://169.254.170.2"), "{url}");
-    let answer = document(&guest(installation, &task, &["ask", &url]));
-    assert_eq!((&answer["Name"], &answer["Networks"][0]["NetworkMode"]), (&"main".into(), &"host".into()));
+    let response = document(&guest(installation, &task, &["ask", &url]));
+    assert_eq!(
+        (&response["Name"], &response["Networks"][0]["NetworkMode"]),
+        (&"main".into(), &"host".into())
+    );
     let guessed = format!("{}0000000000", url.split_at(url.len() - 10).0);
     assert!(guest(installation, &task, &["ask", &guessed]).contains("no container of this id"));
-    // A container with a network of its own has another door.
+    // A container with its own network namespace uses a different metadata listener.
     let path = &url[url.find("/v4/").unwrap()..];
     let elsewhere = format!("http://169.254.170.2{path}");
     assert!(guest(installation, other, &["ask", &elsewhere]).contains("no container of this id"));
 }
 
-/// Waits for the agent, as scripts do. One that began while another had the port never answers there.
-const FIRST_ANSWER: &str =
+/// Waits for the agent's introspection API, as scripts do. An agent that started while another held the port
+/// never listens on it.
+const WAIT_FOR_AGENT: &str =
     "curl --silent --retry 8 --retry-delay 1 --retry-all-errors http://localhost:51678/v1/metadata || true";
-/// What ECS's documentation lets the user data of a machine do, to start a task on it as soon as it is there.
+/// The user data script from the ECS documentation that starts a task on an instance at launch.
 const AT_LAUNCH: &str = r"
 metadata() { curl --silent --fail http://localhost:51678/v1/metadata; }
 instance=$(metadata | jq -r .ContainerInstanceArn | awk -F/ '{ print $NF }')
@@ -218,7 +222,7 @@ aws ecs start-task --cluster $cluster --region $region --task-definition web --c
     --started-by $instance";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_machine_starts_a_task_on_itself() {
+async fn user_data_starts_task_on_new_instance() {
     if !need::python() || !need::programs(&["curl", "jq", "awk"]) {
         return;
     }
@@ -226,33 +230,33 @@ async fn a_new_machine_starts_a_task_on_itself() {
     let api = Api::first(&installation);
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;
-    // Agents of other tests on this machine may have the port for a while.
-    let agent = wait::until("the new agent answers at the usual port", PATIENCE, async || {
+    // Agents of other tests on this host may hold the port for a while.
+    let agent = wait::until("the new agent responds on the default port", TIMEOUT, async || {
         let agent = Agent::join(&installation, "new");
-        let said = python::user_data(&installation.file(), FIRST_ANSWER);
+        let output = python::user_data(&installation.file(), WAIT_FOR_AGENT);
         let instances = api.list_instances().await.map_err(|status| status.to_string())?;
         let mut joined = instances.into_iter().filter_map(|view| view.instance);
-        let is_it = joined.any(|instance| instance.name == "new" && said.contains(&instance.id));
-        if is_it { Ok(agent) } else { Err(said) }
+        let is_new_agent = joined.any(|instance| instance.name == "new" && output.contains(&instance.id));
+        if is_new_agent { Ok(agent) } else { Err(output) }
     })
     .await;
     let started = document(&python::user_data(&installation.file(), AT_LAUNCH));
     let task = started["tasks"][0]["taskArn"].as_str().unwrap().rsplit('/').next().unwrap().to_owned();
-    assert_eq!(workload::task_is(&api, &task, "RUNNING").await.instance_name, "new");
+    assert_eq!(workload::wait_for_status(&api, &task, "RUNNING").await.instance_name, "new");
     drop(agent);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn containers_are_told_what_ecs_documents() {
+async fn metadata_matches_ecs_documentation() {
     if need::oci() && need::root() {
-        the_documented_fields_are_there(Runtime::Oci).await;
+        assert_documented_fields(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn containers_of_docker_are_told_what_ecs_documents() {
+async fn docker_metadata_matches_ecs_documentation() {
     if need::docker() && need::root() {
-        the_documented_fields_are_there(Runtime::Docker).await;
+        assert_documented_fields(Runtime::Docker).await;
     }
 }

@@ -1,31 +1,32 @@
-//! `kill -9` of the leader, again and again, under a service of six tasks.
+//! Tests repeated `SIGKILL` of the leader while a service of six tasks is running.
 
 use barque_proto::control::v1::CreateClusterRequest;
 use chaos_tests::api::{self, Api};
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Far beyond what an election takes, even beside other work: a bound for what is stuck, not for what is slow.
-pub(crate) const STUCK: Duration = Duration::from_secs(30);
+/// Failover timeout. Far above the duration of an election even under load, so it catches only a stuck
+/// cluster.
+pub(crate) const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Ports of masters to which each agent holds an established connection, with the connection's identity.
+/// Each agent's established connections to masters, by agent name.
 type Sessions = BTreeMap<String, BTreeSet<processes::Connection>>;
 
 fn sessions(installation: &Installation) -> Sessions {
     let file = installation.file();
     let ports: Vec<u16> = file.masters.iter().map(|master| processes::port_of(&master.grpc)).collect();
-    let of = |pid: u32| {
+    let connections_of = |pid: u32| {
         let mut connections = processes::connections(pid);
         connections.retain(|connection| ports.contains(&connection.remote_port));
         connections
     };
-    file.agents.iter().map(|agent| (agent.name.clone(), of(agent.pid))).collect()
+    file.agents.iter().map(|agent| (agent.name.clone(), connections_of(agent.pid))).collect()
 }
 
-/// Kills the leader. Gives how long it took until a write was acknowledged by one of the others, and until all its agents had
-/// another master, if it had any.
+/// Kills the leader. Returns the time until another master acknowledged a write, and the time until the
+/// leader's agents, if any, had reconnected.
 async fn kill_leader(installation: &Installation, number: usize) -> (Duration, Option<Duration>) {
     let leader = installation.master(&api::leader(installation).await);
     let masters = installation.file().masters;
@@ -34,44 +35,49 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
         .filter(|master| master.name != leader.name)
         .map(|master| Api::new(&master.grpc))
         .collect();
-    let (before, dead) = (sessions(installation), processes::port_of(&leader.grpc));
-    let begun = Instant::now();
+    let (before, dead_port) = (sessions(installation), processes::port_of(&leader.grpc));
+    let started_at = Instant::now();
     processes::kill_now(leader.pid);
     let written = async {
         let mut attempt = 0;
-        wait::until("a write succeeds again", STUCK, async || {
+        wait::until("a write succeeds again", FAILOVER_TIMEOUT, async || {
             attempt += 1;
             let request = CreateClusterRequest { name: format!("after-kill-{number}"), tags: Vec::new() };
-            let made = others[attempt % others.len()].clusters().create_cluster(request).await;
-            made.map(|_| ()).map_err(|status| status.to_string())
+            let result = others[attempt % others.len()].clusters().create_cluster(request).await;
+            result.map(|_| ()).map_err(|status| status.to_string())
         })
         .await;
-        begun.elapsed()
+        started_at.elapsed()
     };
     let moved = async {
-        let had_it = |connections: &BTreeSet<processes::Connection>| {
-            connections.iter().any(|it| it.remote_port == dead)
+        let used_leader = |connections: &BTreeSet<processes::Connection>| {
+            connections.iter().any(|connection| connection.remote_port == dead_port)
         };
-        let orphans: Vec<&String> =
-            before.iter().filter(|(_, of)| had_it(of)).map(|(agent, _)| agent).collect();
-        wait::until("its agents have another master", STUCK, async || {
-            let now = sessions(installation);
-            let is_moved = |agent: &&String| now[*agent].iter().any(|it| it.remote_port != dead);
-            if orphans.iter().all(is_moved) { Ok(()) } else { Err(format!("{now:?}")) }
+        let orphans: Vec<&String> = before
+            .iter()
+            .filter(|(_, connections)| used_leader(connections))
+            .map(|(agent, _)| agent)
+            .collect();
+        wait::until("the leader's agents have reconnected", FAILOVER_TIMEOUT, async || {
+            let current = sessions(installation);
+            let is_moved = |agent: &&String| {
+                current[*agent].iter().any(|connection| connection.remote_port != dead_port)
+            };
+            if orphans.iter().all(is_moved) { Ok(()) } else { Err(format!("{current:?}")) }
         })
         .await;
-        (!orphans.is_empty()).then(|| begun.elapsed())
+        (!orphans.is_empty()).then(|| started_at.elapsed())
     };
-    let took = tokio::join!(written, moved);
-    kept_their_sessions(installation, &before, dead);
-    took
+    let latencies = tokio::join!(written, moved);
+    assert_sessions_kept(installation, &before, dead_port);
+    latencies
 }
 
-/// Whoever had no session with the dead master still has the very same connections.
-fn kept_their_sessions(installation: &Installation, before: &Sessions, dead: u16) {
+/// Asserts that agents that were not connected to the killed master still have the same connections.
+fn assert_sessions_kept(installation: &Installation, before: &Sessions, dead_port: u16) {
     let after = sessions(installation);
     for (agent, connections) in before {
-        if connections.iter().all(|connection| connection.remote_port != dead) {
+        if connections.iter().all(|connection| connection.remote_port != dead_port) {
             assert!(!connections.is_empty(), "{agent} has no session");
             assert!(
                 connections.is_subset(&after[agent]),
@@ -82,21 +88,21 @@ fn kept_their_sessions(installation: &Installation, before: &Sessions, dead: u16
     }
 }
 
-/// Waits until the dead master is back and every agent has a session.
-pub(crate) async fn recovered(installation: &Installation, killed: u32) {
-    wait::until("all masters run", PATIENCE, async || {
+/// Waits until the killed master has restarted and every agent has a session.
+pub(crate) async fn wait_for_recovery(installation: &Installation, killed: u32) {
+    wait::until("all masters are running", TIMEOUT, async || {
         let masters = installation.file().masters;
-        let back = masters.iter().all(|master| master.pid != 0 && master.pid != killed);
-        if back { Ok(()) } else { Err(format!("{masters:?}")) }
+        let is_restarted = masters.iter().all(|master| master.pid != 0 && master.pid != killed);
+        if is_restarted { Ok(()) } else { Err(format!("{masters:?}")) }
     })
     .await;
     api::leader(installation).await;
     let (api, agents) = (Api::first(installation), installation.file().agents.len());
-    wait::until("every agent has a session", PATIENCE, async || {
+    wait::until("every agent has a session", TIMEOUT, async || {
         let sessions = sessions(installation);
         let status = api.status().await.map_err(|status| status.to_string())?;
-        let all = sessions.values().all(|connections| !connections.is_empty());
-        if all && status.connected_instance_count as usize == agents {
+        let all_connected = sessions.values().all(|connections| !connections.is_empty());
+        if all_connected && status.connected_instance_count as usize == agents {
             Ok(())
         } else {
             Err(format!("{sessions:?} {status:?}"))
@@ -105,7 +111,7 @@ pub(crate) async fn recovered(installation: &Installation, killed: u32) {
     .await;
 }
 
-async fn no_container_notices(runtime: Runtime, kills: usize) {
+async fn assert_containers_unaffected(runtime: Runtime, kills: usize) {
     let installation = Installation::start(Options::new(runtime)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
@@ -119,10 +125,14 @@ async fn no_container_notices(runtime: Runtime, kills: usize) {
     assert_eq!(by_zone.values().copied().collect::<Vec<u32>>(), [2, 2, 2], "{by_zone:?}");
     let (containers, connected) = (installation.containers(), api.connected_since().await.unwrap());
     let started = |tasks: &[barque_proto::control::v1::TaskView]| -> BTreeMap<String, (u64, String)> {
-        let of = |task: &barque_proto::types::v1::Task| {
+        let identity = |task: &barque_proto::types::v1::Task| {
             (task.started_at_ms, task.containers[0].runtime_id.clone())
         };
-        tasks.iter().filter_map(|view| view.task.as_ref()).map(|task| (task.id.clone(), of(task))).collect()
+        tasks
+            .iter()
+            .filter_map(|view| view.task.as_ref())
+            .map(|task| (task.id.clone(), identity(task)))
+            .collect()
     };
     assert!(!installation.runtime().is_real() || containers.len() == 6, "{containers:?}");
     assert!(connected.values().all(|(connected, _)| *connected), "{connected:?}");
@@ -130,37 +140,41 @@ async fn no_container_notices(runtime: Runtime, kills: usize) {
     let (mut written, mut moved) = (Vec::new(), Vec::new());
     for number in 0..kills {
         let leader = installation.master(&api::leader(&installation).await);
-        let took = kill_leader(&installation, number).await;
-        written.push(took.0);
-        moved.extend(took.1);
+        let latencies = kill_leader(&installation, number).await;
+        written.push(latencies.0);
+        moved.extend(latencies.1);
         assert_eq!(installation.containers(), containers, "containers after kill {number}");
-        recovered(&installation, leader.pid).await;
+        wait_for_recovery(&installation, leader.pid).await;
     }
     report::distribution("leader killed to first acknowledged write", &written);
-    report::distribution("leader killed to its agents with another master", &moved);
+    report::distribution("leader killed to its agents reconnected", &moved);
 
     assert_eq!(installation.containers(), containers, "no container was restarted");
     assert_eq!(api.connected_since().await.unwrap(), connected, "no instance was declared lost");
-    assert_eq!(started(&workload::steady(&api, "web", 6).await), started(&tasks), "the same tasks run");
+    assert_eq!(
+        started(&workload::steady(&api, "web", 6).await),
+        started(&tasks),
+        "the same tasks are running"
+    );
     workload::scale(&api, "web", 9).await;
     let scaled = started(&workload::steady(&api, "web", 9).await);
     assert!(
         started(&tasks).iter().all(|(id, start)| scaled.get(id) == Some(start)),
-        "scaling out touches no task"
+        "scaling out does not restart tasks"
     );
     workload::scale(&api, "web", 3).await;
     workload::steady(&api, "web", 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_container_notices_that_the_leader_dies_and_writes_go_on() {
-    no_container_notices(need::best_runtime(), 10).await;
+async fn leader_kill_does_not_affect_containers() {
+    assert_containers_unaffected(need::best_runtime(), 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn no_container_of_docker_notices_that_the_leader_dies() {
+async fn leader_kill_does_not_affect_docker_containers() {
     if need::docker() {
-        no_container_notices(Runtime::Docker, 2).await;
+        assert_containers_unaffected(Runtime::Docker, 2).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Judges histories twice: by the log of the masters, and by what clients saw alone.
+//! Checks histories for linearizability twice: against the masters' log, and as a black box.
 
 use chaos_tests::api::Api;
 use chaos_tests::history::log::{self, Entry};
@@ -8,25 +8,26 @@ use porcupine_rs::{CheckResult, Model};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Longer histories of one register would take its checker too long.
+/// Maximum history length per register that the black-box checker handles in reasonable time.
 const OPERATIONS_MAX: usize = 2000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Ends the clients, and shows that what they were answered could have come from registers that one asks after the other. The masters are
-/// those that still are members, and `begin` is a log index from before the clients.
-pub(crate) async fn judge(clients: Clients, masters: &[Api], begin: u64) {
-    let (writes, reads) = clients.answered();
-    let history = clients.end().await;
-    let log = log::read(masters, begin).await;
+/// Stops the clients and asserts that their history is linearizable. `masters` are the remaining members, and
+/// `start_index` is a log index from before the clients started.
+pub(crate) async fn assert_linearizable(clients: Clients, masters: &[Api], start_index: u64) {
+    let (writes, reads) = clients.completed();
+    let history = clients.stop().await;
+    let log = log::read(masters, start_index).await;
     by_index::check(&history, &log).unwrap();
-    let registers = blind(&history).unwrap();
+    let registers = check_black_box(&history).unwrap();
     let unknown = history.iter().filter(|operation| operation.ended.is_none()).count();
-    report::say(&format!(
-        "figure: {writes} writes and {reads} reads of {registers} registers are linearizable; {unknown} writes without an answer"
+    report::print(&format!(
+        "figure: {writes} writes and {reads} reads of {registers} registers are linearizable; \
+         {unknown} writes without a response"
     ));
 }
 
-/// What one register may answer.
+/// Sequential specification of a register.
 #[derive(Debug, Clone)]
 struct Register;
 
@@ -47,29 +48,34 @@ impl Model for Register {
     }
 }
 
-/// Searches, for each register by itself, an order in which it could have answered so. Gives how many there are.
-fn blind(history: &[Operation]) -> Result<usize, String> {
+/// Searches for a linearization of each register without using the log. Returns the number of registers.
+fn check_black_box(history: &[Operation]) -> Result<usize, String> {
     let mut registers: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in history {
         registers.entry(&operation.register).or_default().push(operation);
     }
     for (register, operations) in &registers {
         assert!(operations.len() <= OPERATIONS_MAX, "{} calls of {register}", operations.len());
-        let calls: Vec<_> = operations.iter().filter_map(|operation| known(operation, operations)).collect();
-        match porcupine_rs::check_operations_timeout::<Register>(&calls, PATIENCE) {
+        let calls: Vec<_> =
+            operations.iter().filter_map(|operation| to_checker_operation(operation, operations)).collect();
+        match porcupine_rs::check_operations_timeout::<Register>(&calls, CHECK_TIMEOUT) {
             CheckResult::Ok => {}
-            CheckResult::Illegal => return Err(format!("{register} cannot have answered so")),
-            CheckResult::Unknown => return Err(format!("no order of {register} was found in time")),
+            CheckResult::Illegal => return Err(format!("the history of {register} is not linearizable")),
+            CheckResult::Unknown => return Err(format!("the check of {register} timed out")),
         }
     }
     Ok(registers.len())
 }
 
-/// A write without an answer had happened when somebody read it; what nobody read might as well never have happened.
-fn known(operation: &Operation, of_register: &[&Operation]) -> Option<porcupine_rs::Operation<Register>> {
+/// Converts an operation for the checker. An incomplete write ends when it was first read, and is dropped if
+/// it was never read.
+fn to_checker_operation(
+    operation: &Operation,
+    register_operations: &[&Operation],
+) -> Option<porcupine_rs::Operation<Register>> {
     let seen = || {
         let Call::Write(number) = operation.call else { return None };
-        let reads = of_register.iter().filter(|other| other.call == Call::Read(Some(number)));
+        let reads = register_operations.iter().filter(|other| other.call == Call::Read(Some(number)));
         reads.filter_map(|read| read.ended).min()
     };
     let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap();
@@ -82,7 +88,7 @@ fn known(operation: &Operation, of_register: &[&Operation]) -> Option<porcupine_
     })
 }
 
-/// Calls of one register, each with its times and the index of its answer.
+/// Builds the history of one register from (call, start, end, response index) tuples.
 fn history(calls: &[(Call, u64, Option<u64>, u64)]) -> Vec<Operation> {
     let operation = |(call, began, ended, index): &(Call, u64, Option<u64>, u64)| Operation {
         register: "r".into(),
@@ -100,59 +106,59 @@ fn entries(numbers: &[(u64, u64)]) -> Vec<Entry> {
 }
 
 #[test]
-fn a_history_that_can_be_is_believed() {
+fn accepts_linearizable_history() {
     use Call::{Read, Write};
     let calls = history(&[
         (Read(None), 0, Some(1), 4),
         (Write(1), 1, Some(4), 4),
-        // Both answers are right while it is under way.
+        // Both values are valid while the write is in flight.
         (Read(None), 2, Some(3), 4),
         (Read(Some(1)), 2, Some(5), 5),
-        // Nobody was told that it happened.
+        // This write took effect but was never acknowledged.
         (Write(2), 5, None, 0),
         (Read(Some(2)), 6, Some(7), 9),
-        // It never did.
+        // This write never took effect.
         (Write(3), 6, None, 0),
     ]);
     by_index::check(&calls, &entries(&[(5, 1), (8, 2)])).unwrap();
-    assert_eq!(blind(&calls), Ok(1));
+    assert_eq!(check_black_box(&calls), Ok(1));
 }
 
 #[test]
-fn both_see_an_old_answer_and_a_lost_write() {
+fn both_checkers_detect_stale_read_and_lost_write() {
     use Call::{Read, Write};
-    let old = history(&[
+    let stale = history(&[
         (Write(1), 0, Some(1), 4),
         (Write(2), 2, Some(3), 5),
-        // The second was acknowledged before it asked.
+        // The second write was acknowledged before this read began.
         (Read(Some(1)), 4, Some(5), 5),
     ]);
-    let error = by_index::check(&old, &entries(&[(5, 1), (6, 2)])).unwrap_err();
+    let error = by_index::check(&stale, &entries(&[(5, 1), (6, 2)])).unwrap_err();
     assert!(matches!(error, by_index::Violation::Reordered { .. }), "{error}");
-    assert!(blind(&old).is_err());
+    assert!(check_black_box(&stale).is_err());
 
     let lost = history(&[(Write(1), 0, Some(1), 4), (Read(None), 2, Some(3), 5)]);
     let error = by_index::check(&lost, &[]).unwrap_err();
     assert!(matches!(error, by_index::Violation::LostWrite(_)), "{error}");
-    assert!(blind(&lost).is_err());
+    assert!(check_black_box(&lost).is_err());
 
-    let back = history(&[
+    let reverted = history(&[
         (Write(1), 0, None, 0),
         (Read(Some(1)), 1, Some(2), 5),
-        // What somebody has seen stays.
+        // A value that was observed cannot disappear.
         (Read(None), 3, Some(4), 4),
     ]);
-    assert!(by_index::check(&back, &entries(&[(5, 1)])).is_err());
-    assert!(blind(&back).is_err());
+    assert!(by_index::check(&reverted, &entries(&[(5, 1)])).is_err());
+    assert!(check_black_box(&reverted).is_err());
 }
 
 #[test]
-fn an_index_that_lies_and_a_write_that_happened_twice_are_in_the_log_alone() {
+fn log_checker_detects_wrong_index_and_duplicate_write() {
     use Call::{Read, Write};
-    let lies = history(&[(Write(1), 0, Some(3), 4), (Read(None), 1, Some(2), 7)]);
-    let error = by_index::check(&lies, &entries(&[(5, 1)])).unwrap_err();
+    let wrong_index = history(&[(Write(1), 0, Some(3), 4), (Read(None), 1, Some(2), 7)]);
+    let error = by_index::check(&wrong_index, &entries(&[(5, 1)])).unwrap_err();
     assert!(matches!(error, by_index::Violation::StaleValue(_)), "{error}");
-    assert_eq!(blind(&lies), Ok(1));
+    assert_eq!(check_black_box(&wrong_index), Ok(1));
 
     let twice = history(&[(Write(1), 0, Some(1), 4), (Read(Some(1)), 2, Some(3), 6)]);
     let error = by_index::check(&twice, &entries(&[(5, 1), (6, 1)])).unwrap_err();

@@ -1,28 +1,27 @@
-//! What containers write, where it should go: CloudWatch Logs is played by moto, a server that knows nothing of Barque. It plays S3
-//! too, which has a file of their environment.
+//! Tests log delivery. moto emulates CloudWatch Logs, and also the S3 bucket that holds an environment file.
 
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, StopTaskRequest};
 use barque_proto::types::v1::LogConfiguration;
 use chaos_tests::api::Api;
-use chaos_tests::in_time::InTime;
+use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::python::{Server, aws_raw};
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, workload};
 use serde_json::Value;
 
 const GROUP: &str = "ship";
 
-/// What a log stream has, oldest first.
+/// Returns the messages of a log stream, oldest first.
 fn events(installation: &Installation, cloud_watch: &Server, stream: &str) -> Vec<String> {
     let names = ["--log-group-name", GROUP, "--log-stream-name", stream, "--start-from-head"];
     let read = [&["logs", "get-log-events"], &names[..]].concat();
-    let answer = aws_raw(&installation.file(), &cloud_watch.address, &read);
-    let answer: Value = serde_json::from_slice(&answer.stdout).unwrap_or_default();
-    let events = answer["events"].as_array().cloned().unwrap_or_default();
+    let response = aws_raw(&installation.file(), &cloud_watch.address, &read);
+    let response: Value = serde_json::from_slice(&response.stdout).unwrap_or_default();
+    let events = response["events"].as_array().cloned().unwrap_or_default();
     events.iter().filter_map(|event| event["message"].as_str()).map(str::to_owned).collect()
 }
 
-/// Puts a file of environment into a bucket.
+/// Uploads an environment file to a bucket.
 fn put_environment(installation: &Installation, s3: &Server) {
     let file = installation.scratch_dir().join("talker.env");
     std::fs::write(&file, "FROM=a bucket\n").unwrap();
@@ -35,11 +34,11 @@ fn put_environment(installation: &Installation, s3: &Server) {
     }
 }
 
-/// Runs a task that goes on writing lines; gives its id.
-async fn talk(installation: &Installation, api: &Api, cloud_watch: &Server) -> String {
+/// Runs a task that logs continuously and returns its ID.
+async fn run_logging_task(installation: &Installation, api: &Api, cloud_watch: &Server) -> String {
     let mut spec = workload::definition(&installation.image(), "talker", &["count", "FROM"]);
     spec.containers[0].environment_files = vec!["arn:aws:s3:::ship/talker.env".into()];
-    // As whom the agent reads the bucket.
+    // The agent reads the bucket with this role.
     spec.execution_role_arn = "arn:aws:iam::000000000000:role/talker".into();
     let options = [
         ("awslogs-group", GROUP),
@@ -56,24 +55,24 @@ async fn talk(installation: &Installation, api: &Api, cloud_watch: &Server) -> S
     let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
     api.task_definitions().register_task_definition(register).await.unwrap();
     let request = RunTaskRequest { task_definition: "talker".into(), count: 1, ..RunTaskRequest::default() };
-    let ran = api.tasks().run_task(request).await.unwrap().into_inner();
-    workload::id(&ran.tasks[0])
+    let launched = api.tasks().run_task(request).await.unwrap().into_inner();
+    workload::id(&launched.tasks[0])
 }
 
-async fn every_line_reaches_cloudwatch(runtime: Runtime) {
+async fn assert_lossless_delivery(runtime: Runtime) {
     let cloud_watch = Server::start("cloud_watch.py");
-    // Lives as long as the test.
+    // Leaked because the options need a `'static` string.
     let secrets: &str = format!("environment_files = {:?}", cloud_watch.address).leak();
     let options = Options { masters: 1, agents: 1, secrets, ..Options::new(runtime) };
     let installation = Installation::start(options).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
     put_environment(&installation, &cloud_watch);
-    let task = talk(&installation, &api, &cloud_watch).await;
+    let task = run_logging_task(&installation, &api, &cloud_watch).await;
     let stream = format!("talker/main/{task}");
 
     let arrived = async |count: usize| {
-        wait::until(&format!("{count} lines have arrived"), PATIENCE, async || {
+        wait::until(&format!("{count} lines have arrived"), TIMEOUT, async || {
             let events = events(&installation, &cloud_watch, &stream);
             if events.len() >= count { Ok(events.len()) } else { Err(format!("{events:?}")) }
         })
@@ -86,45 +85,49 @@ async fn every_line_reaches_cloudwatch(runtime: Runtime) {
     }
     let stop = StopTaskRequest { task: task.clone(), ..StopTaskRequest::default() };
     api.tasks().stop_task(stop).await.unwrap();
-    workload::task_is(&api, &task, "STOPPED").await;
+    workload::wait_for_status(&api, &task, "STOPPED").await;
 
     let written: Vec<String> =
         command_line::text(&installation, &["logs", &task]).lines().map(str::to_owned).collect();
     assert_eq!(written[0], "a bucket");
     assert!(written.len() > 20 && written.last().is_some_and(|line| line == "stopping"), "{written:?}");
-    let delivered = wait::until("the last line has arrived", PATIENCE, async || {
+    let delivered = wait::until("the last line has arrived", TIMEOUT, async || {
         let events = events(&installation, &cloud_watch, &stream);
         if events.last() == written.last() { Ok(events) } else { Err(format!("{:?}", events.last())) }
     })
     .await;
-    // What was on its way when the agent was killed comes twice, and nothing is left out.
-    let mut once: Vec<String> = Vec::new();
+    // Delivery is at least once: lines in flight when the agent was killed are duplicated, and none is lost.
+    let mut deduplicated: Vec<String> = Vec::new();
     for event in &delivered {
-        if !once.contains(event) {
-            once.push(event.clone());
+        if !deduplicated.contains(event) {
+            deduplicated.push(event.clone());
         }
     }
-    assert_eq!(once, written);
-    chaos_tests::report::say(&format!("{} lines came twice of {}", delivered.len() - once.len(), once.len()));
+    assert_eq!(deduplicated, written);
+    chaos_tests::report::print(&format!(
+        "{} of {} lines were duplicated",
+        delivered.len() - deduplicated.len(),
+        deduplicated.len()
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_line_reaches_cloudwatch_while_the_agent_is_killed() {
+async fn awslogs_delivers_every_line_across_agent_kills() {
     if need::oci() && need::cloud_watch() {
-        every_line_reaches_cloudwatch(Runtime::Oci).await;
+        assert_lossless_delivery(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn every_line_of_docker_reaches_cloudwatch_while_the_agent_is_killed() {
+async fn docker_awslogs_delivers_every_line_across_agent_kills() {
     if need::docker() && need::cloud_watch() {
-        every_line_reaches_cloudwatch(Runtime::Docker).await;
+        assert_lossless_delivery(Runtime::Docker).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_logs_of_a_service_are_read_together() {
+async fn merges_logs_of_service_tasks() {
     let runtime = need::best_runtime();
     if !runtime.is_real() {
         return;
@@ -135,35 +138,35 @@ async fn the_logs_of_a_service_are_read_together() {
     workload::register_web(&installation, "web", "1").await;
     workload::create_service(&api, "web", "web", 3).await;
     let tasks: Vec<String> = workload::steady(&api, "web", 3).await.iter().map(workload::id).collect();
-    let said = wait::until("all of them have said something", PATIENCE, async || {
-        let said = command_line::text(&installation, &["logs", "--service", "web"]);
-        if said.lines().count() == 3 { Ok(said) } else { Err(said) }
+    let output = wait::until("every task has logged a line", TIMEOUT, async || {
+        let output = command_line::text(&installation, &["logs", "--service", "web"]);
+        if output.lines().count() == 3 { Ok(output) } else { Err(output) }
     })
     .await;
     for task in &tasks {
         let expected = format!("{}/main  serving on 80", &task[..8]);
-        assert!(said.lines().any(|line| line == expected), "{expected} in {said}");
+        assert!(output.lines().any(|line| line == expected), "{expected} in {output}");
     }
-    let one = format!("{}/main", &tasks[0][..8]);
-    assert_eq!(command_line::text(&installation, &["logs", &one]), "serving on 80\n");
-    let two = command_line::text(&installation, &["logs", &tasks[0], &tasks[1], "--tail", "1"]);
-    assert_eq!(two.lines().count(), 2, "{two}");
-    let refused = command_line::failure(&installation, &["logs", &format!("{}/nobody", tasks[0])]);
-    assert!(refused.contains("has no container nobody; its containers are: main"), "{refused}");
+    let container = format!("{}/main", &tasks[0][..8]);
+    assert_eq!(command_line::text(&installation, &["logs", &container]), "serving on 80\n");
+    let pair = command_line::text(&installation, &["logs", &tasks[0], &tasks[1], "--tail", "1"]);
+    assert_eq!(pair.lines().count(), 2, "{pair}");
+    let rejection = command_line::failure(&installation, &["logs", &format!("{}/nobody", tasks[0])]);
+    assert!(rejection.contains("has no container nobody; its containers are: main"), "{rejection}");
 
-    a_further_task_is_followed(&installation, &api).await;
+    check_follow_adds_new_task(&installation, &api).await;
 }
 
-/// Following a service goes on with the tasks that come to it.
-async fn a_further_task_is_followed(installation: &Installation, api: &Api) {
+/// Checks that following a service picks up new tasks.
+async fn check_follow_adds_new_task(installation: &Installation, api: &Api) {
     let path = installation.scratch_dir().join("followed");
     let mut follow = command_line::command(installation);
     follow.args(["logs", "-f", "--service", "web"]).stdout(std::fs::File::create(&path).unwrap());
-    let mut follow = follow.spawn_in_time().unwrap();
+    let mut follow = follow.spawn_with_timeout().unwrap();
     let lines = async |count: usize| {
-        wait::until(&format!("{count} tasks are followed"), PATIENCE, async || {
-            let said = std::fs::read_to_string(&path).unwrap();
-            if said.lines().count() == count { Ok(()) } else { Err(said) }
+        wait::until(&format!("{count} tasks are followed"), TIMEOUT, async || {
+            let output = std::fs::read_to_string(&path).unwrap();
+            if output.lines().count() == count { Ok(()) } else { Err(output) }
         })
         .await;
     };

@@ -1,15 +1,15 @@
-//! A machine loses power: its agent and its containers are gone, and nobody says so.
+//! Tests the power loss of one instance, whose agent and containers disappear without notice.
 
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 const TASKS: u32 = 6;
 
-async fn connected(api: &Api, name: &str) -> bool {
+async fn is_connected(api: &Api, name: &str) -> bool {
     let instances = api.list_instances().await.unwrap();
     instances
         .into_iter()
@@ -17,7 +17,7 @@ async fn connected(api: &Api, name: &str) -> bool {
         .any(|instance| instance.name == name && instance.connected)
 }
 
-async fn tasks_move(runtime: Runtime) {
+async fn assert_tasks_are_replaced(runtime: Runtime) {
     let installation = Installation::start(Options::new(runtime).no_restart()).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
@@ -29,9 +29,9 @@ async fn tasks_move(runtime: Runtime) {
     assert_eq!(lost.len(), 2);
 
     let agent = installation.agent("agent-1");
-    let begun = Instant::now();
+    let started = Instant::now();
     processes::power_off(agent.pid, &agent.data_dir);
-    wait::until("its tasks run elsewhere", PATIENCE, async || {
+    wait::until("the lost tasks are replaced on other instances", TIMEOUT, async || {
         let tasks = api.tasks_of("web", "RUNNING").await.map_err(|status| status.to_string())?;
         let elsewhere = tasks
             .iter()
@@ -41,51 +41,51 @@ async fn tasks_move(runtime: Runtime) {
     })
     .await;
     report::figure(
-        &format!("machine gone to its tasks RUNNING elsewhere ({})", runtime.name()),
-        begun.elapsed(),
+        &format!("instance lost to its tasks RUNNING elsewhere ({})", runtime.name()),
+        started.elapsed(),
     );
-    assert!(!connected(&api, "agent-1").await);
+    assert!(!is_connected(&api, "agent-1").await);
     let moved = workload::steady(&api, "web", TASKS).await;
     let kept =
         moved.iter().filter(|task| before.iter().any(|old| workload::id(old) == workload::id(task))).count();
-    assert_eq!(kept, TASKS as usize - lost.len(), "what was not lost was not touched");
+    assert_eq!(kept, TASKS as usize - lost.len(), "tasks on other instances are unaffected");
     for task in &moved {
         workload::page(workload::host_port(task).unwrap()).unwrap();
     }
 
-    // The machine comes back: its old tasks are not started again, and new ones go there.
-    let _agent = Agent::again(&installation, "agent-1");
-    wait::until("the agent is back", PATIENCE, async || {
-        if connected(&api, "agent-1").await { Ok(()) } else { Err("it is not") }
+    // When the instance returns, its old tasks are not restarted and new tasks are placed on it.
+    let _agent = Agent::restart(&installation, "agent-1");
+    wait::until("the agent has reconnected", TIMEOUT, async || {
+        if is_connected(&api, "agent-1").await { Ok(()) } else { Err("still disconnected") }
     })
     .await;
     for id in &lost {
-        workload::task_is(&api, id, "STOPPED").await;
+        workload::wait_for_status(&api, id, "STOPPED").await;
     }
     workload::scale(&api, "web", TASKS + 3).await;
     let scaled = workload::steady(&api, "web", TASKS + 3).await;
-    let back = scaled.iter().filter(|task| task.instance_name == "agent-1").map(workload::id);
-    let back: BTreeSet<String> = back.collect();
+    let on_returned = scaled.iter().filter(|task| task.instance_name == "agent-1").map(workload::id);
+    let on_returned: BTreeSet<String> = on_returned.collect();
     assert_eq!(
-        (back.len(), back.intersection(&lost).count()),
+        (on_returned.len(), on_returned.intersection(&lost).count()),
         (3, 0),
-        "spread over zones, and none of the old ones"
+        "the instance gets its share of tasks, all of them new"
     );
     let containers = installation.containers();
-    assert_eq!(containers.len(), TASKS as usize + 3, "no container is left over: {containers:?}");
+    assert_eq!(containers.len(), TASKS as usize + 3, "no container is leaked: {containers:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tasks_of_a_machine_that_is_gone_run_elsewhere() {
+async fn replaces_tasks_of_lost_instance() {
     if need::oci() {
-        tasks_move(Runtime::Oci).await;
+        assert_tasks_are_replaced(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn docker_tasks_of_a_machine_that_is_gone_run_elsewhere() {
+async fn replaces_docker_tasks_of_lost_instance() {
     if need::docker() {
-        tasks_move(Runtime::Docker).await;
+        assert_tasks_are_replaced(Runtime::Docker).await;
     }
 }

@@ -1,5 +1,6 @@
-//! Faults on real processes, and what people do with an installation. One program, because each takes long to link.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Fault injection and end-to-end tests on real processes. They form a single test binary because linking is
+//! slow.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod agent_directory;
 mod agent_kill;

@@ -1,42 +1,43 @@
-//! Tasks with an interface of their own: they reach each other from one instance to the other.
+//! Tests connectivity between `awsvpc` tasks on different instances.
 
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, TaskView};
 use barque_proto::types::v1::{NetworkConfiguration, PlacementConstraint};
 use chaos_tests::api::Api;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, image, need, workload};
 
-fn address(of: &TaskView) -> String {
-    of.task.as_ref().unwrap().interface.as_ref().unwrap().address.clone()
+fn address(target: &TaskView) -> String {
+    target.task.as_ref().unwrap().interface.as_ref().unwrap().address.clone()
 }
 
-/// What a task gets when it asks another one for its page. A container runs a moment before its program listens.
-async fn page(installation: &Installation, from: &TaskView, of: &TaskView) -> String {
-    let (id, page) = (workload::id(from), format!("http://{}:{}/", address(of), workload::PORT));
-    wait::until("it answers", PATIENCE, async || {
-        let asked = command_line::run(installation, &["exec", &id, "--", image::PROGRAM, "ask", &page]);
-        let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if asked.status.success() { Ok(said(&asked.stdout)) } else { Err(said(&asked.stderr)) }
+/// Fetches one task's page from another task. Retries, because a container is running slightly before its
+/// program listens.
+async fn page(installation: &Installation, from: &TaskView, target: &TaskView) -> String {
+    let (id, page) = (workload::id(from), format!("http://{}:{}/", address(target), workload::PORT));
+    wait::until("the task responds", TIMEOUT, async || {
+        let output = command_line::run(installation, &["exec", &id, "--", image::PROGRAM, "ask", &page]);
+        let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(to_text(&output.stdout)) } else { Err(to_text(&output.stderr)) }
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tasks_of_several_instances_reach_each_other_by_address() {
+async fn awsvpc_tasks_connect_across_instances() {
     if need::oci() && need::root() {
-        tasks_reach_each_other(Runtime::Oci).await;
+        assert_tasks_are_reachable(Runtime::Oci).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
-async fn docker_tasks_of_several_instances_reach_each_other_by_address() {
+async fn docker_awsvpc_tasks_connect_across_instances() {
     if need::docker() && need::root() {
-        tasks_reach_each_other(Runtime::Docker).await;
+        assert_tasks_are_reachable(Runtime::Docker).await;
     }
 }
 
-async fn tasks_reach_each_other(runtime: Runtime) {
+async fn assert_tasks_are_reachable(runtime: Runtime) {
     let installation = Installation::start(Options::new(runtime)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
@@ -47,36 +48,38 @@ async fn tasks_reach_each_other(runtime: Runtime) {
     let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
     api.task_definitions().register_task_definition(register).await.unwrap();
 
-    let apart = PlacementConstraint { r#type: "distinctInstance".into(), ..PlacementConstraint::default() };
+    let distinct =
+        PlacementConstraint { r#type: "distinctInstance".into(), ..PlacementConstraint::default() };
     let run = RunTaskRequest {
         task_definition: "web".into(),
         count: 2,
-        placement_constraints: vec![apart],
+        placement_constraints: vec![distinct],
         ..RunTaskRequest::default()
     };
-    // Its instance has to come first.
-    let provided = RunTaskRequest {
+    // This task needs an instance to be provisioned first.
+    let fargate = RunTaskRequest {
         task_definition: "web".into(),
         launch_type: "FARGATE".into(),
         ..RunTaskRequest::default()
     };
     let mut tasks = api.tasks().run_task(run).await.unwrap().into_inner().tasks;
-    tasks.extend(api.tasks().run_task(provided).await.unwrap().into_inner().tasks);
+    tasks.extend(api.tasks().run_task(fargate).await.unwrap().into_inner().tasks);
     let mut running = Vec::new();
     for task in &tasks {
-        running.push(workload::task_is(&api, &workload::id(task), "RUNNING").await);
+        running.push(workload::wait_for_status(&api, &workload::id(task), "RUNNING").await);
     }
-    let [one, other, provided] = running.as_slice() else { panic!("{running:?}") };
-    for (from, of) in [(one, other), (other, provided), (provided, one), (one, one)] {
-        let page = page(&installation, from, of).await;
+    let [first, second, fargate] = running.as_slice() else { panic!("{running:?}") };
+    for (from, target) in [(first, second), (second, fargate), (fargate, first), (first, first)] {
+        let page = page(&installation, from, target).await;
         assert!(page.contains("hello from"), "{page}");
     }
-    a_security_group_says_who_gets_in(&installation, &api, [one, other]).await;
-    a_service_is_found_by_its_name(&installation, &api, &workload::id(one)).await;
+    check_security_group(&installation, &api, [first, second]).await;
+    check_service_discovery(&installation, &api, &workload::id(first)).await;
 }
 
-/// A task in a group of its own, with neighbours on its instance and on others: its rules hold while it runs.
-async fn a_security_group_says_who_gets_in(installation: &Installation, api: &Api, others: [&TaskView; 2]) {
+/// Checks that rule changes in a task's security group take effect while it runs, for peers on the same and
+/// on other instances.
+async fn check_security_group(installation: &Installation, api: &Api, others: [&TaskView; 2]) {
     command_line::text(installation, &["security-group", "create", "guarded"]);
     let guarded =
         NetworkConfiguration { security_groups: vec!["guarded".into()], ..NetworkConfiguration::default() };
@@ -85,35 +88,35 @@ async fn a_security_group_says_who_gets_in(installation: &Installation, api: &Ap
         network_configuration: Some(guarded),
         ..RunTaskRequest::default()
     };
-    let ran = api.tasks().run_task(run).await.unwrap().into_inner();
-    let task = workload::task_is(api, &workload::id(&ran.tasks[0]), "RUNNING").await;
+    let launched = api.tasks().run_task(run).await.unwrap().into_inner();
+    let task = workload::wait_for_status(api, &workload::id(&launched.tasks[0]), "RUNNING").await;
     let (address, port) = (address(&task), workload::PORT.to_string());
-    let all_find = async |expected: &str| {
-        wait::until(&format!("whoever knocks finds: {expected}"), PATIENCE, async || {
-            let knock = |from: &TaskView| {
+    let wait_for_probe_result = async |expected: &str| {
+        wait::until(&format!("every connection attempt reports: {expected}"), TIMEOUT, async || {
+            let probe = |from: &TaskView| {
                 let from = workload::id(from);
-                let words = ["exec", &from, "--", image::PROGRAM, "reach", &address, &port];
-                command_line::text(installation, &words).trim().to_owned()
+                let args = ["exec", &from, "--", image::PROGRAM, "reach", &address, &port];
+                command_line::text(installation, &args).trim().to_owned()
             };
-            let found = others.map(knock);
+            let found = others.map(probe);
             if found.iter().all(|found| found == expected) { Ok(()) } else { Err(format!("{found:?}")) }
         })
         .await;
     };
-    all_find("silence").await;
-    // The others are in the group of all tasks that name none.
+    wait_for_probe_result("silence").await;
+    // The other tasks are in the default security group.
     let rule = ["guarded", "tcp:80", "--from", "default"];
     command_line::text(installation, &[&["security-group", "allow"], &rule[..]].concat());
-    all_find("reached").await;
+    wait_for_probe_result("reached").await;
     command_line::text(installation, &[&["security-group", "revoke"], &rule[..]].concat());
-    all_find("silence").await;
-    // It reaches others all the same, and hears their answers.
+    wait_for_probe_result("silence").await;
+    // Outbound connections and their replies are still allowed.
     let page = page(installation, &task, others[0]).await;
     assert!(page.contains("hello from"), "{page}");
 }
 
-/// The addresses that a task finds behind the name of the service `site` follow its tasks.
-async fn a_service_is_found_by_its_name(installation: &Installation, api: &Api, from: &str) {
+/// Checks that the DNS name of the service `site` tracks the addresses of its tasks.
+async fn check_service_discovery(installation: &Installation, api: &Api, from: &str) {
     workload::create_service(api, "site", "web", 2).await;
     for count in [2, 1] {
         workload::scale(api, "site", count).await;
@@ -121,10 +124,10 @@ async fn a_service_is_found_by_its_name(installation: &Installation, api: &Api, 
         let interfaces = tasks.iter().filter_map(|view| view.task.as_ref()?.interface.as_ref());
         let mut expected: Vec<String> = interfaces.map(|interface| interface.address.clone()).collect();
         expected.sort();
-        wait::until("the name stands for these tasks", PATIENCE, async || {
+        wait::until("the name resolves to the service's tasks", TIMEOUT, async || {
             let mut found = workload::lookup(installation, from, "site.default.barque.internal");
             found.sort();
-            if found == expected { Ok(()) } else { Err(format!("{found:?}, not {expected:?}")) }
+            if found == expected { Ok(()) } else { Err(format!("got {found:?}, expected {expected:?}")) }
         })
         .await;
     }

@@ -1,4 +1,4 @@
-//! Far more calls than the API is rated for, for a minute.
+//! Tests one minute of load far above the API rate limits.
 
 use barque_proto::control::v1::policies_client::PoliciesClient;
 use barque_proto::control::v1::users_client::UsersClient;
@@ -7,19 +7,19 @@ use barque_proto::control::v1::{
     ListClustersRequest, PutPolicyRequest,
 };
 use chaos_tests::api::{self, Api};
-use chaos_tests::wire::{Answer, Wire};
+use chaos_tests::wire::{HttpResponse, Wire};
 use chaos_tests::{Installation, Options, Runtime, report, workload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-const LOAD: Duration = Duration::from_secs(60);
-/// Calls of the user under way at a time, and of the administrator.
+const LOAD_DURATION: Duration = Duration::from_secs(60);
+/// Number of concurrent callers for the user and for the administrator.
 const CALLERS: (usize, usize) = (36, 6);
-/// How many times as often as he may the user calls.
-const OVERLOAD: usize = 10;
+/// Minimum factor by which the user's load must exceed the rate limit.
+const OVERLOAD_FACTOR: usize = 10;
 
-/// What the user calls in turn, and how often ECS lets an account do that: at once, and then each second.
+/// Operations that the user calls in rotation, with their ECS burst size and sustained rate per second.
 static CALLS: [(&str, usize, usize); 3] =
     [("CreateCluster", 20, 1), ("RegisterTaskDefinition", 20, 1), ("UpdateService", 50, 5)];
 
@@ -33,24 +33,28 @@ fn input(operation: &str, name: &str) -> String {
     }
 }
 
-/// One call and what came of it.
-type Made = (&'static str, String, Answer);
+/// A call's operation, resource name and response.
+type CallRecord = (&'static str, String, HttpResponse);
 
-/// Calls again and again until the time is up.
-async fn call(wire: Wire, who: String, calls: &'static [(&'static str, usize, usize)]) -> Vec<Made> {
-    let begun = Instant::now();
-    let mut made = Vec::new();
-    while begun.elapsed() < LOAD {
-        let (operation, ..) = calls[made.len() % calls.len()];
-        let name = format!("{who}-{}", made.len());
-        let answer = wire.call(operation, input(operation, &name).as_bytes()).await;
-        made.push((operation, name, answer));
+/// Makes calls continuously for the duration of the test.
+async fn generate_load(
+    wire: Wire,
+    name_prefix: String,
+    calls: &'static [(&'static str, usize, usize)],
+) -> Vec<CallRecord> {
+    let started = Instant::now();
+    let mut records = Vec::new();
+    while started.elapsed() < LOAD_DURATION {
+        let (operation, ..) = calls[records.len() % calls.len()];
+        let name = format!("{name_prefix}-{}", records.len());
+        let response = wire.call(operation, input(operation, &name).as_bytes()).await;
+        records.push((operation, name, response));
     }
-    made
+    records
 }
 
-/// A user who may do everything with ECS, and nothing else.
-async fn user(api: &Api) -> CreateAccessKeyResponse {
+/// Creates a user with only `ecs:*` permissions and returns its access key.
+async fn create_limited_user(api: &Api) -> CreateAccessKeyResponse {
     let document =
         r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"ecs:*","Resource":"*"}]}"#;
     let mut users = UsersClient::new(api.channel());
@@ -76,70 +80,77 @@ async fn clusters(api: &Api) -> BTreeSet<String> {
     }
 }
 
-/// How many calls of each operation had which outcome.
-fn outcomes(made: &[Made]) -> BTreeMap<(&str, String), usize> {
+/// Counts the calls by operation and outcome.
+fn outcomes(records: &[CallRecord]) -> BTreeMap<(&str, String), usize> {
     let mut counts = BTreeMap::new();
-    for (operation, _, answer) in made {
-        *counts.entry((*operation, format!("{} {}", answer.status, answer.error_type()))).or_default() += 1;
+    for (operation, _, response) in records {
+        *counts.entry((*operation, format!("{} {}", response.status, response.error_type()))).or_default() +=
+            1;
     }
     counts
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a machine that does nothing else: cargo xtask chaos scenarios overload"]
-async fn ten_times_the_rated_load_changes_no_leader_and_loses_nothing() {
+#[ignore = "needs an otherwise idle host: cargo xtask chaos scenarios overload"]
+async fn overload_causes_no_election_or_data_loss() {
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let api = Api::first(&installation);
     workload::register_web(&installation, "web", "1").await;
     workload::create_service(&api, "web", "web", 6).await;
     workload::steady(&api, "web", 6).await;
-    let (key, file) = (user(&api).await, installation.file());
+    let (key, file) = (create_limited_user(&api).await, installation.file());
     let (leader, connected) = (api::leader(&installation).await, api.connected_since().await.unwrap());
     let term = api.status().await.unwrap().term;
 
-    let (mut eager, mut administrator) = (JoinSet::new(), JoinSet::new());
+    let (mut user_calls, mut admin_calls) = (JoinSet::new(), JoinSet::new());
     let wire = |number: usize| Wire::new(&file, &file.masters[number % file.masters.len()].aws);
     for number in 0..CALLERS.0 {
         let wire = wire(number).with_key(&key.access_key_id, &key.secret_access_key);
-        eager.spawn(call(wire, format!("eager-{number}"), &CALLS));
+        user_calls.spawn(generate_load(wire, format!("eager-{number}"), &CALLS));
     }
     for number in 0..CALLERS.1 {
-        administrator.spawn(call(wire(number), format!("root-{number}"), &CALLS[..1]));
+        admin_calls.spawn(generate_load(wire(number), format!("root-{number}"), &CALLS[..1]));
     }
-    let eager: Vec<Made> = eager.join_all().await.into_iter().flatten().collect();
-    let administrator: Vec<Made> = administrator.join_all().await.into_iter().flatten().collect();
-    report::say(&format!(
-        "figure: outcomes in {LOAD:?}: {:?} {:?}",
-        outcomes(&eager),
-        outcomes(&administrator)
+    let user_calls: Vec<CallRecord> = user_calls.join_all().await.into_iter().flatten().collect();
+    let admin_calls: Vec<CallRecord> = admin_calls.join_all().await.into_iter().flatten().collect();
+    report::print(&format!(
+        "figure: outcomes in {LOAD_DURATION:?}: {:?} {:?}",
+        outcomes(&user_calls),
+        outcomes(&admin_calls)
     ));
 
     let status = api.status().await.unwrap();
     assert_eq!((status.leader, status.term), (leader, term), "the leader has changed");
     assert_eq!(api.connected_since().await.unwrap(), connected, "an agent was lost");
     workload::steady(&api, "web", 6).await;
-    // Each master has buckets of its own.
-    let (masters, seconds) = (file.masters.len(), LOAD.as_secs() as usize);
+    // Each master has its own token buckets.
+    let (masters, seconds) = (file.masters.len(), LOAD_DURATION.as_secs() as usize);
     let rated: usize = CALLS.iter().map(|(.., per_second)| masters * per_second * seconds).sum();
-    assert!(eager.len() > OVERLOAD * rated, "{} calls are no overload of {rated}", eager.len());
+    assert!(
+        user_calls.len() > OVERLOAD_FACTOR * rated,
+        "{} calls do not sufficiently exceed the rated {rated}",
+        user_calls.len()
+    );
     for (operation, burst, per_second) in CALLS {
-        let own = eager.iter().filter(|(called, _, answer)| *called == operation && answer.status == 200);
-        // Two seconds more for the last calls.
-        let most = masters * (burst + per_second * (seconds + 2));
-        assert!((1..=most).contains(&own.count()), "{operation}: {:?}", outcomes(&eager));
+        let accepted =
+            user_calls.iter().filter(|(called, _, response)| *called == operation && response.status == 200);
+        // Allow two extra seconds for the last calls.
+        let limit = masters * (burst + per_second * (seconds + 2));
+        assert!((1..=limit).contains(&accepted.count()), "{operation}: {:?}", outcomes(&user_calls));
     }
-    assert!(eager.iter().any(|(.., answer)| answer.error_type() == "ThrottlingException"));
-    let throttled = administrator.iter().filter(|(.., answer)| answer.error_type() == "ThrottlingException");
-    assert_eq!(throttled.count(), 0, "the administrator does not notice");
+    assert!(user_calls.iter().any(|(.., response)| response.error_type() == "ThrottlingException"));
+    let throttled =
+        admin_calls.iter().filter(|(.., response)| response.error_type() == "ThrottlingException");
+    assert_eq!(throttled.count(), 0, "the administrator must not be throttled");
 
     for master in &file.masters {
         let present = clusters(&Api::new(&master.grpc)).await;
-        for (_, name, answer) in
-            eager.iter().chain(&administrator).filter(|(called, ..)| *called == "CreateCluster")
+        for (_, name, response) in
+            user_calls.iter().chain(&admin_calls).filter(|(called, ..)| *called == "CreateCluster")
         {
-            let is_there = present.contains(name);
-            assert!(answer.status != 200 || is_there, "{name} was acknowledged and is lost");
-            assert!(answer.status != 400 || !is_there, "{name} was refused and is there");
+            let exists = present.contains(name);
+            assert!(response.status != 200 || exists, "{name} was acknowledged but is missing");
+            assert!(response.status != 400 || !exists, "{name} was rejected but exists");
         }
     }
 }

@@ -1,8 +1,8 @@
-//! All masters killed at once while many write.
+//! Tests killing all masters at once under write load.
 
 use barque_proto::control::v1::{ListTaskDefinitionsRequest, RegisterTaskDefinitionRequest};
 use chaos_tests::api::{self, Api};
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, processes, report, workload};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -11,13 +11,13 @@ use tokio::task::JoinSet;
 
 const WRITERS: usize = 6;
 const ROUNDS: usize = 3;
-/// Writes that are acknowledged in each round before the masters are killed.
+/// Number of acknowledged writes per round before the masters are killed.
 const WRITES: usize = 120;
 
-/// What one writer knows: the write (a number it never uses twice) and the revision that it was acknowledged with.
+/// The acknowledged revision of each write, keyed by (writer, unique sequence number).
 pub(crate) type Acknowledged = Arc<Mutex<BTreeMap<(usize, usize), u32>>>;
 
-/// Those who write, until they are told to end.
+/// Concurrent writers that run until they are stopped.
 pub(crate) struct Writers {
     tasks: JoinSet<usize>,
     stop: Arc<AtomicBool>,
@@ -25,28 +25,29 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
-    /// Waits until so many more writes are acknowledged.
-    pub(crate) async fn go_on(&self, writes: usize) {
+    /// Waits until `writes` more writes have been acknowledged.
+    pub(crate) async fn wait_for_writes(&self, writes: usize) {
         let before = self.count.load(Ordering::Relaxed);
-        wait::until(&format!("{writes} writes are acknowledged"), PATIENCE, async || {
+        wait::until(&format!("{writes} writes are acknowledged"), TIMEOUT, async || {
             let count = self.count.load(Ordering::Relaxed) - before;
             if count >= writes { Ok(()) } else { Err(format!("{count}")) }
         })
         .await;
     }
 
-    /// Ends them, and says how many calls had no answer.
-    pub(crate) async fn end(mut self) -> usize {
+    /// Stops the writers and returns the number of calls with an unknown outcome.
+    pub(crate) async fn stop(mut self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
         let mut unknown = 0;
-        while let Some(ended) = self.tasks.join_next().await {
-            unknown += ended.unwrap();
+        while let Some(result) = self.tasks.join_next().await {
+            unknown += result.unwrap();
         }
         unknown
     }
 }
 
-/// Each writer registers revisions of its own family through one master after the other, and never repeats a call.
+/// Starts writers that each register revisions of their own family, rotating through the masters and never
+/// retrying a call.
 pub(crate) fn start_writers(
     installation: &Installation,
     round: usize,
@@ -67,14 +68,14 @@ pub(crate) fn start_writers(
                     workload::definition("guest", &format!("writer-{writer}"), &["say", &number.to_string()]);
                 let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
                 match api.task_definitions().register_task_definition(request).await {
-                    Ok(made) => {
-                        let made = made.into_inner().task_definition.unwrap_or_default();
-                        acknowledged.lock().unwrap().insert((writer, number), made.revision);
+                    Ok(response) => {
+                        let response = response.into_inner().task_definition.unwrap_or_default();
+                        acknowledged.lock().unwrap().insert((writer, number), response.revision);
                         count.fetch_add(1, Ordering::Relaxed);
                     }
                     Err(_) => {
                         unknown += 1;
-                        // A refused connection answers at once; the others must have their turn.
+                        // A refused connection fails immediately, so yield to the other writers.
                         tokio::task::yield_now().await;
                     }
                 }
@@ -85,7 +86,7 @@ pub(crate) fn start_writers(
     Writers { tasks, stop, count }
 }
 
-/// All that is there: by writer and number, the revisions that hold this write.
+/// Returns the revisions that hold each write, keyed by (writer, sequence number).
 async fn read_back(api: &Api) -> BTreeMap<(usize, usize), Vec<u32>> {
     let mut found: BTreeMap<(usize, usize), Vec<u32>> = BTreeMap::new();
     let mut request = ListTaskDefinitionsRequest { page_size: 100, ..ListTaskDefinitionsRequest::default() };
@@ -104,44 +105,47 @@ async fn read_back(api: &Api) -> BTreeMap<(usize, usize), Vec<u32>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_acknowledged_write_survives_the_death_of_all_masters_and_none_is_done_twice() {
+async fn writes_survive_kill_of_all_masters_exactly_once() {
     let installation = Installation::start(Options::without_agents()).await;
     let acknowledged = Acknowledged::default();
     let mut unknown = 0;
     for round in 0..ROUNDS {
         api::leader(&installation).await;
         let writers = start_writers(&installation, round, &acknowledged);
-        writers.go_on(WRITES).await;
+        writers.wait_for_writes(WRITES).await;
         let masters = installation.file().masters;
         for master in &masters {
             processes::kill_now(master.pid);
         }
-        unknown += writers.end().await;
-        wait::until("all masters run again", PATIENCE, async || {
-            let now = installation.file().masters;
-            let again = now.iter().zip(&masters).all(|(now, then)| now.pid != 0 && now.pid != then.pid);
-            if again { Ok(()) } else { Err(format!("{now:?}")) }
+        unknown += writers.stop().await;
+        wait::until("all masters have restarted", TIMEOUT, async || {
+            let current = installation.file().masters;
+            let has_restarted = current
+                .iter()
+                .zip(&masters)
+                .all(|(current, previous)| current.pid != 0 && current.pid != previous.pid);
+            if has_restarted { Ok(()) } else { Err(format!("{current:?}")) }
         })
         .await;
-        has_all(&installation, &acknowledged).await;
+        assert_all_have_writes(&installation, &acknowledged).await;
     }
     let acknowledged = acknowledged.lock().unwrap().len();
-    report::say(&format!(
-        "figure: {acknowledged} acknowledged writes over {ROUNDS} deaths of all masters, none missing, none doubled; \
-         {unknown} calls without an answer"
+    report::print(&format!(
+        "figure: {acknowledged} acknowledged writes over {ROUNDS} kills of all masters, none lost or \
+         duplicated; {unknown} calls without a response"
     ));
 }
 
-/// Each master has each acknowledged write, once.
-pub(crate) async fn has_all(installation: &Installation, acknowledged: &Acknowledged) {
+/// Asserts that every master has each acknowledged write exactly once.
+pub(crate) async fn assert_all_have_writes(installation: &Installation, acknowledged: &Acknowledged) {
     api::leader(installation).await;
     for api in Api::all(installation) {
-        holds(&api, acknowledged).await;
+        assert_has_writes(&api, acknowledged).await;
     }
 }
 
-/// A master has each acknowledged write, once.
-pub(crate) async fn holds(api: &Api, acknowledged: &Acknowledged) {
+/// Asserts that one master has each acknowledged write exactly once.
+pub(crate) async fn assert_has_writes(api: &Api, acknowledged: &Acknowledged) {
     let found = read_back(api).await;
     check(&acknowledged.lock().unwrap(), &found);
 }
@@ -151,6 +155,6 @@ fn check(acknowledged: &BTreeMap<(usize, usize), u32>, found: &BTreeMap<(usize, 
         assert_eq!(found.get(write), Some(&vec![*revision]), "the acknowledged write {write:?}");
     }
     for (write, revisions) in found {
-        assert_eq!(revisions.len(), 1, "the write {write:?} was done more than once: {revisions:?}");
+        assert_eq!(revisions.len(), 1, "the write {write:?} was applied more than once: {revisions:?}");
     }
 }

@@ -1,8 +1,8 @@
-//! An installation of a user without rights: containers all the same, each task in a user namespace of its own.
+//! Tests an unprivileged installation, in which each task runs in its own user namespace.
 
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{json, run, text};
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, image, need, processes, report, workload};
 use nix::sys::signal::Signal;
 use std::os::unix::fs::MetadataExt;
@@ -15,11 +15,11 @@ fn owner(pid: i32) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_user_without_rights_runs_serves_enters_and_loses_nothing() {
+async fn unprivileged_installation_runs_and_recovers_tasks() {
     if !need::user_namespaces() {
         return;
     }
-    let mut installation = Installation::start(Options::new(Runtime::Oci).by_an_ordinary_user()).await;
+    let mut installation = Installation::start(Options::new(Runtime::Oci).as_unprivileged_user()).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;
@@ -43,29 +43,29 @@ async fn a_user_without_rights_runs_serves_enters_and_loses_nothing() {
     );
     assert!(text(&installation, &["logs", &task]).contains("serving on 80"));
 
-    // The agent dies; its containers do not, and it finds them again.
+    // Containers outlive the killed agent, which adopts them after its restart.
     let killed = installation.agent(&tasks[0].instance_name);
     processes::kill_now(killed.pid);
-    wait::until("the agent runs again", PATIENCE, async || {
+    wait::until("the agent has restarted", TIMEOUT, async || {
         let agent = installation.agent(&killed.name);
         if agent.pid != 0 && agent.pid != killed.pid { Ok(()) } else { Err(format!("{agent:?}")) }
     })
     .await;
     assert_eq!(installation.containers(), containers);
-    let begun = Instant::now();
+    let started = Instant::now();
     containers[&task].signal(Signal::SIGKILL);
-    let stopped = workload::task_is(&api, &task, "STOPPED").await.task.unwrap();
+    let stopped = workload::wait_for_status(&api, &task, "STOPPED").await.task.unwrap();
     assert_eq!(stopped.containers[0].exit_code, Some(137), "{stopped:?}");
     workload::steady(&api, "web", TASKS).await;
-    report::figure("rootless container killed to its replacement RUNNING", begun.elapsed());
+    report::figure("rootless container killed to its replacement RUNNING", started.elapsed());
 
     assert!(installation.stop(Signal::SIGINT).await.success());
-    wait::until("nothing is left", PATIENCE, async || {
-        let left = processes::mentioning(&installation.data_dir());
-        if left.is_empty() { Ok(()) } else { Err(format!("{left:?}")) }
+    wait::until("all processes have exited", TIMEOUT, async || {
+        let remaining = processes::mentioning(&installation.data_dir());
+        if remaining.is_empty() { Ok(()) } else { Err(format!("{remaining:?}")) }
     })
     .await;
-    installation.start_again().await;
+    installation.restart().await;
     workload::steady(&Api::first(&installation), "web", TASKS).await;
     let status = json(&installation, &["status"]);
     assert_eq!(status["running_task_count"], TASKS, "{status}");

@@ -1,10 +1,11 @@
-//! A capacity provider under load: boto3 starts more tasks than there is room for, and machines come and go.
+//! Tests managed scaling: boto3 starts more tasks than there is capacity for, and machines are launched and
+//! terminated.
 
 use chaos_tests::python::script;
 use chaos_tests::{Installation, Options, need};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn machines_come_for_tasks_that_wait_and_go_when_they_are_idle() {
+async fn scales_out_for_pending_tasks_and_in_when_idle() {
     if !need::python() {
         return;
     }

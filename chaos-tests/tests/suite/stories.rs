@@ -1,14 +1,14 @@
-//! Whole stories of ECS, each told through boto3 by a script in `python/`. Containers are simulated: what is tried is what
-//! the control plane does.
+//! End-to-end ECS scenarios, each driven through boto3 by a script in `python/`. Containers are simulated,
+//! because these tests target the control plane.
 
 use chaos_tests::agent::Agent;
 use chaos_tests::python::script;
 use chaos_tests::{Installation, Options, Runtime, need};
 
-/// The files that a client of the native API is made of.
+/// Directory of the proto files from which the native API client is generated.
 const PROTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto");
 
-async fn tell(name: &str) {
+async fn run_script(name: &str) {
     if need::python() {
         let installation = Installation::start(Options::new(Runtime::Sim)).await;
         script(&installation.file(), name, &[]);
@@ -16,22 +16,22 @@ async fn tell(name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deployment_keeps_its_bounds_and_one_that_fails_rolls_back() {
-    tell("deployments.py").await;
+async fn deployment_respects_bounds_and_rolls_back_on_failure() {
+    run_script("deployments.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_drained_instance_gives_up_its_service_tasks_and_nothing_else() {
-    tell("draining.py").await;
+async fn draining_moves_only_service_tasks() {
+    run_script("draining.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_scheduler_of_ones_own_needs_only_lists_and_start_task() {
-    tell("scheduler.py").await;
+async fn custom_scheduler_works_with_lists() {
+    run_script("scheduler.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_scheduler_of_ones_own_needs_only_a_watch_and_start_task() {
+async fn custom_scheduler_works_with_watch() {
     if need::python() {
         let installation = Installation::start(Options::new(Runtime::Sim)).await;
         let file = installation.file();
@@ -40,33 +40,33 @@ async fn a_scheduler_of_ones_own_needs_only_a_watch_and_start_task() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_controller_of_ones_own_deploys_with_task_sets() {
-    tell("task_sets.py").await;
+async fn external_controller_deploys_with_task_sets() {
+    run_script("task_sets.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_blue_green_deployment_is_taken_back_and_the_next_one_goes_on() {
-    tell("blue_green.py").await;
+async fn blue_green_deployment_rolls_back_then_succeeds() {
+    run_script("blue_green.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_daemon_comes_to_an_instance_that_joins() {
+async fn daemon_service_starts_on_new_instance() {
     if !need::python() {
         return;
     }
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     script(&installation.file(), "daemon.py", &["3"]);
-    let _machine = Agent::join(&installation, "agent-4");
+    let _agent = Agent::join(&installation, "agent-4");
     script(&installation.file(), "daemon.py", &["4"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn terraform_finds_everything_that_it_reads_and_waits_for() {
-    tell("terraform.py").await;
+async fn supports_terraform_reads_and_waiters() {
+    run_script("terraform.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_paginators_and_waiters_work_and_so_does_a_client_of_the_native_api() {
+async fn paginators_waiters_and_native_client_work() {
     if !need::python() {
         return;
     }
@@ -77,6 +77,6 @@ async fn all_paginators_and_waiters_work_and_so_does_a_client_of_the_native_api(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn boto3_calls_every_operation_that_is_served() {
-    tell("operations.py").await;
+async fn boto3_calls_every_supported_operation() {
+    run_script("operations.py").await;
 }

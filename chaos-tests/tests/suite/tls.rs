@@ -1,78 +1,79 @@
-//! An installation with TLS: everything works as without, and nobody gets in who has no right to.
+//! Tests that an installation works with TLS and rejects unauthorized callers.
 
-use barque_identity::{Authority, Credentials};
+use barque_identity::{CertificateAuthority, Credentials};
 use chaos_tests::command_line::{command, json, text};
-use chaos_tests::in_time::InTime;
+use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
 use chaos_tests::python::aws_ecs;
-use chaos_tests::wait::{self, PATIENCE};
+use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, image, need, processes, workload};
 use std::fs;
 use std::time::{Duration, SystemTime};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_tls_everything_works_and_strangers_stay_outside() {
+async fn tls_installation_works_and_rejects_unauthorized_callers() {
     let installation = Installation::start(Options::new(need::best_runtime()).with_tls()).await;
-    let on = &installation;
-    workload::load_image(on);
-    let file = on.file();
+    let inst = &installation;
+    workload::load_image(inst);
+    let file = inst.file();
     assert!(file.aws.starts_with("https://") && file.grpc.iter().all(|url| url.starts_with("https://")));
 
-    // Agents have joined and run containers; logs and commands go through them.
-    let run = json(on, &["run", "--image", &on.image(), "--wait", "--", "serve", "80", "x"]);
+    // Agents have enrolled and run containers. Logs and exec pass through them.
+    let run = json(inst, &["run", "--image", &inst.image(), "--wait", "--", "serve", "80", "x"]);
     let task = run["tasks"][0]["task"]["id"].as_str().unwrap();
-    assert!(text(on, &["task", "show", task]).contains("RUNNING"));
-    if on.runtime().is_real() {
-        assert!(text(on, &["exec", task, "--", image::PROGRAM, "say", "hello"]).contains("hello"));
+    assert!(text(inst, &["task", "show", task]).contains("RUNNING"));
+    if inst.runtime().is_real() {
+        assert!(text(inst, &["exec", task, "--", image::PROGRAM, "say", "hello"]).contains("hello"));
     }
     if need::python() {
         let listed = aws_ecs(&file, &["list-tasks"]);
         assert_eq!(listed["taskArns"].as_array().map(Vec::len), Some(1), "{listed}");
     }
 
-    let refused = |identity: Option<&std::path::Path>, endpoint: &str| {
-        let mut command = command(on);
+    let rejection_for = |identity: Option<&std::path::Path>, endpoint: &str| {
+        let mut command = command(inst);
         command.args(["status", "--endpoint", endpoint]).env_remove("BARQUE_IDENTITY");
         command.envs(identity.map(|identity| ("BARQUE_IDENTITY", identity)));
-        let output = command.output_in_time().unwrap();
-        assert!(!output.status.success(), "a stranger got in");
+        let output = command.output_with_timeout().unwrap();
+        assert!(!output.status.success(), "an unauthorized caller was accepted");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let plain = file.grpc[0].replace("https://", "http://");
-    assert!(refused(None, &file.grpc[0]).contains("--identity"));
-    refused(None, &plain);
+    assert!(rejection_for(None, &file.grpc[0]).contains("--identity"));
+    rejection_for(None, &plain);
     let agent = file.agents[0].data_dir.join("identity.pem");
-    let said = refused(Some(&agent), &file.grpc[0]);
-    assert!(said.contains("it is for an operator"), "{said}");
+    let output = rejection_for(Some(&agent), &file.grpc[0]);
+    assert!(output.contains("it is for an operator"), "{output}");
 
-    an_agent_whose_certificate_has_expired_comes_back(on, task).await;
-    a_master_joins_with_a_token(on).await;
+    check_expired_certificate_renewal(inst, task).await;
+    check_master_join_token(inst).await;
     if need::python() {
-        the_first_key_of_an_administrator_is_shown_once(on).await;
+        check_initial_key_is_logged_once(inst).await;
     }
 }
 
-/// It has heard nothing of the authority before, and is one of them after.
-async fn a_master_joins_with_a_token(on: &Installation) {
-    let master = Master::join_with_token(on, "newcomer", "us-east-1d", 1);
-    wait::until("it is a member", PATIENCE, async || {
-        let status = text(on, &["status"]);
-        if status.contains("newcomer") { Ok(()) } else { Err(status + &master.said()) }
+/// Checks that a master without the CA file can join with a token.
+async fn check_master_join_token(installation: &Installation) {
+    let master = Master::join_with_token(installation, "newcomer", "us-east-1d", 1);
+    wait::until("the new master is a member", TIMEOUT, async || {
+        let status = text(installation, &["status"]);
+        if status.contains("newcomer") { Ok(()) } else { Err(status + &master.full_log()) }
     })
     .await;
-    // What changes no state is written down a moment later.
-    wait::until("the masters have it in writing", PATIENCE, async || {
-        let calls = text(on, &["audit", "export"]);
-        let are_told =
+    // Calls that change no state are audited after a short delay.
+    wait::until("the join appears in the audit trail", TIMEOUT, async || {
+        let calls = text(installation, &["audit", "export"]);
+        let is_audited =
             ["barque:GetAuthority", "barque:IssueCertificate"].into_iter().all(|call| calls.contains(call));
-        if are_told { Ok(()) } else { Err(calls) }
+        if is_audited { Ok(()) } else { Err(calls) }
     })
     .await;
-    // Others get in through it as through any.
+    // The new master accepts clients like any other.
     let endpoint = format!("https://{}", master.grpc);
-    wait::until("it answers", PATIENCE, async || {
-        let output = command(on).args(["status", "--endpoint", &endpoint]).output_in_time().unwrap();
+    wait::until("the new master serves requests", TIMEOUT, async || {
+        let output =
+            command(installation).args(["status", "--endpoint", &endpoint]).output_with_timeout().unwrap();
         if output.status.success() {
             Ok(())
         } else {
@@ -82,49 +83,52 @@ async fn a_master_joins_with_a_token(on: &Installation) {
     .await;
 }
 
-/// Also when it has expired, as on a machine that was off for some days: it is the same instance with the same task.
-async fn an_agent_whose_certificate_has_expired_comes_back(on: &Installation, task: &str) {
-    let agent = &on.file().agents[0];
+/// Checks that an agent with an expired certificate, as after days offline, renews it and keeps its instance
+/// and task.
+async fn check_expired_certificate_renewal(installation: &Installation, task: &str) {
+    let agent = &installation.file().agents[0];
     let file = agent.data_dir.join("identity.pem");
-    let authority = fs::read_to_string(on.data_dir().join("authority.pem")).unwrap();
-    let before = Credentials::read(&fs::read_to_string(&file).unwrap()).unwrap();
-    let expired = Authority::read(&authority).unwrap();
-    let expired = expired.identify(before.identity(), &[], Duration::ZERO).unwrap();
+    let authority = fs::read_to_string(installation.data_dir().join("authority.pem")).unwrap();
+    let before = Credentials::from_pem(&fs::read_to_string(&file).unwrap()).unwrap();
+    let expired = CertificateAuthority::from_pem(&authority).unwrap();
+    let expired = expired.issue(before.identity(), &[], Duration::ZERO).unwrap();
     processes::kill_now(agent.pid);
     expired.write(&file).unwrap();
-    wait::until("the agent has a new certificate and its task", PATIENCE, async || {
-        let now = fs::read_to_string(&file).map_err(|error| error.to_string())?;
-        let now = Credentials::read(&now).map_err(|error| error.to_string())?;
-        let instances = json(on, &["instance", "ls"])["instances"].as_array().unwrap().clone();
+    wait::until("the agent has a new certificate and its task", TIMEOUT, async || {
+        let current = fs::read_to_string(&file).map_err(|error| error.to_string())?;
+        let current = Credentials::from_pem(&current).map_err(|error| error.to_string())?;
+        let instances = json(installation, &["instance", "ls"])["instances"].as_array().unwrap().clone();
         let are_connected = instances.iter().all(|instance| instance["instance"]["connected"] == true);
-        let is_back = now.fresh().contains(&SystemTime::now()) && are_connected;
-        let task = text(on, &["task", "show", task]);
-        if is_back && task.contains("RUNNING") { Ok(()) } else { Err(task) }
+        let has_recovered = current.fresh_period().contains(&SystemTime::now()) && are_connected;
+        let task = text(installation, &["task", "show", task]);
+        if has_recovered && task.contains("RUNNING") { Ok(()) } else { Err(task) }
     })
     .await;
 }
 
-/// By a master that founds an installation and is told of no key. The user lasts; his secret is in the log of the first start alone.
-async fn the_first_key_of_an_administrator_is_shown_once(on: &Installation) {
-    let mut master = Master::found(on, "founder", 0);
-    let (access_key_id, secret_access_key) = wait::until("it shows a key", PATIENCE, async || {
-        let said = master.said();
-        let value =
-            |name: &str| said.split_once(&format!("{name}=\""))?.1.split('"').next().map(str::to_owned);
-        value(" access_key_id").zip(value(" secret_access_key")).ok_or_else(|| said.clone())
-    })
-    .await;
+/// Checks that a master that bootstraps without an access key creates an administrator, and logs the secret
+/// only on its first start.
+async fn check_initial_key_is_logged_once(installation: &Installation) {
+    let mut master = Master::bootstrap(installation, "founder", 0);
+    let (access_key_id, secret_access_key) =
+        wait::until("the master logs an access key", TIMEOUT, async || {
+            let output = master.full_log();
+            let value =
+                |name: &str| output.split_once(&format!("{name}=\""))?.1.split('"').next().map(str::to_owned);
+            value(" access_key_id").zip(value(" secret_access_key")).ok_or_else(|| output.clone())
+        })
+        .await;
     let aws = format!("https://{}", master.aws);
-    let file = DevFile { aws, access_key_id, secret_access_key, ..on.file() };
-    // Whoever may do everything may do this.
+    let file = DevFile { aws, access_key_id, secret_access_key, ..installation.file() };
+    // The administrator has all permissions.
     aws_ecs(&file, &["create-cluster", "--cluster-name", "first"]);
     master.kill_and_restart();
-    wait::until("it serves again", PATIENCE, async || {
+    wait::until("the master is listening again", TIMEOUT, async || {
         let port = processes::port_of(&master.aws);
         std::net::TcpStream::connect(("127.0.0.1", port)).map(drop).map_err(|error| error.to_string())
     })
     .await;
     let clusters = aws_ecs(&file, &["list-clusters"]).to_string();
     assert!(clusters.contains("cluster/first"), "{clusters}");
-    assert_eq!(master.said().matches("secret_access_key").count(), 1, "{}", master.said());
+    assert_eq!(master.full_log().matches("secret_access_key").count(), 1, "{}", master.full_log());
 }

@@ -1,4 +1,5 @@
-//! Rolling upgrades under load: one master is upgraded and rolled back, then the whole installation is upgraded and finalized.
+//! Tests rolling upgrades under load: one master is upgraded and rolled back, then the whole installation is
+//! upgraded and finalized.
 
 use barque_codec::FEATURE_LEVEL;
 use barque_codec::feature_level::NON_VOTERS;
@@ -18,51 +19,52 @@ use std::time::{Duration, Instant};
 
 const TASKS: u32 = 3;
 
-/// Somebody who writes through all masters in turn, whatever happens to them.
+/// A background client that writes through all masters in rotation and ignores failures.
 struct Writer {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU32>,
-    writing: tokio::task::JoinHandle<Vec<String>>,
+    task: tokio::task::JoinHandle<Vec<String>>,
 }
 
 impl Writer {
     fn start(installation: &Installation) -> Self {
         let (stop, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
-        let (masters, told, counted) = (Api::all(installation), Arc::clone(&stop), Arc::clone(&acknowledged));
-        let writing = tokio::spawn(async move {
+        let (masters, stop_flag, counter) =
+            (Api::all(installation), Arc::clone(&stop), Arc::clone(&acknowledged));
+        let task = tokio::spawn(async move {
             let mut written = Vec::new();
-            // He is one user among others, and no load.
-            let mut pace = tokio::time::interval(Duration::from_millis(100));
+            // Paced like a normal user. This is not a load test.
+            let mut ticker = tokio::time::interval(Duration::from_millis(100));
             for (number, master) in (0..).zip(masters.iter().cycle()) {
-                if told.load(Ordering::Relaxed) {
+                if stop_flag.load(Ordering::Relaxed) {
                     break;
                 }
                 let name = format!("written-{number}");
                 let request = CreateClusterRequest { name: name.clone(), tags: Vec::new() };
                 if master.clusters().create_cluster(request).await.is_ok() {
                     written.push(name);
-                    counted.fetch_add(1, Ordering::Relaxed);
+                    counter.fetch_add(1, Ordering::Relaxed);
                 }
-                pace.tick().await;
+                ticker.tick().await;
             }
             written
         });
-        Self { stop, acknowledged, writing }
+        Self { stop, acknowledged, task }
     }
 
-    /// How much was acknowledged since this was asked last.
-    fn since(&self) -> u32 {
+    /// Returns the number of writes acknowledged since the previous call.
+    fn take_acknowledged(&self) -> u32 {
         self.acknowledged.swap(0, Ordering::Relaxed)
     }
 
-    async fn end(self) -> Vec<String> {
+    async fn finish(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
-        self.writing.await.unwrap()
+        self.task.await.unwrap()
     }
 }
 
-/// A program that says of which release it is, and is no master.
-fn broken(dir: &Path) -> String {
+/// Writes a script that has a release stamp and a version but cannot run as a master.
+fn broken_binary(dir: &Path) -> String {
     let file = dir.join("broken");
     let (first, last) = FEATURE_LEVEL.into_inner();
     let text = format!(
@@ -73,8 +75,8 @@ fn broken(dir: &Path) -> String {
     file.display().to_string()
 }
 
-fn versions(on: &Installation, program: &str) -> String {
-    text(on, &["upgrade", "--dry-run", "--skip-agents", "--binary", program])
+fn versions(installation: &Installation, program: &str) -> String {
+    text(installation, &["upgrade", "--dry-run", "--skip-agents", "--binary", program])
 }
 
 /// Tests the upgrade procedure only: both binaries run the current code.
@@ -99,86 +101,92 @@ async fn from_an_earlier_commit() {
 async fn rolling_upgrade(old: &Path) {
     let Release { version: from, levels } = binary::release(old);
     let to = env!("CARGO_PKG_VERSION");
-    let installation = Installation::start_of(old.to_owned(), Options::new(Runtime::Oci)).await;
-    let (on, old) = (&installation, old.display().to_string());
+    let installation = Installation::start_with_binary(old.to_owned(), Options::new(Runtime::Oci)).await;
+    let (inst, old) = (&installation, old.display().to_string());
     let new = binary::path().display().to_string();
-    let api = Api::first(on);
-    workload::load_image(on);
-    workload::register_web(on, "web", "1").await;
+    let api = Api::first(inst);
+    workload::load_image(inst);
+    workload::register_web(inst, "web", "1").await;
     workload::create_service(&api, "web", "web", TASKS).await;
     workload::steady(&api, "web", TASKS).await;
-    let containers = on.containers();
-    let writer = Writer::start(on);
-    let begun = Instant::now();
+    let containers = inst.containers();
+    let writer = Writer::start(inst);
+    let started = Instant::now();
 
-    // One master goes first, and back.
-    assert_eq!(versions(on, &new).matches(&format!("{from} -> {to}")).count(), 3);
-    let said = text(on, &["upgrade", "--binary", &new, "master-2"]);
+    // Upgrade one master, then roll it back.
+    assert_eq!(versions(inst, &new).matches(&format!("{from} -> {to}")).count(), 3);
+    let output = text(inst, &["upgrade", "--binary", &new, "master-2"]);
     assert!(
-        said.contains(&format!("master-2  {from} -> {to}")) && said.contains("2 masters are not"),
-        "{said}"
+        output.contains(&format!("master-2  {from} -> {to}")) && output.contains("2 masters are not"),
+        "{output}"
     );
-    assert!(writer.since() > 0, "masters of two releases take writes together");
+    assert!(writer.take_acknowledged() > 0, "masters of two releases accept writes together");
     if levels.end() < FEATURE_LEVEL.end() {
-        let refused = failure(on, &["upgrade", "--finalize"]);
-        assert!(refused.contains(&from) && refused.contains("upgrade it first"), "{refused}");
+        let rejection = failure(inst, &["upgrade", "--finalize"]);
+        assert!(rejection.contains(&from) && rejection.contains("upgrade it first"), "{rejection}");
     }
-    let said = text(on, &["upgrade", "--binary", &old]);
-    assert!(said.contains(&format!("master-2  {to} -> {from}")) && !said.contains("master-1 "), "{said}");
+    let output = text(inst, &["upgrade", "--binary", &old]);
+    assert!(
+        output.contains(&format!("master-2  {to} -> {from}")) && !output.contains("master-1 "),
+        "{output}"
+    );
 
-    // One that says that it is a release, and is none.
-    let stopped =
-        failure(on, &["upgrade", "--skip-agents", "--binary", &broken(on.scratch_dir()), "master-3"]);
+    // A binary with a valid stamp that fails its trial run.
+    let stopped = failure(
+        inst,
+        &["upgrade", "--skip-agents", "--binary", &broken_binary(inst.scratch_dir()), "master-3"],
+    );
     assert!(stopped.contains(&format!("master-3 goes on with {from}")), "{stopped}");
 
-    // All of them, as the runbook says.
-    writer.since();
-    let said = Operator::new(on).follow("**To another release.**");
-    assert_eq!(said.matches(&format!("{from} -> {to}, 1 tasks run on")).count(), 3, "{said}");
-    assert!(said.contains(&format!("all masters are of release {to}")), "{said}");
+    // Upgrade everything by following the runbook.
+    writer.take_acknowledged();
+    let output = Operator::new(inst).follow("**To another release.**");
+    assert_eq!(output.matches(&format!("{from} -> {to}, 1 tasks run on")).count(), 3, "{output}");
+    assert!(output.contains(&format!("all masters are of release {to}")), "{output}");
     assert_eq!(api.status().await.unwrap().feature_level, *levels.end());
-    assert!(writer.since() > 0);
+    assert!(writer.take_acknowledged() > 0);
     report::figure(
-        "three masters and three agents upgraded, one master there and back before",
-        begun.elapsed(),
+        "upgrade of three masters and three agents, after one master's rollback",
+        started.elapsed(),
     );
-    let again = text(on, &["upgrade", "--dry-run"]);
-    assert!(again.contains("nothing to do"), "{again}");
+    let dry_run = text(inst, &["upgrade", "--dry-run"]);
+    assert!(dry_run.contains("nothing to do"), "{dry_run}");
 
-    finalize(on, &old, *levels.end()).await;
+    finalize(inst, &old, *levels.end()).await;
 
-    // Nothing was lost on the way.
-    let written = writer.end().await;
+    // No acknowledged write was lost.
+    let written = writer.finish().await;
     for name in &written {
         let request = GetClusterRequest { cluster: name.clone(), stale: false };
         api.clusters().get_cluster(request).await.unwrap();
     }
-    assert_eq!(on.containers(), containers);
+    assert_eq!(inst.containers(), containers);
     workload::steady(&api, "web", TASKS).await;
-    let late = run(on, &["audit", "export"]);
-    // One there and back, then all three; each ends the master that answers it.
-    let updates = String::from_utf8_lossy(&late.stdout).matches("barque:UpdateMaster").count();
-    assert!(updates >= 5, "{updates}: {late:?}");
+    let audit_export = run(inst, &["audit", "export"]);
+    // One upgrade, one rollback and three more upgrades. Each is audited although it stops the master that
+    // handles it.
+    let updates = String::from_utf8_lossy(&audit_export.stdout).matches("barque:UpdateMaster").count();
+    assert!(updates >= 5, "{updates}: {audit_export:?}");
 }
 
 /// Raises the feature level from `old_level`, the highest that the binary `old` supports, and adds a master.
-async fn finalize(on: &Installation, old: &str, old_level: u32) {
-    let cluster_id = Api::first(on).status().await.unwrap().cluster_id;
-    let fourth = Master::start(on, &cluster_id, "master-4", 0);
+async fn finalize(installation: &Installation, old: &str, old_level: u32) {
+    let cluster_id = Api::first(installation).status().await.unwrap().cluster_id;
+    let fourth = Master::start(installation, &cluster_id, "master-4", 0);
     let add = [&["master", "add", "--non-voter"][..], &fourth.arguments()].concat();
     if old_level < NON_VOTERS {
-        let early = failure(on, &add);
-        assert!(early.contains("need feature level 2, and 1 is in force"), "{early}");
+        let add_error = failure(installation, &add);
+        assert!(add_error.contains("need feature level 2, and 1 is in force"), "{add_error}");
     }
-    let output = Operator::new(on).follow("**Back, or for good.**");
+    let output = Operator::new(installation).follow("**Back, or for good.**");
     assert!(output.contains(&format!("feature level {} is in force", FEATURE_LEVEL.end())), "{output}");
-    text(on, &add);
-    let never = failure(on, &["master", "promote", "master-4"]);
-    assert!(never.contains("never votes"), "{never}");
-    let events = json(on, &["events", "master-4"]).to_string();
+    text(installation, &add);
+    let promote_error = failure(installation, &["master", "promote", "master-4"]);
+    assert!(promote_error.contains("never votes"), "{promote_error}");
+    let events = json(installation, &["events", "master-4"]).to_string();
     assert!(events.contains("master master-4 is a member, without a vote"), "{events}");
     if old_level < *FEATURE_LEVEL.end() {
-        let late = failure(on, &["upgrade", "--binary", old]);
-        assert!(late.contains("Cannot downgrade"), "{late}");
+        let downgrade_error = failure(installation, &["upgrade", "--binary", old]);
+        assert!(downgrade_error.contains("Cannot downgrade"), "{downgrade_error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Commands for people, run on a small async runtime of their own.
+//! Runs CLI client commands on a single-threaded async runtime.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,7 @@ pub(crate) fn run(command: impl Future<Output = ExitCode>) -> ExitCode {
     match runtime {
         Ok(runtime) => runtime.block_on(command),
         Err(error) => {
-            eprintln!("barque: cannot start: {error}");
+            eprintln!("barque: failed to start the async runtime: {error}");
             ExitCode::FAILURE
         }
     }

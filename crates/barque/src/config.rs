@@ -1,4 +1,4 @@
-//! Reading configuration files.
+//! Reads configuration files.
 
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,11 @@ pub(crate) enum FileError {
     Parse { path: PathBuf, source: toml::de::Error },
 }
 
-/// Reads a TOML file. Unknown keys are errors: a misspelt one must not be silently without effect.
+/// Reads a TOML file. Unknown keys are rejected, so that a misspelt key is not silently ignored.
 ///
 /// # Errors
-/// A sentence that names file, line and what is wrong.
+///
+/// Returns a message with the file, the line and the cause.
 pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, FileError> {
     let text =
         std::fs::read_to_string(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;

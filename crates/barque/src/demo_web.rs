@@ -1,4 +1,4 @@
-//! The web server of `barque dev --demo`: one page that says which container answers.
+//! Web server for `barque dev --demo`. Serves one page that shows the container's host name.
 
 use axum::Router;
 use axum::response::Html;
@@ -6,15 +6,15 @@ use axum::routing::get;
 use clap::Args;
 use std::net::SocketAddr;
 
-/// Options of the demo's web server.
+/// Options of the demo web server.
 #[derive(Debug, Args)]
 pub(crate) struct DemoWebOptions {
-    /// Where to listen.
+    /// Port to listen on.
     #[arg(long, default_value_t = 8080)]
     port: u16,
 }
 
-/// Serves until SIGTERM.
+/// Serves requests until `SIGTERM`.
 pub(crate) fn run(options: DemoWebOptions) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

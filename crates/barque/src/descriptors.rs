@@ -1,13 +1,14 @@
-//! How many files and connections this process may have open.
+//! The file descriptor limit of this process.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Raises the limit to what the system allows at the most: each agent is a connection, and the usual thousand is for programs
-/// that use `select`. Not for a process that starts containers, which would inherit it.
+/// Raises the soft limit to the hard limit. Each agent needs a connection, and the default of 1024 exists
+/// only for programs that use `select`. Do not call this in a process that starts containers, because they
+/// would inherit the limit.
 pub(crate) fn raise_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
+        .and_then(|(_, hard_limit)| setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit));
     if let Err(error) = raised {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "failed to raise the open file limit");
     }
 }

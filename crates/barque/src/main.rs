@@ -1,13 +1,16 @@
-//! Barque: an Amazon ECS that anybody can run. One binary for every role.
+//! Barque is a self-hosted Amazon ECS. This is the single binary for all roles.
 //!
-//! `barque server` is a master, `barque agent` runs containers on a machine, `barque dev` starts a whole installation on this
-//! one, and everything else is a command for people.
+//! `barque server` runs a master, `barque agent` runs containers on a host and `barque dev` starts a complete
+//! local installation. The other subcommands are operator tools.
 //!
 //! **Invariants**
-//! - No thread and no async runtime exists before the role is known: the shim of the `oci` runtime must stay single-threaded.
-//! - A process that cannot go on (a failed fsync, a state that differs) ends with its reason and a code other than 0.
+//! - No thread or async runtime is created before the role is known, because the `oci` runtime's shim must
+//!   stay single-threaded.
+//! - A process that cannot continue (after a failed fsync or a state divergence) prints the reason and exits
+//!   with a non-zero code.
 //!
-//! **Not here**: what the roles do. This crate reads configuration, puts the parts together, starts and stops them.
+//! **Not here**: the logic of the roles. This crate reads configuration, wires the components together, and
+//! starts and stops them.
 
 mod agent;
 mod authority;
@@ -21,10 +24,10 @@ mod error;
 mod logging;
 mod options;
 mod owner;
-mod program;
 mod recover;
 mod restore;
 mod secret;
+mod self_update;
 mod server;
 mod shutdown;
 mod unlock;
@@ -39,13 +42,13 @@ use tikv_jemallocator::Jemalloc;
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
-    // Before anything else: the shim may not share its process with a thread.
+    // Must come first, because the shim has to be single-threaded.
     let mut arguments = std::env::args_os();
-    if arguments.nth(1).is_some_and(|word| word == "oci-shim") {
+    if arguments.nth(1).is_some_and(|argument| argument == "oci-shim") {
         return barque_runtime_oci::shim_main(arguments);
     }
     let options = Options::parse();
-    let role = match options.command {
+    let result = match options.command {
         Command::Server(options) => server::run(options),
         Command::Agent(options) => agent::run(options),
         Command::Dev(options) => dev::run(options),
@@ -60,7 +63,7 @@ fn main() -> ExitCode {
         Command::Doctor(options) => return doctor::run(options),
         Command::Client(command) => return client::run(barque_cli::run(*command)),
     };
-    match role {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("barque: {error}");

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command line definition.
 
 use crate::agent::AgentOptions;
 use crate::authority::Authority;
@@ -11,7 +11,7 @@ use crate::server::ServerOptions;
 use crate::unlock::UnlockOptions;
 use clap::{Parser, Subcommand};
 
-/// An Amazon ECS that anybody can run.
+/// A self-hosted Amazon ECS.
 #[derive(Debug, Parser)]
 #[command(name = "barque", version, propagate_version = true, max_term_width = 100)]
 pub(crate) struct Options {
@@ -19,30 +19,30 @@ pub(crate) struct Options {
     pub(crate) command: Command,
 }
 
-/// What to be or to do.
+/// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a master: one of the 3, 5 or 7 processes that hold the state.
+    /// Run a master, one of the 3, 5 or 7 processes that replicate the state.
     Server(ServerOptions),
-    /// Run an agent: the process on each machine that runs containers.
+    /// Run an agent, which runs the containers on a host.
     Agent(AgentOptions),
-    /// Start a whole installation on this machine: masters, agents, a cluster.
+    /// Start a complete installation on this host: masters, agents and a cluster.
     Dev(DevOptions),
-    /// Say what this machine lacks to be an instance or a master, and what to do about it.
+    /// Check whether this host can run an agent or a master, and suggest remedies.
     Doctor(DoctorOptions),
-    /// The keys of an installation with TLS: its authority, join tokens, operators.
+    /// Manage the certificate authority, join tokens and operator credentials.
     #[command(subcommand)]
     Authority(Authority),
-    /// Make a cluster of one master of the only one that is left
+    /// Create a single-master cluster from a surviving master after quorum loss
     Recover(RecoverOptions),
-    /// Make a cluster of one master of a backup
+    /// Create a single-master cluster from a backup
     Restore(RestoreOptions),
-    /// Give a master that waits for it the passphrase of its data
+    /// Send the data directory passphrase to a master that is waiting for it
     Unlock(UnlockOptions),
-    /// Serve the page of the demo: what runs in its containers
+    /// Serve the demo page (runs in the demo's containers)
     #[command(hide = true)]
     DemoWeb(DemoWebOptions),
-    /// Everything else: commands for people.
+    /// Client commands.
     #[command(flatten)]
     Client(Box<barque_cli::Command>),
 }
@@ -52,9 +52,9 @@ mod tests {
     use super::Options;
     use clap::CommandFactory;
 
-    /// clap looks at a command only when somebody uses it: here at all of them.
+    /// clap validates a subcommand only when it is used, so this test validates all of them.
     #[test]
-    fn no_two_options_of_a_command_have_one_name() {
+    fn command_definitions_are_valid() {
         Options::command().debug_assert();
     }
 }

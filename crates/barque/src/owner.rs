@@ -1,4 +1,5 @@
-//! Whose files are: root, called in an emergency, must leave none behind that the master cannot read.
+//! Preserves file ownership, so that recovery commands run as root leave no files that the master cannot
+//! read.
 
 use nix::unistd::{Gid, Uid, chown, geteuid, setgid, setgroups, setuid};
 use std::fs;
@@ -6,14 +7,14 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// The owner of a directory, if it is there and this is root, who may act as him.
-pub(crate) fn of(dir: &Path) -> Option<Owner> {
+/// Returns the owner of `dir` if it exists, this process is root and the owner is not.
+pub(crate) fn of_directory(dir: &Path) -> Option<Owner> {
     let dir = fs::metadata(dir).ok()?;
     (geteuid().is_root() && dir.uid() != 0)
         .then(|| Owner { user: Uid::from_raw(dir.uid()), group: Gid::from_raw(dir.gid()) })
 }
 
-/// Somebody else than root.
+/// A non-root user and group.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Owner {
     user: Uid,
@@ -21,13 +22,21 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// Gives him a file.
-    pub(crate) fn give(self, file: &Path) -> io::Result<()> {
+    /// Changes the ownership of `file` to this owner.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `chown` fails.
+    pub(crate) fn chown(self, file: &Path) -> io::Result<()> {
         Ok(chown(file, Some(self.user), Some(self.group))?)
     }
 
-    /// Becomes him, for the rest of this process.
-    pub(crate) fn act(self) -> io::Result<()> {
+    /// Permanently drops this process's privileges to this owner.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the groups or the user cannot be set.
+    pub(crate) fn impersonate(self) -> io::Result<()> {
         setgroups(&[self.group])?;
         setgid(self.group)?;
         Ok(setuid(self.user)?)

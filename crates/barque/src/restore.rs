@@ -1,4 +1,4 @@
-//! `barque restore`: a cluster of one master, made of a backup.
+//! `barque restore`: creates a single-master cluster from a backup.
 
 use crate::error::Error;
 use crate::owner::{self, Owner};
@@ -6,7 +6,7 @@ use crate::recover::{describe, next_steps};
 use crate::server::{OfMaster, ServerConfig, encryption};
 use crate::{authority, logging, secret};
 use barque_backup::{Backup, BackupError};
-use barque_identity::Authority;
+use barque_identity::CertificateAuthority;
 use barque_proto::backup::v1::BackupHeader;
 use barque_replica::StateCopy;
 use clap::Args;
@@ -23,22 +23,22 @@ enum DataDirError {
     NotEmpty(PathBuf),
 }
 
-/// What opens a backup, where no configuration names a file with it.
-const VARIABLE: &str = "BARQUE_BACKUP_KEY";
+/// Environment variable with the backup's passphrase or key. Takes precedence over `key_file`.
+const BACKUP_KEY_VARIABLE: &str = "BARQUE_BACKUP_KEY";
 
 /// Options of `barque restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreOptions {
-    /// A file, or the name of a backup in the place that the configuration names; the newest there if unset
+    /// Backup file, or name of a backup in the configured location; defaults to the newest backup there
     backup: Option<String>,
     #[command(flatten)]
     of: OfMaster,
-    /// Read and check everything, and change nothing
+    /// Read and validate the backup, but change nothing
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Does it, and says what comes next.
+/// Runs the restore and prints the next steps.
 pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     let config = options.of.read()?;
@@ -47,41 +47,41 @@ pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
     Ok(io::stdout().write_all(text.as_bytes())?)
 }
 
-async fn restore(config: &ServerConfig, backup: Option<&str>, is_dry: bool) -> Result<String, Error> {
-    let is_free = match check_empty(&config.data_dir) {
-        Err(error) if !is_dry => return Err(error.into()),
-        is_free => is_free,
+async fn restore(config: &ServerConfig, backup: Option<&str>, is_dry_run: bool) -> Result<String, Error> {
+    let empty_check = match check_empty(&config.data_dir) {
+        Err(error) if !is_dry_run => return Err(error.into()),
+        empty_check => empty_check,
     };
     let (name, bytes) = read(config, backup).await?;
     let Backup { header, state } = open(config, bytes).map_err(|error| format!("{name}: {error}"))?;
     let contents = state.contents();
     let mut text = format!(
-        "{name}, made by {} of the cluster {} with Barque {}: entry {}, with {}\n",
-        header.made_by,
+        "{name}, created by {} in cluster {} with Barque {}: entry {}, with {}\n",
+        header.created_by,
         header.cluster_id,
         header.version,
         contents.index,
         describe(&contents)
     );
     let authority = missing_authority(config, &header)?;
-    if is_dry {
-        text += &is_free.map_or_else(
-            |reason| format!("It can be restored, but not here yet: {reason}"),
-            |()| "It can be restored here".to_owned(),
+    if is_dry_run {
+        text += &empty_check.map_or_else(
+            |reason| format!("The backup is valid, but cannot be restored here yet: {reason}"),
+            |()| "The backup can be restored here".to_owned(),
         );
         return Ok(text + ". Nothing was changed.\n");
     }
-    let owner = owner::of(&config.data_dir);
+    let owner = owner::of_directory(&config.data_dir);
     if let Some(file) = authority {
         authority::write_new(file, &header.authority_pem)?;
-        owner.map_or(Ok(()), |owner| owner.give(file))?;
-        text += &format!("{} is the authority of the installation again\n", file.display());
+        owner.map_or(Ok(()), |owner| owner.chown(file))?;
+        text += &format!("Restored the installation's CA to {}\n", file.display());
     }
-    owner.map_or(Ok(()), Owner::act)?;
-    let cluster_id = match begin(config, header, state).await {
+    owner.map_or(Ok(()), Owner::impersonate)?;
+    let cluster_id = match create_cluster(config, header, state).await {
         Ok(cluster_id) => cluster_id,
         Err(error) => {
-            // Else the next try would find it in use.
+            // Otherwise the next attempt would find the directory non-empty.
             let _ = clear(&config.data_dir);
             return Err(error);
         }
@@ -89,27 +89,33 @@ async fn restore(config: &ServerConfig, backup: Option<&str>, is_dry: bool) -> R
     Ok(text + &next_steps(&cluster_id, &config.name))
 }
 
-/// Makes a cluster of it, in a directory that was empty.
-async fn begin(config: &ServerConfig, header: BackupHeader, state: StateCopy) -> Result<String, Error> {
+/// Creates a cluster from the backup in the empty data directory.
+async fn create_cluster(
+    config: &ServerConfig,
+    header: BackupHeader,
+    state: StateCopy,
+) -> Result<String, Error> {
     let sealer = encryption::open(&config.encryption, &config.data_dir, true).await?;
     let mut former_cluster_ids = header.former_cluster_ids;
-    // The last one is what the configuration calls the cluster, which may be none that was.
+    // Also records the cluster ID derived from the configuration, which may match no earlier cluster.
     for id in [header.cluster_id, config.cluster_id()] {
         if !former_cluster_ids.contains(&id) {
             former_cluster_ids.push(id);
         }
     }
-    let own = config.master();
-    Ok(state.begin(&config.data_dir, sealer, (own.id(), own.node()), former_cluster_ids).await?)
+    let master = config.master();
+    Ok(state
+        .create_cluster(&config.data_dir, sealer, (master.id(), master.node()), former_cluster_ids)
+        .await?)
 }
 
-/// What a file system keeps for itself.
-const OF_THE_FILE_SYSTEM: &str = "lost+found";
+/// Directory that belongs to the file system and is ignored.
+const LOST_AND_FOUND: &str = "lost+found";
 
 fn clear(data_dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(data_dir)? {
         let entry = entry?;
-        if entry.file_name() == OF_THE_FILE_SYSTEM {
+        if entry.file_name() == LOST_AND_FOUND {
             continue;
         }
         if entry.file_type()?.is_dir() {
@@ -121,14 +127,14 @@ fn clear(data_dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What is there is never written over.
+/// Checks that `data_dir` is empty, so that existing data is never overwritten.
 fn check_empty(data_dir: &Path) -> Result<(), DataDirError> {
     let mut entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(source) => return Err(DataDirError::Read { path: data_dir.to_owned(), source }),
     };
-    if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != OF_THE_FILE_SYSTEM)) {
+    if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != LOST_AND_FOUND)) {
         return Err(DataDirError::NotEmpty(data_dir.to_owned()));
     }
     Ok(())
@@ -138,37 +144,45 @@ async fn read(config: &ServerConfig, backup: Option<&str>) -> Result<(String, Ve
     if let Some(file) = backup.filter(|backup| Path::new(backup).is_file()) {
         return Ok((file.to_owned(), fs::read(file)?));
     }
-    let Some(place) = &config.backup else {
-        return Err(
-            "name the file of a backup: the configuration has no [backup] that says where they are".into()
-        );
+    let Some(backup_config) = &config.backup else {
+        return Err("specify a backup file: the configuration has no [backup] table".into());
     };
-    Ok(place.store()?.get(backup).await?)
+    Ok(backup_config.store()?.get(backup).await?)
 }
 
 fn open(config: &ServerConfig, bytes: Vec<u8>) -> Result<Backup, Error> {
     let configured = config.backup.as_ref().filter(|backup| backup.key_file.exists());
-    let secret = match (std::env::var(VARIABLE), configured) {
+    let secret = match (std::env::var(BACKUP_KEY_VARIABLE), configured) {
         (Ok(secret), _) => secret.into_bytes(),
         (Err(_), Some(backup)) => backup.secret()?,
         (Err(_), None) => secret::read("Passphrase or key of the backup")?.into_bytes(),
     };
     Backup::read(bytes, &secret).map_err(|error| match error {
-        BackupError::WrongSecret => format!("{error}: {VARIABLE} can name the right one").into(),
+        BackupError::WrongSecret => format!("{error}: set {BACKUP_KEY_VARIABLE} to the correct one").into(),
         BackupError::Damaged(_) | BackupError::Store { .. } | BackupError::NotReady(_) => error.into(),
     })
 }
 
-/// Where the installation's authority is to be written; `None` if it is there, or there never was one.
+/// Returns the path to which the backup's CA must be written, or `None` if the CA is already present or the
+/// backup has none.
 fn missing_authority<'a>(config: &'a ServerConfig, header: &BackupHeader) -> Result<Option<&'a Path>, Error> {
     match (&config.authority, header.authority_pem.as_str()) {
         (None | Some(_), "") => Ok(None),
-        (None, _) => Err("its installation has an authority: set `authority` in the configuration to where it shall be".into()),
+        (None, _) => {
+            Err("the backup includes a CA: set `authority` in the configuration to the path where it should \
+         be written"
+                .into())
+        }
         (Some(file), _) if !file.exists() => Ok(Some(file.as_path())),
-        // Since the backup its root may have given way to another one.
-        (Some(file), earlier) if authority::read(file)?.continues(&Authority::read(earlier)?) => Ok(None),
+        // The root may have been rotated since the backup was taken.
+        (Some(file), backup_pem)
+            if authority::read(file)?.is_successor_of(&CertificateAuthority::from_pem(backup_pem)?) =>
+        {
+            Ok(None)
+        }
         (Some(file), _) => Err(format!(
-            "{} is another authority than that of the backup, or an earlier file of it, and agents and users do not know it: move it away",
+            "{} is a different CA than the backup's, or an older version of it, so agents and users \
+             do not trust it: move it away",
             file.display()
         )
         .into()),

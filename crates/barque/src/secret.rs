@@ -1,63 +1,66 @@
-//! Secrets that people type.
+//! Reads secrets from the terminal or from files.
 
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use std::io::{self, BufRead, IsTerminal, Write};
 
-/// Reads a line of standard input. On a terminal it asks for it, and shows nothing of what is typed.
+/// Reads one line from standard input. On a terminal, prompts for it and disables echo.
 ///
 /// # Errors
-/// If there is none.
-pub(crate) fn read(question: &str) -> io::Result<String> {
+///
+/// Returns an error if the input is empty or cannot be read.
+pub(crate) fn read(prompt: &str) -> io::Result<String> {
     let input = io::stdin();
-    let before = if input.is_terminal() {
-        eprint!("{question}: ");
+    let saved_termios = if input.is_terminal() {
+        eprint!("{prompt}: ");
         io::stderr().flush()?;
-        let before = tcgetattr(&input)?;
-        let mut silent = before.clone();
+        let saved_termios = tcgetattr(&input)?;
+        let mut silent = saved_termios.clone();
         silent.local_flags.remove(LocalFlags::ECHO);
         tcsetattr(&input, SetArg::TCSAFLUSH, &silent)?;
-        Some(before)
+        Some(saved_termios)
     } else {
         None
     };
     let mut line = String::new();
     let read = input.lock().read_line(&mut line);
-    if let Some(before) = before {
-        tcsetattr(&input, SetArg::TCSANOW, &before)?;
+    if let Some(saved_termios) = saved_termios {
+        tcsetattr(&input, SetArg::TCSANOW, &saved_termios)?;
         eprintln!();
     }
     read?;
     let secret = line.trim_end_matches(['\r', '\n']);
     if secret.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "nothing was typed"));
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "no secret was entered"));
     }
     Ok(secret.to_owned())
 }
 
-/// The same for a secret that is to count from now on: on a terminal it is asked for twice, as nobody sees what he types.
+/// Reads a new secret like [`read`]. On a terminal, prompts twice to catch typing mistakes.
 ///
 /// # Errors
-/// If there is none, or it was not the same.
-pub(crate) fn choose(question: &str) -> io::Result<String> {
-    let secret = read(question)?;
-    if io::stdin().is_terminal() && read("The same again")? != secret {
+///
+/// Returns an error if the input is empty or the two entries differ.
+pub(crate) fn read_new(prompt: &str) -> io::Result<String> {
+    let secret = read(prompt)?;
+    if io::stdin().is_terminal() && read("Repeat to confirm")? != secret {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            "that was not the same: nothing was changed",
+            "the entries do not match: nothing was changed",
         ));
     }
     Ok(secret)
 }
 
-/// The secret in a file: all of it but the end of its last line, so that a file that an editor wrote holds what was typed.
+/// Reads a secret from a file, without the trailing whitespace that editors add.
 ///
 /// # Errors
-/// If it cannot be read, or is empty.
-pub(crate) fn of_file(path: &std::path::Path) -> io::Result<Vec<u8>> {
+///
+/// Returns an error if the file cannot be read or is empty.
+pub(crate) fn read_file(path: &std::path::Path) -> io::Result<Vec<u8>> {
     let text = std::fs::read(path)?;
     let secret = text.trim_ascii_end();
     if secret.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is empty"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the file is empty"));
     }
     Ok(secret.to_vec())
 }

@@ -1,18 +1,20 @@
-//! When to stop: on SIGTERM or SIGINT, or when the process that started this one is gone.
+//! Shutdown triggers: `SIGTERM`, `SIGINT` and the exit of the parent process.
 
 use std::io::Read;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// A token that is cancelled by the first SIGTERM or SIGINT. A second one ends the process at once.
+/// Returns a token that the first `SIGTERM` or `SIGINT` cancels. A second signal exits the process
+/// immediately.
 ///
 /// # Errors
-/// If signals cannot be caught.
+///
+/// Returns an error if the signal handlers cannot be installed.
 pub(crate) fn on_signals() -> std::io::Result<CancellationToken> {
     let token = CancellationToken::new();
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let stop = token.clone();
-    // Lives as long as the process: it must hear the second signal while everything else is being stopped.
+    // Detached, because it must still receive the second signal during shutdown.
     tokio::spawn(async move {
         for _ in 0..2 {
             tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
@@ -25,13 +27,13 @@ pub(crate) fn on_signals() -> std::io::Result<CancellationToken> {
     Ok(token)
 }
 
-/// Cancels the token when standard input ends: a supervisor holds the other end, and the kernel closes it however the
-/// supervisor dies.
-pub(crate) fn with_parent(token: CancellationToken) {
+/// Cancels `token` when standard input closes. The supervisor holds the other end, which the kernel closes
+/// however the supervisor exits.
+pub(crate) fn on_stdin_close(token: CancellationToken) {
     std::thread::spawn(move || {
         let mut input = std::io::stdin();
-        let mut byte = [0_u8; 64];
-        while matches!(input.read(&mut byte), Ok(read) if read > 0) {}
+        let mut buffer = [0_u8; 64];
+        while matches!(input.read(&mut buffer), Ok(read) if read > 0) {}
         token.cancel();
     });
 }

@@ -1,6 +1,6 @@
-//! `barque unlock`: hands a passphrase to a master that waits for it, over a socket in the master's data directory.
+//! `barque unlock`: sends a passphrase to a waiting master over a socket in its data directory.
 //!
-//! One line of JSON goes there, one line of text comes back: empty if the master goes on, else why it does not.
+//! The request is one line of JSON. The response is one line of text: empty on success, otherwise the error.
 
 use crate::error::Error;
 use crate::secret;
@@ -30,81 +30,84 @@ pub(crate) enum UnlockError {
     Write(#[from] io::Error),
 }
 
-/// In the data directory.
+/// Name of the socket in the data directory.
 const SOCKET: &str = "unlock.sock";
-/// Nobody types more.
+/// Maximum request size.
 const LINE_BYTES_MAX: u64 = 64 << 10;
-/// Who connects and says nothing keeps others waiting for so long.
-const LINE_TIME_MAX: Duration = Duration::from_secs(5);
+/// Read timeout. Clients are served one at a time, so an idle client blocks others for this long.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of `barque unlock`.
 #[derive(Debug, Args)]
 pub(crate) struct UnlockOptions {
     #[command(flatten)]
     of: OfMaster,
-    /// Give the master another passphrase for the next time
+    /// Also change the passphrase for future starts
     #[arg(long)]
     change: bool,
 }
 
-/// What a master is told.
+/// An unlock request.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Unlocking {
-    /// The passphrase.
+pub(crate) struct UnlockRequest {
+    /// The current passphrase.
     pub(crate) passphrase: String,
-    /// The one that counts from the next start on, if it is another.
+    /// New passphrase for future starts, if it is being changed.
     pub(crate) next: Option<String>,
 }
 
-/// Asks for the passphrase and hands it over.
+/// Prompts for the passphrase and sends it to the master.
 pub(crate) fn run(options: &UnlockOptions) -> Result<(), Error> {
     let config = options.of.read()?;
     let socket = config.data_dir.join(SOCKET);
-    let waits = |error| format!("{} waits for no passphrase ({}: {error})", config.name, socket.display());
-    // Nobody types for nothing. But the master listens to one at a time and not for long: it is called again when all is typed.
-    drop(UnixStream::connect(&socket).map_err(waits)?);
-    let is_first = encryption::takes_any_passphrase(&config.encryption, &config.data_dir)?;
+    let not_waiting =
+        |error| format!("{} is not waiting for a passphrase ({}: {error})", config.name, socket.display());
+    // Check that the master is waiting before prompting. It times out idle connections, so reconnect after
+    // the prompts.
+    drop(UnixStream::connect(&socket).map_err(not_waiting)?);
+    let is_first = encryption::needs_initial_passphrase(&config.encryption, &config.data_dir)?;
     let passphrase =
-        if is_first { secret::choose("Passphrase, the first one") } else { secret::read("Passphrase") }?;
-    let next = options.change.then(|| secret::choose("New passphrase")).transpose()?;
-    let mut master = UnixStream::connect(&socket).map_err(waits)?;
-    writeln!(master, "{}", serde_json::to_string(&Unlocking { passphrase, next })?)?;
-    let mut refusal = String::new();
-    if BufReader::new(master).read_line(&mut refusal)? == 0 {
-        return Err(format!("{} did not answer: its log says why", config.name).into());
+        if is_first { secret::read_new("Initial passphrase") } else { secret::read("Passphrase") }?;
+    let next = options.change.then(|| secret::read_new("New passphrase")).transpose()?;
+    let mut master = UnixStream::connect(&socket).map_err(not_waiting)?;
+    writeln!(master, "{}", serde_json::to_string(&UnlockRequest { passphrase, next })?)?;
+    let mut rejection = String::new();
+    if BufReader::new(master).read_line(&mut rejection)? == 0 {
+        return Err(format!("{} did not respond: see its log", config.name).into());
     }
-    match refusal.trim() {
+    match rejection.trim() {
         "" => Ok(()),
-        refusal => Err(refusal.into()),
+        rejection => Err(rejection.into()),
     }
 }
 
-/// Listens for passphrases in a data directory until `open` accepts one.
+/// Listens for passphrases in `data_dir` until `open` accepts one.
 ///
 /// # Errors
-/// If there can be no socket.
+///
+/// Returns an error if the socket cannot be created or accepting a connection fails.
 pub(crate) async fn listen<T>(
     data_dir: &Path,
-    open: impl AsyncFn(Unlocking) -> Result<T, UnlockError>,
+    open: impl AsyncFn(UnlockRequest) -> Result<T, UnlockError>,
 ) -> io::Result<T> {
     let socket = data_dir.join(SOCKET);
-    // Of a master that was killed while it waited.
+    // A master that was killed while waiting leaves a stale socket.
     let _ = std::fs::remove_file(&socket);
     let listener = UnixListener::bind(&socket)?;
     std::fs::set_permissions(&socket, std::fs::Permissions::from_mode(0o600))?;
     loop {
-        let (mut caller, _) = listener.accept().await?;
+        let (mut client, _) = listener.accept().await?;
         let mut line = String::new();
-        let (reader, mut writer) = caller.split();
+        let (reader, mut writer) = client.split();
         let mut reader = tokio::io::BufReader::new(reader.take(LINE_BYTES_MAX));
-        let read = tokio::time::timeout(LINE_TIME_MAX, reader.read_line(&mut line)).await;
+        let read = tokio::time::timeout(READ_TIMEOUT, reader.read_line(&mut line)).await;
         let opened = match (read, serde_json::from_str(&line)) {
-            (Ok(Ok(_)), Ok(unlocking)) => open(unlocking).await,
+            (Ok(Ok(_)), Ok(request)) => open(request).await,
             _ => Err(UnlockError::InvalidRequest),
         };
-        let answer = opened.as_ref().err().map(ToString::to_string).unwrap_or_default();
-        // Who has gone does not need an answer.
-        let _ = writer.write_all(format!("{answer}\n").as_bytes()).await;
+        let response = opened.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        // The client may have disconnected.
+        let _ = writer.write_all(format!("{response}\n").as_bytes()).await;
         if let Ok(opened) = opened {
             let _ = std::fs::remove_file(&socket);
             return Ok(opened);

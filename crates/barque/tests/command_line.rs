@@ -1,5 +1,5 @@
-//! The program as it is started: what it says of itself, and of what it is told.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests the binary's version, help and error output for invalid options and configuration.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::fs;
 use std::net::TcpListener;
@@ -9,24 +9,24 @@ fn barque(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_barque")).args(arguments).output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.clone(), output.stderr.clone()].concat()).into_owned()
 }
 
 #[test]
-fn it_says_its_version_and_what_it_can_do() {
+fn prints_version_and_help() {
     let version = barque(&["--version"]);
     assert!(version.status.success());
-    assert_eq!(said(&version).trim(), concat!("barque ", env!("CARGO_PKG_VERSION")));
+    assert_eq!(output_text(&version).trim(), concat!("barque ", env!("CARGO_PKG_VERSION")));
     let help = barque(&["--help"]);
     assert!(help.status.success());
     for command in ["server", "agent", "dev", "status", "service", "exec", "master"] {
-        assert!(said(&help).contains(&format!("  {command}")), "{}", said(&help));
+        assert!(output_text(&help).contains(&format!("  {command}")), "{}", output_text(&help));
     }
 }
 
 #[test]
-fn options_that_cannot_be_are_refused_in_words() {
+fn rejects_invalid_options() {
     for (arguments, expected) in [
         (&["dev", "--masters", "4"][..], "1, 3, 5 or 7"),
         (&["dev", "--account", "12"], "12 digits"),
@@ -36,13 +36,13 @@ fn options_that_cannot_be_are_refused_in_words() {
         (&["sail"], "unrecognized subcommand"),
     ] {
         let output = barque(arguments);
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {}", said(&output));
-        assert!(said(&output).contains(expected), "{arguments:?}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {}", output_text(&output));
+        assert!(output_text(&output).contains(expected), "{arguments:?}: {}", output_text(&output));
     }
 }
 
 #[test]
-fn a_configuration_that_cannot_be_is_named_with_file_and_line() {
+fn reports_file_and_line_of_invalid_configuration() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("master.toml");
     let name = file.display().to_string();
@@ -55,16 +55,24 @@ fn a_configuration_that_cannot_be_is_named_with_file_and_line() {
     ] {
         fs::write(&file, text).unwrap();
         let output = barque(&[role, "--config", &name]);
-        assert_eq!(output.status.code(), Some(1), "{text}: {}", said(&output));
-        assert!(said(&output).starts_with("barque: ") && said(&output).contains(&name), "{}", said(&output));
-        assert!(said(&output).contains(expected), "{text}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(1), "{text}: {}", output_text(&output));
+        assert!(
+            output_text(&output).starts_with("barque: ") && output_text(&output).contains(&name),
+            "{}",
+            output_text(&output)
+        );
+        assert!(output_text(&output).contains(expected), "{text}: {}", output_text(&output));
     }
     let missing = barque(&["server", "--config", "/does/not/exist.toml"]);
-    assert!(said(&missing).contains("cannot read /does/not/exist.toml"), "{}", said(&missing));
+    assert!(
+        output_text(&missing).contains("failed to read /does/not/exist.toml"),
+        "{}",
+        output_text(&missing)
+    );
 }
 
 #[test]
-fn a_master_without_its_address_or_with_half_a_key_does_not_start() {
+fn master_fails_on_port_conflict_or_short_secret() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("master.toml");
     let text = |address: &str, secret: &str| {
@@ -76,57 +84,57 @@ fn a_master_without_its_address_or_with_half_a_key_does_not_start() {
         )
     };
     let secret = "s".repeat(40);
-    let holder = TcpListener::bind("127.0.0.1:0").unwrap();
-    let taken = holder.local_addr().unwrap().to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = listener.local_addr().unwrap().to_string();
     for (address, secret, expected) in [(&*taken, &*secret, &*taken), ("127.0.0.1:0", "short", "40")] {
         fs::write(&file, text(address, secret)).unwrap();
         let output = barque(&["server", "--config", &file.display().to_string()]);
-        assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-        assert!(said(&output).contains(expected), "{}", said(&output));
-        assert!(!said(&output).contains(&"s".repeat(40)), "secrets stay secret");
+        assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
+        assert!(output_text(&output).contains(expected), "{}", output_text(&output));
+        assert!(!output_text(&output).contains(&"s".repeat(40)), "the secret must not be printed");
     }
 }
 
 #[test]
-fn nobody_speaks_in_the_clear_with_another_machine() {
+fn rejects_plaintext_beyond_loopback() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("role.toml");
     let data = dir.path().join("data");
-    let master = |raft: &str, more: &str| {
+    let master = |raft: &str, extra: &str| {
         format!(
             "name = \"m\"\nzone = \"z\"\nraft_addr = \"{raft}:0\"\ncontrol_addr = \"127.0.0.1:0\"\n\
-             aws_addr = \"127.0.0.1:0\"\ndata_dir = {data:?}\n{more}"
+             aws_addr = \"127.0.0.1:0\"\ndata_dir = {data:?}\n{extra}"
         )
     };
     let agent = format!(
         "zone = \"z\"\nruntime = \"sim\"\nmasters = [\"127.0.0.1:9\", \"192.0.2.1:7010\"]\ndata_dir = {data:?}\n"
     );
-    let without_authority = "0 is reached from other machines, and without an authority nothing is encrypted";
+    let without_authority = "0 is not a loopback address, and without a CA connections are neither encrypted";
     for (role, text, expected) in [
         ("server", master("192.0.2.1", ""), format!("192.0.2.1:{without_authority}")),
         ("server", master("127.0.0.1", "listen = \"0.0.0.0\"\n"), format!("0.0.0.0:{without_authority}")),
-        ("agent", agent, "192.0.2.1:7010 is another machine, and without a certificate".to_owned()),
+        ("agent", agent, "192.0.2.1:7010 is not on loopback, so the agent needs a certificate".to_owned()),
     ] {
         fs::write(&file, &text).unwrap();
         let output = barque(&[role, "--config", &file.display().to_string()]);
-        assert_eq!(output.status.code(), Some(1), "{text}: {}", said(&output));
-        assert!(said(&output).contains(&expected), "{text}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(1), "{text}: {}", output_text(&output));
+        assert!(output_text(&output).contains(&expected), "{text}: {}", output_text(&output));
     }
 }
 
 #[test]
-fn the_doctor_says_how_this_machine_is() {
-    let answer = |arguments: &[&str]| {
+fn doctor_reports_findings_and_exit_code() {
+    let doctor = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_barque"));
         command.arg("doctor").args(arguments).env_remove("BARQUE_AGENT_CONFIG");
         command.env_remove("BARQUE_SERVER_CONFIG").output().unwrap()
     };
-    let output = answer(&["-o", "json"]);
+    let output = doctor(&["-o", "json"]);
     let findings: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).unwrap();
     let about = |about: &str| findings.iter().find(|finding| finding["about"] == about).unwrap();
     assert!(about("disk")["found"].as_str().unwrap().contains("MiB free"), "{findings:?}");
     for finding in &findings {
-        // What is wrong comes with what to do.
+        // Every warning and failure has advice.
         assert_eq!(finding["advice"] == "", finding["verdict"] == "ok", "{finding}");
     }
     let has_failure = findings.iter().any(|finding| finding["verdict"] == "failure");
@@ -136,14 +144,14 @@ fn the_doctor_says_how_this_machine_is() {
     let file = dir.path().join("agent.toml");
     let masters = "zone = \"z\"\nruntime = \"sim\"\nmasters = [\"127.0.0.1:9\"]\n";
     fs::write(&file, format!("{masters}data_dir = \"{}\"\n", dir.path().display())).unwrap();
-    let output = answer(&["--config", &file.display().to_string()]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    let output = doctor(&["--config", &file.display().to_string()]);
+    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
     let refused = "failure  master         127.0.0.1:9: Connection refused";
     assert!(
-        said(&output).contains(refused) && said(&output).contains("-> start the master"),
+        output_text(&output).contains(refused) && output_text(&output).contains("-> start the master"),
         "{}",
-        said(&output)
+        output_text(&output)
     );
     fs::write(&file, "zoen = \"z\"\n").unwrap();
-    assert!(said(&answer(&["--config", &file.display().to_string()])).contains("zoen"));
+    assert!(output_text(&doctor(&["--config", &file.display().to_string()])).contains("zoen"));
 }

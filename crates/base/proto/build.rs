@@ -11,7 +11,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut files = Vec::new();
     collect(&root, &mut files)?;
     files.sort();
-    // For files to come; what else lies beside this folder changes nothing.
+    // Watch the directory to pick up new files. Its siblings do not affect the build.
     println!("cargo:rerun-if-changed={}", root.join("barque").display());
     for file in &files {
         println!("cargo:rerun-if-changed={}", file.display());
@@ -19,8 +19,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(&files, [&root])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    // Ordered maps, so that one value has one encoding; `Bytes`, so that payloads are not copied.
-    // Names of messages, so that they can be printed as JSON by their descriptors.
+    // Ordered maps give each value one encoding, and `Bytes` avoids copying payloads. Type names let messages
+    // be printed as JSON through their descriptors.
     let mut config = tonic_prost_build::Config::new();
     config.enable_type_names();
     tonic_prost_build::configure().btree_map(".").bytes(".").compile_fds_with_config(descriptors, config)?;

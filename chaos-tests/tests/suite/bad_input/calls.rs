@@ -1,9 +1,9 @@
-//! Calls of the native API that cannot be: see `calls.txt`.
+//! Tests invalid native API calls, listed in `calls.txt`.
 
 use super::grpc::{self, Method};
-use super::{World, table};
+use super::{Fixture, table};
 use chaos_tests::api::Api;
-use chaos_tests::wait::PATIENCE;
+use chaos_tests::wait::TIMEOUT;
 use expect_test::expect_file;
 use prost::Message;
 use prost_reflect::DynamicMessage;
@@ -12,17 +12,17 @@ use tonic::Status;
 
 const TABLE: &str = include_str!("calls.txt");
 
-/// Code, ECS's error type and the message.
-fn outcome(answer: Result<(), Status>) -> String {
-    let Err(status) = answer else { return "Ok".into() };
+/// Formats the gRPC code, the ECS error type and the message.
+fn outcome(result: Result<(), Status>) -> String {
+    let Err(status) = result else { return "Ok".into() };
     let kind = status.metadata().get("barque-error").and_then(|kind| kind.to_str().ok());
     format!("{:?} {}: {}", status.code(), kind.unwrap_or("-"), status.message())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_that_cannot_be_are_refused_with_ecs_s_error_types() {
-    let world = World::populated().await;
-    let (api, state) = (Api::first(&world.installation), world.state().await);
+async fn rejects_invalid_calls_with_ecs_error_types() {
+    let fixture = Fixture::populated().await;
+    let (api, state) = (Api::first(&fixture.installation), fixture.state().await);
     let methods = grpc::methods(&api).await;
     let mut missing: BTreeSet<&str> = methods.iter().map(Method::short_name).collect();
     let mut outcomes = Vec::new();
@@ -31,10 +31,10 @@ async fn calls_that_cannot_be_are_refused_with_ecs_s_error_types() {
         missing.remove(name);
         let mut json = serde_json::Deserializer::from_str(input);
         let message = DynamicMessage::deserialize(method.input.clone(), &mut json).expect(input);
-        outcomes.push(outcome(grpc::call(&api, &method.path, message.encode_to_vec(), PATIENCE).await));
+        outcomes.push(outcome(grpc::call(&api, &method.path, message.encode_to_vec(), TIMEOUT).await));
     }
-    assert!(missing.is_empty(), "every call has its lines, but {missing:?}");
-    expect_file!["calls.txt"].assert_eq(&table::with(TABLE, outcomes));
-    assert_eq!(world.state().await, state, "nothing was applied");
-    world.lives().await;
+    assert!(missing.is_empty(), "calls.txt has no cases for {missing:?}");
+    expect_file!["calls.txt"].assert_eq(&table::with_outcomes(TABLE, outcomes));
+    assert_eq!(fixture.state().await, state, "nothing was applied");
+    fixture.assert_healthy().await;
 }

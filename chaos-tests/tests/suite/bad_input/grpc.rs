@@ -1,6 +1,6 @@
-//! gRPC messages that are none, and messages whose every field is at an extreme.
+//! Tests malformed gRPC messages and messages with extreme values in every field.
 
-use super::World;
+use super::Fixture;
 use barque_proto::DESCRIPTORS;
 use bytes::{Buf, BufMut, Bytes};
 use chaos_tests::api::Api;
@@ -16,14 +16,14 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
-/// Enough to be refused; some of these calls would last for ever.
-const BRIEFLY: Duration = Duration::from_secs(2);
+/// Long enough for a rejection. Some of these calls would otherwise never end.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Bytes as they are: what a broken client sends.
+/// Codec that passes bytes through unchanged, to imitate a broken client.
 #[derive(Debug, Clone, Copy, Default)]
-struct Raw;
+struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
     type Encoder = Self;
@@ -36,7 +36,7 @@ impl Codec for Raw {
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
     fn encode(&mut self, item: Bytes, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
@@ -45,7 +45,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
@@ -53,22 +53,22 @@ impl Decoder for Raw {
     }
 }
 
-/// Calls a method with one message and reads the beginning of what it answers.
-pub(super) async fn call(api: &Api, path: &str, message: Vec<u8>, time_max: Duration) -> Result<(), Status> {
+/// Calls a method with one message and reads the first response.
+pub(super) async fn call(api: &Api, path: &str, message: Vec<u8>, timeout: Duration) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(api.channel()).max_decoding_message_size(64 << 20);
     client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let mut request = tonic::Request::new(tokio_stream::iter([Bytes::from(message)]));
-    request.set_timeout(time_max);
-    let answer = async {
-        let mut answers = client.streaming(request, path.parse().unwrap(), Raw).await?.into_inner();
-        answers.message().await.map(|_| ())
+    request.set_timeout(timeout);
+    let response = async {
+        let mut responses = client.streaming(request, path.parse().unwrap(), RawCodec).await?.into_inner();
+        responses.message().await.map(|_| ())
     };
-    // A stream has no end that the caller's timeout would bring: who watches may have nothing to see.
-    let late = |_| Err(Status::deadline_exceeded("it has begun to answer, and said nothing"));
-    tokio::time::timeout(time_max * 2, answer).await.unwrap_or_else(late)
+    // The request timeout does not end an open stream, and a watch may have nothing to send.
+    let timed_out = |_| Err(Status::deadline_exceeded("the stream opened but sent no message"));
+    tokio::time::timeout(timeout * 2, response).await.unwrap_or_else(timed_out)
 }
 
-/// A message with every field set to what is hard to bear: extremes, and texts that are long and not plain.
+/// Returns a message with every field set to an extreme value, using `text` for strings.
 fn extreme(descriptor: &MessageDescriptor, depth: usize, text: &str) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields() {
@@ -85,7 +85,7 @@ fn extreme(descriptor: &MessageDescriptor, depth: usize, text: &str) -> DynamicM
     message
 }
 
-/// Our maps have texts or numbers of 64 bits as keys.
+/// All map keys in the API are strings or 64-bit integers.
 fn map_key(field: &FieldDescriptor, text: &str) -> MapKey {
     let key = field.kind().as_message().unwrap().map_entry_key_field().kind();
     if key == Kind::String { MapKey::String(text.into()) } else { MapKey::U64(u64::MAX) }
@@ -117,13 +117,13 @@ fn extreme_value(field: &FieldDescriptor, depth: usize, text: &str) -> Option<Va
 /// A method that a master serves.
 #[derive(Debug)]
 pub(super) struct Method {
-    /// `/barque.control.v1.Tasks/RunTask`
+    /// Full path, such as `/barque.control.v1.Tasks/RunTask`.
     pub(super) path: String,
     pub(super) input: MessageDescriptor,
 }
 
 impl Method {
-    /// `Tasks/RunTask`
+    /// Returns the path without the package, such as `Tasks/RunTask`.
     pub(super) fn short_name(&self) -> &str {
         self.path.rsplit_once('.').unwrap().1
     }
@@ -132,11 +132,11 @@ impl Method {
 async fn reflect(api: &Api, message: MessageRequest) -> MessageResponse {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(message) };
     let mut client = ServerReflectionClient::new(api.channel());
-    let answers = client.server_reflection_info(tokio_stream::iter([request])).await.unwrap();
-    answers.into_inner().message().await.unwrap().unwrap().message_response.unwrap()
+    let responses = client.server_reflection_info(tokio_stream::iter([request])).await.unwrap();
+    responses.into_inner().message().await.unwrap().unwrap().message_response.unwrap()
 }
 
-/// All methods that a master says it serves to callers.
+/// Lists the master's public methods through server reflection.
 pub(super) async fn methods(api: &Api) -> Vec<Method> {
     let listed = reflect(api, MessageRequest::ListServices(String::new())).await;
     let MessageResponse::ListServicesResponse(listed) = listed else { panic!("{listed:?}") };
@@ -144,9 +144,11 @@ pub(super) async fn methods(api: &Api) -> Vec<Method> {
     let mut methods = Vec::new();
     for name in listed.service.into_iter().map(|service| service.name) {
         if pool.get_service_by_name(&name).is_none() {
-            let found = reflect(api, MessageRequest::FileContainingSymbol(name.clone())).await;
-            let MessageResponse::FileDescriptorResponse(found) = found else { panic!("{name}: {found:?}") };
-            for file in found.file_descriptor_proto {
+            let descriptors = reflect(api, MessageRequest::FileContainingSymbol(name.clone())).await;
+            let MessageResponse::FileDescriptorResponse(descriptors) = descriptors else {
+                panic!("{name}: {descriptors:?}")
+            };
+            for file in descriptors.file_descriptor_proto {
                 pool.decode_file_descriptor_proto(file.as_slice()).unwrap();
             }
         }
@@ -162,63 +164,70 @@ pub(super) async fn methods(api: &Api) -> Vec<Method> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_grpc_method_refuses_what_it_cannot_take() {
-    let world = World::start().await;
-    let (api, state) = (Api::first(&world.installation), world.state().await);
+async fn every_grpc_method_rejects_malformed_messages() {
+    let fixture = Fixture::start().await;
+    let (api, state) = (Api::first(&fixture.installation), fixture.state().await);
     let long = "ä\u{0}\u{202e}/../".repeat(1000);
     for Method { path, input } in methods(&api).await {
-        // Not protobuf; a length that lies; a group that never ends.
+        // Invalid protobuf, an incorrect length, and an unterminated group.
         for bytes in [vec![0xff; 100], vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f], vec![0x0b; 1000]] {
-            let refused = call(&api, &path, bytes, BRIEFLY).await.expect_err(&path);
-            // tonic's own word for a message that cannot be decoded.
-            assert!([Code::Internal, Code::InvalidArgument].contains(&refused.code()), "{path}: {refused:?}");
+            let rejection = call(&api, &path, bytes, SHORT_TIMEOUT).await.expect_err(&path);
+            // tonic reports undecodable messages as `Internal`.
+            assert!(
+                [Code::Internal, Code::InvalidArgument].contains(&rejection.code()),
+                "{path}: {rejection:?}"
+            );
         }
-        let huge = call(&api, &path, vec![0; 16 << 20], BRIEFLY).await.expect_err(&path);
+        let huge = call(&api, &path, vec![0; 16 << 20], SHORT_TIMEOUT).await.expect_err(&path);
         assert!([Code::OutOfRange, Code::ResourceExhausted].contains(&huge.code()), "{path}: {huge:?}");
         for text in [long.as_str(), "-", "0123456789abcdef0123456789abcdef", "127.0.0.1:0", ""] {
-            // Without a name these are sound: a cluster of the default's name, leadership for whoever is furthest.
+            // These are valid without a name: they create the default cluster, or transfer leadership to the
+            // most up-to-date master.
             if text.is_empty() && (path.ends_with("/CreateCluster") || path.ends_with("/TransferLeadership"))
             {
                 continue;
             }
             let message = extreme(&input, 6, text).encode_to_vec();
-            if let Err(status) = call(&api, &path, message, BRIEFLY).await {
+            if let Err(status) = call(&api, &path, message, SHORT_TIMEOUT).await {
                 assert!(![Code::Unknown, Code::DataLoss].contains(&status.code()), "{path}: {status:?}");
                 assert!(!status.message().contains("panicked"), "{path}: {status:?}");
             }
         }
     }
-    let unknown = call(&api, "/barque.control.v1.Tasks/Nothing", Vec::new(), BRIEFLY).await.unwrap_err();
+    let unknown =
+        call(&api, "/barque.control.v1.Tasks/Nothing", Vec::new(), SHORT_TIMEOUT).await.unwrap_err();
     assert_eq!(unknown.code(), Code::Unimplemented);
-    assert_eq!(world.state().await, state, "nothing was applied");
-    world.lives().await;
+    assert_eq!(fixture.state().await, state, "nothing was applied");
+    fixture.assert_healthy().await;
 }
 
-/// The same for what agents and other masters say, with their rights: sessions that make no sense end, and masters go on.
+/// Sends the same input to the internal agent and master services. Invalid sessions must end without harming
+/// the masters.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn agents_and_masters_that_make_no_sense_are_turned_away() {
-    let world = World::start().await;
-    let api = Api::first(&world.installation);
-    let raft = Api::new(&world.installation.file().masters[0].raft);
+async fn internal_services_reject_malformed_messages() {
+    let fixture = Fixture::start().await;
+    let api = Api::first(&fixture.installation);
+    let raft = Api::new(&fixture.installation.file().masters[0].raft);
     let mut count = 0;
     for package in ["barque.agent.v1", "barque.peer.v1", "barque.raft.v1"] {
         for Method { path, input } in methods_of(package) {
-            // Raft is spoken on a port of its own, and only with who knows the cluster.
+            // Raft has its own port and accepts only callers that present the cluster ID.
             let is_raft = package == "barque.raft.v1";
             let api = if is_raft { &raft } else { &api };
             for bytes in [vec![0xff; 100], vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]] {
-                call(api, &path, bytes, BRIEFLY).await.expect_err(&path);
+                call(api, &path, bytes, SHORT_TIMEOUT).await.expect_err(&path);
             }
             for text in ["x".repeat(10_000).as_str(), "default", ""] {
-                let answer = call(api, &path, extreme(&input, 6, text).encode_to_vec(), BRIEFLY).await;
-                let is_stranger = answer.is_err_and(|status| status.code() == Code::FailedPrecondition);
-                assert!(is_stranger || !is_raft, "{path} answers strangers");
+                let response =
+                    call(api, &path, extreme(&input, 6, text).encode_to_vec(), SHORT_TIMEOUT).await;
+                let is_rejected = response.is_err_and(|status| status.code() == Code::FailedPrecondition);
+                assert!(is_rejected || !is_raft, "{path} accepted a caller from outside the cluster");
             }
             count += 1;
         }
     }
     assert!(count >= 16, "{count}");
-    world.lives().await;
+    fixture.assert_healthy().await;
 }
 
 fn methods_of(package: &str) -> Vec<Method> {

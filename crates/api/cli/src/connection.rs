@@ -7,50 +7,55 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// Answers are bounded by what a page of tasks takes.
+/// Maximum response size, which is large enough for a page of tasks.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Which masters to ask.
+/// Connection options.
 #[derive(Debug, Clone, Args)]
 pub struct Target {
-    /// gRPC address of a master; several, separated by commas, are tried in turn
+    /// gRPC address of a master, or several separated by commas, which are tried in order
     #[arg(long, env = "BARQUE_ENDPOINT", default_value = "http://127.0.0.1:7010", value_name = "URL")]
     pub(crate) endpoint: String,
-    /// File with the certificate of an operator, as `barque authority operator` makes it; none for masters without TLS
+    /// Operator certificate file, as created by `barque authority operator`; not needed for masters without
+    /// TLS
     #[arg(long, env = "BARQUE_IDENTITY", value_name = "FILE")]
     pub(crate) identity: Option<PathBuf>,
 }
 
 impl Target {
-    /// A connection to the first master that accepts one.
+    /// Connects to the first reachable master.
     pub(crate) async fn connect(&self) -> Result<Channel, Error> {
         let security = self.security()?;
-        let mut why = String::from("no address was given");
+        let mut cause = String::from("no address was given");
         for address in self.endpoint.split(',').map(str::trim).filter(|address| !address.is_empty()) {
             let (scheme, host) = address.split_once("://").unwrap_or(("", address));
             if scheme == "https" && !security.is_tls() {
-                let message = "masters with TLS ask who you are: say --identity FILE (`barque authority operator` makes one)";
+                let message = "masters with TLS require a client certificate; pass --identity FILE (create one with \
+                 `barque authority operator`)";
                 return Err(Error::Input(message.into()));
             }
-            // TLS is below: the identity's authority decides whom to trust.
+            // The connector adds TLS and trusts the CA in the identity file, so the URL uses `http`.
             let endpoint = Endpoint::from_shared(format!("http://{host}"))
                 .map_err(|_| {
-                    Error::Input(format!("'{address}' is not an address such as http://127.0.0.1:7010"))
+                    Error::Input(format!("'{address}' is not a valid address such as http://127.0.0.1:7010"))
                 })?
                 .tcp_nodelay(true)
                 .http2_keep_alive_interval(Duration::from_secs(5));
             match security.connect(&endpoint).await {
                 Ok(channel) => return Ok(channel),
-                Err(error) => why = root_cause(&error),
+                Err(error) => cause = root_cause(&error),
             }
         }
-        Err(Error::Unreachable { endpoint: self.endpoint.clone(), why })
+        Err(Error::Unreachable { endpoint: self.endpoint.clone(), cause })
     }
 
     fn security(&self) -> Result<Security, Error> {
         let Some(path) = &self.identity else { return Ok(Security::plain()) };
-        let unusable = |error: &dyn std::fmt::Display| Error::Input(format!("{}: {error}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(|error| unusable(&error))?;
-        Credentials::read(&text).and_then(|own| Security::of(&own)).map_err(|error| unusable(&error))
+        let identity_error =
+            |error: &dyn std::fmt::Display| Error::Input(format!("{}: {error}", path.display()));
+        let text = std::fs::read_to_string(path).map_err(|error| identity_error(&error))?;
+        Credentials::from_pem(&text)
+            .and_then(|credentials| Security::from_credentials(&credentials))
+            .map_err(|error| identity_error(&error))
     }
 }

@@ -1,19 +1,19 @@
-//! How people name a container: by its task, and by its own name if there are several.
+//! Parses container references, which consist of a task and an optional container name.
 
 use crate::argument::ArgumentError;
 use std::str::FromStr;
 
-/// `TASK` or `TASK/CONTAINER`. The task may be an ARN, which has slashes of its own.
+/// `TASK` or `TASK/CONTAINER`. The task may be an ARN, which itself contains slashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ContainerName {
     pub(crate) task: String,
-    /// Empty for the only one, or the first essential one.
+    /// Empty selects the only container, or the first essential one.
     pub(crate) container: String,
 }
 
-/// How ARNs begin.
+/// The prefix of every ARN.
 pub(crate) const ARN: &str = "arn:";
-/// Slashes in the ARN of a task: before its cluster, and before its id.
+/// Number of slashes in a task ARN: one before the cluster and one before the ID.
 const ARN_SLASHES: usize = 2;
 
 impl FromStr for ContainerName {
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_may_follow_its_task() {
+    fn parses_task_with_optional_container() {
         let arn = "arn:aws:ecs:us-east-1:000000000000:task/default/0123456789abcdef0123456789abcdef";
         let named = format!("{arn}/web");
         for (text, task, container) in
@@ -43,8 +43,8 @@ mod tests {
             let expected = ContainerName { task: task.into(), container: container.into() };
             assert_eq!(text.parse(), Ok(expected));
         }
-        for wrong in ["", "/web", "12ab/", "12ab/web/more"] {
-            assert!(wrong.parse::<ContainerName>().is_err(), "{wrong}");
+        for invalid in ["", "/web", "12ab/", "12ab/web/more"] {
+            assert!(invalid.parse::<ContainerName>().is_err(), "{invalid}");
         }
     }
 }

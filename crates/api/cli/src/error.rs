@@ -1,63 +1,64 @@
-//! What went wrong, and what to do next.
+//! CLI errors, with hints on what to do next.
 
 use thiserror::Error;
 use tonic::Code;
 
-/// A command could not be carried out.
+/// The error of a failed command.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
-    /// No master answers.
-    #[error("no master answers at {endpoint}: {why}")]
+    /// No master could be reached.
+    #[error("failed to connect to a master at {endpoint}: {cause}")]
     Unreachable {
-        /// Where.
+        /// The addresses that were tried.
         endpoint: String,
-        /// Why.
-        why: String,
+        /// The last connection error.
+        cause: String,
     },
-    /// A master refused.
+    /// A master returned an error.
     #[error("{}", status.message())]
-    Refused {
-        /// What it said.
+    Rpc {
+        /// The gRPC status.
         status: tonic::Status,
     },
-    /// The input is wrong.
+    /// The input is invalid.
     #[error("{0}")]
     Input(String),
     /// Reading or writing failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// What was checked is not so.
+    /// A verification or precondition check failed.
     #[error("{0}")]
-    Untrue(String),
-    /// What was waited for did not come to pass.
+    CheckFailed(String),
+    /// The awaited condition was not reached.
     #[error("{0}")]
     NotReached(String),
 }
 
 impl Error {
-    /// What to do next, where that is known.
+    /// Returns a suggested next step, if there is one.
     pub(crate) fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Unreachable { .. } => Some(
-                "Start an installation with `barque dev`, or name a master with --endpoint or BARQUE_ENDPOINT.",
+                "Start an installation with `barque dev`, or specify a master with --endpoint or \
+                 BARQUE_ENDPOINT.",
             ),
-            Self::Refused { status } => hint(status),
-            Self::Input(_) | Self::Io(_) | Self::Untrue(_) | Self::NotReached(_) => None,
+            Self::Rpc { status } => hint(status),
+            Self::Input(_) | Self::Io(_) | Self::CheckFailed(_) | Self::NotReached(_) => None,
         }
     }
 }
 
-/// ECS's messages that do not say what to do, and what to do.
+/// Hints for ECS messages that do not state a remedy.
 const HINTS: [(&str, &str); 4] = [
     (
         "Unable to describe task definition.",
-        "`barque taskdef ls` lists the task definitions; `barque taskdef register FILE` makes one.",
+        "`barque taskdef ls` lists the task definitions; `barque taskdef register FILE` registers one.",
     ),
     ("The referenced task was not found.", "`barque task ls --all` lists the tasks."),
     ("The specified container instance was not found.", "`barque instance ls` lists the instances."),
     (
         "The service cannot be stopped while it is scaled above 0.",
-        "Say --force to stop its tasks as well, or scale it to 0 first.",
+        "Pass --force to stop its tasks as well, or scale it to 0 first.",
     ),
 ];
 
@@ -65,7 +66,7 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
     let kind =
         status.metadata().get("barque-error").and_then(|value| value.to_str().ok()).unwrap_or_default();
     if kind.starts_with("ClusterNotFound") {
-        return Some("`barque cluster ls` lists the clusters; `barque cluster create NAME` makes one.");
+        return Some("`barque cluster ls` lists the clusters; `barque cluster create NAME` creates one.");
     }
     if kind.starts_with("ServiceNotFound") {
         return Some("`barque service ls` lists the services.");
@@ -73,7 +74,7 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
     if kind.starts_with("AccessDenied") {
         return Some("An administrator can give you a policy that allows it: `barque policy attach`.");
     }
-    // ECS tells these apart in words only.
+    // ECS distinguishes these errors only by their message.
     if let Some((_, hint)) = HINTS.iter().find(|(message, _)| status.message() == *message) {
         return Some(hint);
     }
@@ -81,8 +82,10 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
         Code::Unavailable => {
             Some("Try again in a moment; `barque status --stale` shows the masters even without a leader.")
         }
-        Code::DeadlineExceeded => Some("It may or may not have been done: look before you try again."),
-        Code::Unimplemented => Some("The master is of an older release: upgrade it."),
+        Code::DeadlineExceeded => {
+            Some("The call may or may not have taken effect. Check the current state before retrying.")
+        }
+        Code::Unimplemented => Some("The master runs an older release. Upgrade it."),
         Code::Ok
         | Code::Cancelled
         | Code::Unknown
@@ -102,6 +105,6 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
 
 impl From<tonic::Status> for Error {
     fn from(status: tonic::Status) -> Self {
-        Self::Refused { status }
+        Self::Rpc { status }
     }
 }

@@ -1,10 +1,10 @@
-//! Files that commands read.
+//! Reads input files.
 
 use crate::error::Error;
 use std::io::Read;
 use std::path::Path;
 
-/// The text of a file; `-` is standard input.
+/// Reads a file as text, or standard input for `-`.
 pub(crate) fn text(file: &Path) -> Result<String, Error> {
     if file.as_os_str() == "-" {
         let mut text = String::new();

@@ -1,15 +1,19 @@
-//! Commands for people: `barque status`, `barque task ls`, `barque run`, `barque exec` and so on.
+//! The operator commands: `barque status`, `barque task ls`, `barque run`, `barque exec` and others.
 //!
 //! **Invariants**
-//! - Nothing but the public gRPC API is used: whatever these commands can do, any client can.
-//! - Standard output holds the answer and nothing else; with `-o json` it is one JSON value. Words for people go to standard
-//!   error.
-//! - An error says what to do next. The exit code is 0 only if everything asked for was done.
+//! - The commands use only the public gRPC API, so any client can do what they do.
+//! - Standard output contains only the result; with `-o json` it is a single JSON value. Progress and
+//!   diagnostics go to standard error.
+//! - An error states what to do next. The exit code is 0 only if everything requested succeeded.
 //!
 //! **Not here**: starting masters and agents (`barque`).
 //!
-//! Map: [`Command`] what can be asked, `command/` one file per noun, `connection` to a master, `container` how one is named,
-//! `selection` which instances, `output` tables and JSON, `wait` until something is so, `file` what they read, `terminal` for `exec`.
+//! **Modules**
+//! - [`Command`] lists the commands, which `command/` implements in one file per noun.
+//! - `connection` connects to a master, `container` parses container references, and `selection` selects
+//!   instances.
+//! - `output` prints tables and JSON, `wait` waits for conditions, `file` reads input files, and `terminal`
+//!   handles the TTY for `exec`.
 
 mod argument;
 mod command;
@@ -28,12 +32,12 @@ pub use output::Output;
 
 use std::process::ExitCode;
 
-/// Runs a command; what it answers is printed, errors go to standard error.
+/// Runs a command, printing its result to standard output and any error to standard error.
 pub async fn run(command: Command) -> ExitCode {
     exit_code(command.run().await)
 }
 
-/// Likewise what `barque authority` asks the masters.
+/// Runs a `barque authority` subcommand that calls the masters, with the same output handling as [`run`].
 pub async fn run_revocation(command: Revocation) -> ExitCode {
     exit_code(command.run().await.map(|()| ExitCode::SUCCESS))
 }

@@ -1,4 +1,4 @@
-//! Which instances a command is for.
+//! Selects the instances that a command applies to.
 
 use crate::error::Error;
 use barque_proto::control::v1::instances_client::InstancesClient;
@@ -6,43 +6,43 @@ use barque_proto::control::v1::{GetInstanceRequest, InstanceView, ListInstancesR
 use clap::Args;
 use tonic::transport::Channel;
 
-/// Those that are named, those that match, or all.
+/// Selects instances by name, by filter, or all of a cluster.
 #[derive(Debug, Args)]
 pub struct Selection {
-    /// Only these: ids, unique beginnings of them, ARNs or names of machines; all of the cluster if none is named
+    /// Instance IDs, unique ID prefixes, ARNs or host names; defaults to all instances of the cluster
     #[arg(value_name = "INSTANCE")]
     instances: Vec<String>,
-    /// Only those that match this expression, such as 'attribute:ecs.availability-zone == us-east-1a'
+    /// Only instances that match this expression, such as 'attribute:ecs.availability-zone == us-east-1a'
     #[arg(long, value_name = "EXPRESSION", default_value = "", conflicts_with = "instances")]
     filter: String,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     pub(crate) cluster: String,
 }
 
 impl Selection {
-    /// Those of a cluster that are named.
-    pub(crate) const fn of(cluster: String, instances: Vec<String>) -> Self {
+    /// Selects the named instances of a cluster.
+    pub(crate) const fn new(cluster: String, instances: Vec<String>) -> Self {
         Self { instances, filter: String::new(), cluster }
     }
 
-    /// Finds them, in order of their names.
+    /// Fetches the selected instances, ordered by name.
     pub(crate) async fn find(&self, channel: Channel) -> Result<Vec<InstanceView>, Error> {
         let mut found = if self.instances.is_empty() {
             all(channel, &self.cluster, &self.filter).await?
         } else {
-            self.named(channel).await?
+            self.fetch_named(channel).await?
         };
         if found.is_empty() {
-            let which = if self.filter.is_empty() { "" } else { " that match" };
-            return Err(Error::Input(format!("cluster {} has no instances{which}", self.cluster)));
+            let qualifier = if self.filter.is_empty() { "" } else { " that match" };
+            return Err(Error::Input(format!("cluster {} has no instances{qualifier}", self.cluster)));
         }
         found.sort_by_cached_key(|view| (name(view), id(view)));
         found.dedup_by_key(|view| id(view));
         Ok(found)
     }
 
-    async fn named(&self, channel: Channel) -> Result<Vec<InstanceView>, Error> {
+    async fn fetch_named(&self, channel: Channel) -> Result<Vec<InstanceView>, Error> {
         let mut client = InstancesClient::new(channel);
         let mut found = Vec::new();
         for instance in &self.instances {
@@ -57,7 +57,7 @@ impl Selection {
     }
 }
 
-/// All instances of a cluster that match, page by page.
+/// Lists all instances of a cluster that match the filter.
 pub(crate) async fn all(channel: Channel, cluster: &str, filter: &str) -> Result<Vec<InstanceView>, Error> {
     let mut client = InstancesClient::new(channel);
     let (mut found, mut page_token) = (Vec::new(), String::new());
@@ -77,18 +77,18 @@ pub(crate) async fn all(channel: Channel, cluster: &str, filter: &str) -> Result
     }
 }
 
-/// Its id.
+/// Returns the instance ID.
 pub(crate) fn id(view: &InstanceView) -> String {
     view.instance.as_ref().map(|instance| instance.id.clone()).unwrap_or_default()
 }
 
-/// What people call it: the name of its machine, or the beginning of its id.
+/// Returns the display name: the host name, or else the ID prefix.
 pub(crate) fn name(view: &InstanceView) -> String {
     let instance = view.instance.clone().unwrap_or_default();
     if instance.name.is_empty() { crate::output::short(&instance.id) } else { instance.name }
 }
 
-/// Whether its agent can be reached.
+/// Returns whether the instance's agent is connected.
 pub(crate) fn is_connected(view: &InstanceView) -> bool {
     view.instance.as_ref().is_some_and(|instance| instance.connected)
 }

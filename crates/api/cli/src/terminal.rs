@@ -1,37 +1,37 @@
-//! The terminal of the person: raw while a command in a container has it, as it was afterwards.
+//! Puts the local terminal in raw mode during an exec session and restores it afterwards.
 
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 use std::io::{IsTerminal, stdin, stdout};
 
-/// The terminal in raw mode. Dropping it puts it back.
+/// A guard that keeps the terminal in raw mode and restores it on drop.
 pub(crate) struct RawTerminal {
-    before: Termios,
+    original: Termios,
 }
 
 impl RawTerminal {
-    /// Whether standard input and output are a terminal.
-    pub(crate) fn is_there() -> bool {
+    /// Returns whether standard input and output are both terminals.
+    pub(crate) fn is_available() -> bool {
         stdin().is_terminal() && stdout().is_terminal()
     }
 
-    /// Makes it raw.
+    /// Switches the terminal to raw mode.
     pub(crate) fn enter() -> std::io::Result<Self> {
-        let before = tcgetattr(stdin())?;
-        let mut raw = before.clone();
+        let original = tcgetattr(stdin())?;
+        let mut raw = original.clone();
         cfmakeraw(&mut raw);
         tcsetattr(stdin(), SetArg::TCSANOW, &raw)?;
-        Ok(Self { before })
+        Ok(Self { original })
     }
 }
 
 impl Drop for RawTerminal {
     fn drop(&mut self) {
-        // Nothing can be done about a terminal that has gone.
-        let _ = tcsetattr(stdin(), SetArg::TCSANOW, &self.before);
+        // Restoring fails only if the terminal is gone.
+        let _ = tcsetattr(stdin(), SetArg::TCSANOW, &self.original);
     }
 }
 
-/// Its size in characters: columns and rows. 80 by 24 where it has none.
+/// Returns the terminal's columns and rows, or 80 by 24 if the size is unknown.
 pub(crate) fn size() -> (u32, u32) {
     match rustix::termios::tcgetwinsize(stdout()) {
         Ok(size) if size.ws_col > 0 && size.ws_row > 0 => (size.ws_col.into(), size.ws_row.into()),

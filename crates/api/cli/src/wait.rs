@@ -1,45 +1,45 @@
-//! Waiting until something is so, with a line that says how far it is.
+//! Polls for a condition while showing a progress line.
 
 use crate::error::Error;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 
-/// How often to look.
-const LOOK: Duration = Duration::from_millis(200);
+/// Polling interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Where something stands.
+/// The result of one poll.
 pub(crate) enum Progress<T> {
-    /// It is so.
+    /// The condition holds.
     Reached(T),
-    /// Not yet; in words how far it is.
+    /// The condition does not hold yet. Carries a progress message.
     NotYet(String),
 }
 
-/// Looks until it is so, for at most `timeout_s` seconds.
+/// Polls until the condition holds, for at most `timeout_s` seconds.
 pub(crate) async fn until<T>(
     timeout_s: u64,
     quiet: bool,
-    mut look: impl AsyncFnMut() -> Result<Progress<T>, Error>,
+    mut poll: impl AsyncFnMut() -> Result<Progress<T>, Error>,
 ) -> Result<T, Error> {
-    let line = if quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    let spinner = if quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
-        line.set_style(style);
+        spinner.set_style(style);
     }
-    line.enable_steady_tick(Duration::from_millis(100));
+    spinner.enable_steady_tick(Duration::from_millis(100));
     let deadline = tokio::time::Instant::now() + Duration::from_secs(timeout_s);
     loop {
-        let last = match look().await? {
+        let last = match poll().await? {
             Progress::Reached(reached) => {
-                line.finish_and_clear();
+                spinner.finish_and_clear();
                 return Ok(reached);
             }
-            Progress::NotYet(words) => words,
+            Progress::NotYet(message) => message,
         };
         if tokio::time::Instant::now() >= deadline {
-            line.finish_and_clear();
-            return Err(Error::NotReached(format!("not reached within {timeout_s} seconds: {last}")));
+            spinner.finish_and_clear();
+            return Err(Error::NotReached(format!("timed out after {timeout_s} seconds: {last}")));
         }
-        line.set_message(last);
-        tokio::time::sleep(LOOK).await;
+        spinner.set_message(last);
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,43 +1,43 @@
-//! What each call means to policies: the action of AWS that does the same, or one of ours (`barque:`) where there is none.
+//! Maps each RPC to its IAM actions: the equivalent AWS action, or a `barque:` action if AWS has none.
 
-use barque_operations::access::{Effect, Fact, Field, Noun, Reading, Rule, Vocabulary};
+use barque_operations::access::{ConditionValue, Conversion, Effect, Field, ResourceType, Rule, Vocabulary};
 
-const CLUSTER: (Noun, &str) = (Noun::Cluster, "cluster");
-const SERVICE: (Noun, &str) = (Noun::Service, "service");
-const TASK: (Noun, &str) = (Noun::Task, "task");
-const TASK_SET: (Noun, &str) = (Noun::TaskSet, "task_set");
-const INSTANCE: (Noun, &str) = (Noun::Instance, "instance");
-const PROVIDER: (Noun, &str) = (Noun::CapacityProvider, "name");
-const DEFINITION: (Noun, &str) = (Noun::TaskDefinition, "task_definition");
-const ROLES_OF: (Noun, &str) = (Noun::RolesOf, "task_definition");
-const DEPLOYMENT: (Noun, &str) = (Noun::ServiceDeployment, "service_deployment");
-const TAGGED: (Noun, &str) = (Noun::Tagged, "arn");
-const USER: (Noun, &str) = (Noun::User, "user");
-const NAMED_USER: (Noun, &str) = (Noun::User, "name");
-const KEY: (Noun, &str) = (Noun::UserOfKey, "access_key_id");
-const POLICY: (Noun, &str) = (Noun::Policy, "name");
-const NAMED: &[(Noun, &str)] = &[(Noun::Named, "name")];
-const NAMED_KEY: &[(Noun, &str)] = &[(Noun::Named, "access_key_id")];
-const GROUP: &[(Noun, &str)] = &[(Noun::Named, "group")];
-/// Tasks that are begun, with the roles that they get.
-const BEGUN: &[(Noun, &str)] = &[
+const CLUSTER: (ResourceType, &str) = (ResourceType::Cluster, "cluster");
+const SERVICE: (ResourceType, &str) = (ResourceType::Service, "service");
+const TASK: (ResourceType, &str) = (ResourceType::Task, "task");
+const TASK_SET: (ResourceType, &str) = (ResourceType::TaskSet, "task_set");
+const INSTANCE: (ResourceType, &str) = (ResourceType::Instance, "instance");
+const PROVIDER: (ResourceType, &str) = (ResourceType::CapacityProvider, "name");
+const DEFINITION: (ResourceType, &str) = (ResourceType::TaskDefinition, "task_definition");
+const ROLES_OF: (ResourceType, &str) = (ResourceType::RolesOf, "task_definition");
+const DEPLOYMENT: (ResourceType, &str) = (ResourceType::ServiceDeployment, "service_deployment");
+const TAGGED: (ResourceType, &str) = (ResourceType::Tagged, "arn");
+const USER: (ResourceType, &str) = (ResourceType::User, "user");
+const NAMED_USER: (ResourceType, &str) = (ResourceType::User, "name");
+const KEY: (ResourceType, &str) = (ResourceType::UserOfKey, "access_key_id");
+const POLICY: (ResourceType, &str) = (ResourceType::Policy, "name");
+const NAMED: &[(ResourceType, &str)] = &[(ResourceType::Named, "name")];
+const NAMED_KEY: &[(ResourceType, &str)] = &[(ResourceType::Named, "access_key_id")];
+const GROUP: &[(ResourceType, &str)] = &[(ResourceType::Named, "group")];
+/// The resources of a call that starts tasks: the task definition and the roles that the tasks get.
+const LAUNCH_RESOURCES: &[(ResourceType, &str)] = &[
     DEFINITION,
     ROLES_OF,
-    (Noun::Role, "overrides.task_role_arn"),
-    (Noun::Role, "overrides.execution_role_arn"),
+    (ResourceType::Role, "overrides.task_role_arn"),
+    (ResourceType::Role, "overrides.execution_role_arn"),
 ];
-const MACHINES: &[Field] =
-    &[Field::new("ecs:container-instances", "instances", Reading::Each(Noun::Instance))];
-const SETTING: &[Field] = &[Field::new("ecs:account-setting", "name", Reading::Text)];
+const TARGET_INSTANCES: &[Field] =
+    &[Field::new("ecs:container-instances", "instances", Conversion::Each(ResourceType::Instance))];
+const SETTING: &[Field] = &[Field::new("ecs:account-setting", "name", Conversion::Text)];
 
-/// Every call of `barque.control.v1`, as `SERVICE/CALL`, with the rules that must all allow it.
+/// Every RPC of `barque.control.v1`, as `SERVICE/METHOD`, with the rules that must all allow it.
 const CALLS: &[(&str, &[Rule])] = &[
-    ("Clusters/CreateCluster", &[Rule::changes("ecs:CreateCluster", &[(Noun::Cluster, "name")])]),
+    ("Clusters/CreateCluster", &[Rule::changes("ecs:CreateCluster", &[(ResourceType::Cluster, "name")])]),
     (
         "Clusters/UpdateCluster",
         &[
             Rule::changes("ecs:UpdateCluster", &[CLUSTER]),
-            Rule::changes("ecs:PutClusterCapacityProviders", &[CLUSTER]).if_given("capacity"),
+            Rule::changes("ecs:PutClusterCapacityProviders", &[CLUSTER]).if_present("capacity"),
         ],
     ),
     ("Clusters/DeleteCluster", &[Rule::changes("ecs:DeleteCluster", &[CLUSTER])]),
@@ -52,13 +52,13 @@ const CALLS: &[(&str, &[Rule])] = &[
     ),
     (
         "Instances/DeregisterInstance",
-        &[Rule::changes("ecs:DeregisterContainerInstance", &[CLUSTER]).naming(&[INSTANCE])],
+        &[Rule::changes("ecs:DeregisterContainerInstance", &[CLUSTER]).with_audit_resources(&[INSTANCE])],
     ),
     (
         "Instances/ChangeAttributes",
         &[
-            Rule::changes("ecs:PutAttributes", &[INSTANCE]).in_cluster().if_given("set"),
-            Rule::changes("ecs:DeleteAttributes", &[INSTANCE]).in_cluster().if_given("remove"),
+            Rule::changes("ecs:PutAttributes", &[INSTANCE]).in_cluster().if_present("set"),
+            Rule::changes("ecs:DeleteAttributes", &[INSTANCE]).in_cluster().if_present("remove"),
         ],
     ),
     ("Instances/LoadImage", &[Rule::changes("barque:LoadImage", &[INSTANCE]).in_cluster()]),
@@ -70,58 +70,71 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("CapacityProviders/DeleteCapacityProvider", &[Rule::changes("ecs:DeleteCapacityProvider", &[PROVIDER])]),
     (
         "CapacityProviders/ListCapacityProviders",
-        &[Rule::reads("ecs:DescribeCapacityProviders", &[(Noun::CapacityProvider, "")])],
+        &[Rule::reads("ecs:DescribeCapacityProviders", &[(ResourceType::CapacityProvider, "")])],
     ),
     (
         "TaskDefinitions/RegisterTaskDefinition",
         &[Rule::changes(
             "ecs:RegisterTaskDefinition",
             &[
-                (Noun::Family, "spec.family"),
-                (Noun::Role, "spec.task_role_arn"),
-                (Noun::Role, "spec.execution_role_arn"),
+                (ResourceType::Family, "spec.family"),
+                (ResourceType::Role, "spec.task_role_arn"),
+                (ResourceType::Role, "spec.execution_role_arn"),
             ],
         )],
     ),
     (
         "TaskDefinitions/DeregisterTaskDefinition",
-        &[Rule::changes("ecs:DeregisterTaskDefinition", &[]).naming(&[DEFINITION])],
+        &[Rule::changes("ecs:DeregisterTaskDefinition", &[]).with_audit_resources(&[DEFINITION])],
     ),
     (
         "TaskDefinitions/DeleteTaskDefinitions",
-        &[Rule::changes("ecs:DeleteTaskDefinitions", &[(Noun::TaskDefinition, "task_definitions")])],
+        &[Rule::changes("ecs:DeleteTaskDefinitions", &[(ResourceType::TaskDefinition, "task_definitions")])],
     ),
     ("TaskDefinitions/GetTaskDefinition", &[Rule::reads("ecs:DescribeTaskDefinition", &[])]),
     ("TaskDefinitions/ListTaskDefinitions", &[Rule::reads("ecs:ListTaskDefinitions", &[])]),
     ("TaskDefinitions/ListTaskDefinitionFamilies", &[Rule::reads("ecs:ListTaskDefinitionFamilies", &[])]),
-    ("Tasks/RunTask", &[Rule::changes("ecs:RunTask", BEGUN).in_cluster().naming(&[CLUSTER])]),
+    (
+        "Tasks/RunTask",
+        &[Rule::changes("ecs:RunTask", LAUNCH_RESOURCES).in_cluster().with_audit_resources(&[CLUSTER])],
+    ),
     (
         "Tasks/StartTask",
-        &[Rule::changes("ecs:StartTask", BEGUN).in_cluster().with(MACHINES).naming(&[CLUSTER])],
+        &[Rule::changes("ecs:StartTask", LAUNCH_RESOURCES)
+            .in_cluster()
+            .with_fields(TARGET_INSTANCES)
+            .with_audit_resources(&[CLUSTER])],
     ),
     ("Tasks/StopTask", &[Rule::changes("ecs:StopTask", &[TASK]).in_cluster()]),
     (
         "Tasks/ProtectTasks",
-        &[Rule::changes("ecs:UpdateTaskProtection", &[(Noun::Task, "tasks")]).in_cluster()],
+        &[Rule::changes("ecs:UpdateTaskProtection", &[(ResourceType::Task, "tasks")]).in_cluster()],
     ),
     ("Tasks/GetTask", &[Rule::reads("ecs:DescribeTasks", &[TASK]).in_cluster()]),
     ("Tasks/ListTasks", &[Rule::reads("ecs:ListTasks", &[INSTANCE]).in_cluster()]),
-    ("Tasks/ListStoppedTasks", &[Rule::reads("ecs:ListTasks", &[(Noun::Instance, "")]).in_cluster()]),
+    ("Tasks/ListStoppedTasks", &[Rule::reads("ecs:ListTasks", &[(ResourceType::Instance, "")]).in_cluster()]),
     ("Tasks/Logs", &[Rule::reads("barque:GetLogs", &[TASK]).in_cluster()]),
     ("Tasks/GetFile", &[Rule::reads("barque:ReadFiles", &[TASK]).in_cluster()]),
     ("Tasks/ReadFiles", &[Rule::reads("barque:ReadFiles", &[TASK]).in_cluster()]),
     ("Tasks/WriteFiles", &[Rule::changes("barque:WriteFiles", &[TASK]).in_cluster()]),
-    // What is said through a port can change anything.
+    // Data sent to a port can change anything, so this counts as a mutation.
     ("Tasks/ConnectPort", &[Rule::changes("barque:ConnectPort", &[TASK]).in_cluster()]),
     (
         "Tasks/Exec",
-        &[Rule::changes("ecs:ExecuteCommand", &[(Noun::Cluster, "open.cluster"), (Noun::Task, "open.task")])
-            .in_cluster()
-            .with(&[Field::new("ecs:container-name", "open.container", Reading::ContainerOf("open.task"))])],
+        &[Rule::changes(
+            "ecs:ExecuteCommand",
+            &[(ResourceType::Cluster, "open.cluster"), (ResourceType::Task, "open.task")],
+        )
+        .in_cluster()
+        .with_fields(&[Field::new(
+            "ecs:container-name",
+            "open.container",
+            Conversion::ContainerOf("open.task"),
+        )])],
     ),
     (
         "Services/CreateService",
-        &[Rule::changes("ecs:CreateService", &[(Noun::Service, "name"), ROLES_OF]).in_cluster()],
+        &[Rule::changes("ecs:CreateService", &[(ResourceType::Service, "name"), ROLES_OF]).in_cluster()],
     ),
     ("Services/UpdateService", &[Rule::changes("ecs:UpdateService", &[SERVICE, ROLES_OF]).in_cluster()]),
     ("Services/DeleteService", &[Rule::changes("ecs:DeleteService", &[SERVICE]).in_cluster()]),
@@ -142,67 +155,88 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("Services/RollBackService", &[Rule::changes("ecs:UpdateService", &[SERVICE]).in_cluster()]),
     (
         "TaskSets/CreateTaskSet",
-        &[Rule::changes("ecs:CreateTaskSet", &[(Noun::TaskSet, ""), ROLES_OF]).in_cluster()],
+        &[Rule::changes("ecs:CreateTaskSet", &[(ResourceType::TaskSet, ""), ROLES_OF]).in_cluster()],
     ),
     ("TaskSets/ScaleTaskSet", &[Rule::changes("ecs:UpdateTaskSet", &[TASK_SET]).in_cluster()]),
     (
         "TaskSets/PromoteTaskSet",
-        &[Rule::changes("ecs:UpdateServicePrimaryTaskSet", &[SERVICE]).in_cluster().naming(&[TASK_SET])],
+        &[Rule::changes("ecs:UpdateServicePrimaryTaskSet", &[SERVICE])
+            .in_cluster()
+            .with_audit_resources(&[TASK_SET])],
     ),
     ("TaskSets/DeleteTaskSet", &[Rule::changes("ecs:DeleteTaskSet", &[TASK_SET]).in_cluster()]),
-    ("TaskSets/ListTaskSets", &[Rule::reads("ecs:DescribeTaskSets", &[(Noun::TaskSet, "")]).in_cluster()]),
+    (
+        "TaskSets/ListTaskSets",
+        &[Rule::reads("ecs:DescribeTaskSets", &[(ResourceType::TaskSet, "")]).in_cluster()],
+    ),
     ("Networks/GetNetwork", &[Rule::reads("barque:GetNetwork", &[])]),
     (
         "Networks/SetNetworkRange",
-        &[Rule::changes("barque:SetNetworkRange", &[]).naming(&[(Noun::Named, "range")])],
+        &[Rule::changes("barque:SetNetworkRange", &[])
+            .with_audit_resources(&[(ResourceType::Named, "range")])],
     ),
     ("SecurityGroups/ListSecurityGroups", &[Rule::reads("ec2:DescribeSecurityGroups", &[])]),
-    ("SecurityGroups/CreateSecurityGroup", &[Rule::changes("ec2:CreateSecurityGroup", &[]).naming(NAMED)]),
+    (
+        "SecurityGroups/CreateSecurityGroup",
+        &[Rule::changes("ec2:CreateSecurityGroup", &[]).with_audit_resources(NAMED)],
+    ),
     (
         "SecurityGroups/ChangeSecurityGroupRules",
         &[
-            Rule::changes("ec2:AuthorizeSecurityGroupIngress", &[]).naming(GROUP).if_given("allow"),
-            Rule::changes("ec2:RevokeSecurityGroupIngress", &[]).naming(GROUP).if_given("revoke"),
+            Rule::changes("ec2:AuthorizeSecurityGroupIngress", &[])
+                .with_audit_resources(GROUP)
+                .if_present("allow"),
+            Rule::changes("ec2:RevokeSecurityGroupIngress", &[])
+                .with_audit_resources(GROUP)
+                .if_present("revoke"),
         ],
     ),
-    ("SecurityGroups/DeleteSecurityGroup", &[Rule::changes("ec2:DeleteSecurityGroup", &[]).naming(GROUP)]),
+    (
+        "SecurityGroups/DeleteSecurityGroup",
+        &[Rule::changes("ec2:DeleteSecurityGroup", &[]).with_audit_resources(GROUP)],
+    ),
     ("Alarms/ListAlarms", &[Rule::reads("barque:ListAlarms", &[])]),
-    ("Alarms/SetAlarmState", &[Rule::changes("barque:SetAlarmState", &[]).naming(NAMED)]),
+    ("Alarms/SetAlarmState", &[Rule::changes("barque:SetAlarmState", &[]).with_audit_resources(NAMED)]),
     ("Placements/PlanTasks", &[Rule::reads("barque:PlanTasks", &[CLUSTER])]),
     ("Placements/PlanRebalancing", &[Rule::reads("barque:PlanRebalancing", &[CLUSTER])]),
     ("Masters/GetStatus", &[Rule::reads("barque:GetStatus", &[])]),
     (
         "Masters/AddLearner",
-        &[Rule::changes("barque:AddLearner", &[]).naming(&[(Noun::Named, "master.name")])],
+        &[Rule::changes("barque:AddLearner", &[])
+            .with_audit_resources(&[(ResourceType::Named, "master.name")])],
     ),
-    ("Masters/PromoteLearner", &[Rule::changes("barque:PromoteLearner", &[]).naming(NAMED)]),
-    ("Masters/RemoveMaster", &[Rule::changes("barque:RemoveMaster", &[]).naming(NAMED)]),
+    ("Masters/PromoteLearner", &[Rule::changes("barque:PromoteLearner", &[]).with_audit_resources(NAMED)]),
+    ("Masters/RemoveMaster", &[Rule::changes("barque:RemoveMaster", &[]).with_audit_resources(NAMED)]),
     (
         "Masters/ReplaceMaster",
         &[Rule::changes("barque:ReplaceMaster", &[])
-            .naming(&[(Noun::Named, "old"), (Noun::Named, "new.name")])],
+            .with_audit_resources(&[(ResourceType::Named, "old"), (ResourceType::Named, "new.name")])],
     ),
     (
         "Masters/TransferLeadership",
-        &[Rule::changes("barque:TransferLeadership", &[]).naming(&[(Noun::Named, "to")])],
+        &[Rule::changes("barque:TransferLeadership", &[])
+            .with_audit_resources(&[(ResourceType::Named, "to")])],
     ),
     ("Masters/ListReleases", &[Rule::reads("barque:ListReleases", &[])]),
-    ("Masters/UpdateMaster", &[Rule::changes("barque:UpdateMaster", &[]).naming(&[(Noun::Named, "sha256")])]),
+    (
+        "Masters/UpdateMaster",
+        &[Rule::changes("barque:UpdateMaster", &[]).with_audit_resources(&[(ResourceType::Named, "sha256")])],
+    ),
     ("Masters/RaiseFeatureLevel", &[Rule::changes("barque:RaiseFeatureLevel", &[])]),
     ("Tags/ListTags", &[Rule::reads("ecs:ListTagsForResource", &[TAGGED])]),
     (
         "Tags/ChangeTags",
         &[
-            Rule::changes("ecs:TagResource", &[TAGGED]).if_given("set"),
-            Rule::changes("ecs:UntagResource", &[TAGGED]).if_given("removed"),
+            Rule::changes("ecs:TagResource", &[TAGGED]).if_present("set"),
+            Rule::changes("ecs:UntagResource", &[TAGGED]).if_present("removed"),
         ],
     ),
     ("AccountSettings/ListAccountSettings", &[Rule::reads("ecs:ListAccountSettings", &[])]),
     (
         "AccountSettings/SetAccountSetting",
         &[Rule::changes("ecs:PutAccountSettingDefault", &[])
-            .with(SETTING)
-            .naming(&[(Noun::Named, "name"), (Noun::Named, "principal")])],
+            .with_fields(SETTING)
+            .with_audit_resources(&[(ResourceType::Named, "name"), (ResourceType::Named, "principal")])],
     ),
     ("Watches/Watch", &[Rule::reads("barque:Watch", &[])]),
     ("Watches/ListPastEvents", &[Rule::reads("barque:ListPastEvents", &[])]),
@@ -214,23 +248,38 @@ const CALLS: &[(&str, &[Rule])] = &[
         "Users/ChangeUserPolicies",
         &[
             Rule::changes("iam:AttachUserPolicy", &[USER])
-                .with(&[Field::new("iam:PolicyARN", "attached", Reading::Each(Noun::Policy))])
-                .if_given("attached"),
+                .with_fields(&[Field::new(
+                    "iam:PolicyARN",
+                    "attached",
+                    Conversion::Each(ResourceType::Policy),
+                )])
+                .if_present("attached"),
             Rule::changes("iam:DetachUserPolicy", &[USER])
-                .with(&[Field::new("iam:PolicyARN", "detached", Reading::Each(Noun::Policy))])
-                .if_given("detached"),
+                .with_fields(&[Field::new(
+                    "iam:PolicyARN",
+                    "detached",
+                    Conversion::Each(ResourceType::Policy),
+                )])
+                .if_present("detached"),
         ],
     ),
     ("Users/CreateAccessKey", &[Rule::changes("iam:CreateAccessKey", &[USER])]),
-    ("Users/SetAccessKeyStatus", &[Rule::changes("iam:UpdateAccessKey", &[KEY]).naming(NAMED_KEY)]),
-    ("Users/DeleteAccessKey", &[Rule::changes("iam:DeleteAccessKey", &[KEY]).naming(NAMED_KEY)]),
+    (
+        "Users/SetAccessKeyStatus",
+        &[Rule::changes("iam:UpdateAccessKey", &[KEY]).with_audit_resources(NAMED_KEY)],
+    ),
+    (
+        "Users/DeleteAccessKey",
+        &[Rule::changes("iam:DeleteAccessKey", &[KEY]).with_audit_resources(NAMED_KEY)],
+    ),
     ("Policies/PutPolicy", &[Rule::changes("iam:CreatePolicyVersion", &[POLICY])]),
     ("Policies/DeletePolicy", &[Rule::changes("iam:DeletePolicy", &[POLICY])]),
     ("Policies/GetPolicy", &[Rule::reads("iam:GetPolicy", &[POLICY])]),
     ("Policies/ListPolicies", &[Rule::reads("iam:ListPolicies", &[])]),
     (
         "Identities/RevokeIdentity",
-        &[Rule::changes("barque:RevokeIdentity", &[]).naming(&[(Noun::Named, "identity")])],
+        &[Rule::changes("barque:RevokeIdentity", &[])
+            .with_audit_resources(&[(ResourceType::Named, "identity")])],
     ),
     ("Identities/ListRevocations", &[Rule::reads("barque:ListRevocations", &[])]),
     ("Backups/CreateBackup", &[Rule::changes("barque:CreateBackup", &[])]),
@@ -238,7 +287,7 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("Audit/ListCalls", &[Rule::reads("barque:ListCalls", &[])]),
 ];
 
-/// How requests say what conditions ask for.
+/// The request fields that supply condition keys.
 pub(crate) const VOCABULARY: Vocabulary = Vocabulary {
     clusters: &["cluster", "open.cluster"],
     tags: &["tags", "spec.tags", "set"],
@@ -247,45 +296,45 @@ pub(crate) const VOCABULARY: Vocabulary = Vocabulary {
         Field::new(
             "ecs:capacity-provider",
             "capacity_provider_strategy.capacity_provider",
-            Reading::Arns(Noun::CapacityProvider),
+            Conversion::Arns(ResourceType::CapacityProvider),
         ),
         Field::new(
             "ecs:capacity-provider",
             "capacity_provider_strategy.items.capacity_provider",
-            Reading::Arns(Noun::CapacityProvider),
+            Conversion::Arns(ResourceType::CapacityProvider),
         ),
-        Field::new("ecs:enable-execute-command", "enable_execute_command", Reading::Text),
-        Field::new("ecs:enable-execute-command", "settings.enable_execute_command", Reading::Text),
-        Field::new("ecs:enable-ecs-managed-tags", "enable_managed_tags", Reading::Text),
-        Field::new("ecs:enable-ecs-managed-tags", "settings.enable_managed_tags", Reading::Text),
-        Field::new("ecs:propagate-tags", "propagate_tags", Reading::Text),
-        Field::new("ecs:propagate-tags", "settings.propagate_tags", Reading::Text),
-        Field::new("ecs:subnet", "network_configuration.subnets", Reading::List),
-        Field::new("ecs:auto-assign-public-ip", "network_configuration.assign_public_ip", Reading::Text),
-        Field::new("ecs:task-definition", "task_definition", Reading::Arn(Noun::TaskDefinition)),
-        Field::new("ecs:task", "task", Reading::Arn(Noun::Task)),
-        Field::new("ecs:task-cpu", "spec.cpu_units", Reading::Text),
-        Field::new("ecs:task-memory", "spec.memory_mib", Reading::Text),
+        Field::new("ecs:enable-execute-command", "enable_execute_command", Conversion::Text),
+        Field::new("ecs:enable-execute-command", "settings.enable_execute_command", Conversion::Text),
+        Field::new("ecs:enable-ecs-managed-tags", "enable_managed_tags", Conversion::Text),
+        Field::new("ecs:enable-ecs-managed-tags", "settings.enable_managed_tags", Conversion::Text),
+        Field::new("ecs:propagate-tags", "propagate_tags", Conversion::Text),
+        Field::new("ecs:propagate-tags", "settings.propagate_tags", Conversion::Text),
+        Field::new("ecs:subnet", "network_configuration.subnets", Conversion::List),
+        Field::new("ecs:auto-assign-public-ip", "network_configuration.assign_public_ip", Conversion::Text),
+        Field::new("ecs:task-definition", "task_definition", Conversion::Arn(ResourceType::TaskDefinition)),
+        Field::new("ecs:task", "task", Conversion::Arn(ResourceType::Task)),
+        Field::new("ecs:task-cpu", "spec.cpu_units", Conversion::Text),
+        Field::new("ecs:task-memory", "spec.memory_mib", Conversion::Text),
         Field::new(
             "ecs:privileged",
             "spec.containers",
-            Reading::With(|containers| {
+            Conversion::With(|containers| {
                 let is_privileged = containers.iter().any(|container| container["privileged"] == true);
-                Some(Fact::One(is_privileged.to_string()))
+                Some(ConditionValue::One(is_privileged.to_string()))
             }),
         ),
-        Field::new("ecs:compute-compatibility", "spec.requires_compatibilities", Reading::List),
+        Field::new("ecs:compute-compatibility", "spec.requires_compatibilities", Conversion::List),
     ],
 };
 
-/// What a call with this path is to change, as policies name it; `None` if it changes nothing.
+/// Returns the mutating IAM action of the RPC with this path, or `None` if the RPC is read-only or unknown.
 #[must_use]
-pub fn change_by(path: &str) -> Option<&'static str> {
+pub fn mutating_action(path: &str) -> Option<&'static str> {
     let change = rules(path)?.iter().find(|rule| rule.effect == Effect::Changes);
     change.map(|rule| rule.action)
 }
 
-/// The rules of a call with this path, as `/barque.control.v1.Tasks/RunTask`.
+/// Returns the rules for an RPC path such as `/barque.control.v1.Tasks/RunTask`.
 pub(crate) fn rules(path: &str) -> Option<&'static [Rule]> {
     let call = path.strip_prefix("/barque.control.v1.")?;
     CALLS.iter().find(|(name, _)| *name == call).map(|(_, rules)| *rules)

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{given_owned, required, word};
+use crate::input::{non_empty_owned, parse_enum, required};
 
 #[tonic::async_trait]
 impl AccountSettings for Api {
@@ -20,9 +20,9 @@ impl AccountSettings for Api {
         request: Request<ListAccountSettingsRequest>,
     ) -> Result<Response<ListAccountSettingsResponse>, Status> {
         let ListAccountSettingsRequest { principal, effective, stale } = request.into_inner();
-        let principal = Some(self.whose(principal));
+        let principal = Some(self.principal_or_root(principal));
         let filter = AccountSettingFilter { principal, effective, ..AccountSettingFilter::default() };
-        // There are fewer than a page has.
+        // All settings fit on one page.
         let page = Page::default();
         self.read(stale, async {
             let listed =
@@ -38,8 +38,8 @@ impl AccountSettings for Api {
         request: Request<SetAccountSettingRequest>,
     ) -> Result<Response<SetAccountSettingResponse>, Status> {
         let SetAccountSettingRequest { name, principal, value } = request.into_inner();
-        let name = required(word(&name, "name", AccountSettingName::parse)?, "name")?;
-        let principal = self.whose(principal);
+        let name = required(parse_enum(&name, "name", AccountSettingName::parse)?, "name")?;
+        let principal = self.principal_or_root(principal);
         self.change(async {
             let set = self.operations.set_account_setting(self.caller(), Some(&principal), name, value);
             Ok(SetAccountSettingResponse { setting: Some(set.await.map_err(status)?.to_proto()) })
@@ -49,8 +49,8 @@ impl AccountSettings for Api {
 }
 
 impl Api {
-    /// Operators see to the account: where nobody is named, they mean what holds for all.
-    fn whose(&self, principal: String) -> String {
-        given_owned(principal).unwrap_or_else(|| self.operations.root_principal())
+    /// Defaults to the root principal, because operators usually manage the account-wide settings.
+    fn principal_or_root(&self, principal: String) -> String {
+        non_empty_owned(principal).unwrap_or_else(|| self.operations.root_principal())
     }
 }

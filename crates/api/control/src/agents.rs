@@ -1,4 +1,4 @@
-//! What agents ask for in the name of their own tasks.
+//! RPCs that agents make on behalf of their own tasks.
 
 use barque_identity::{Caller as Shown, Peer};
 use barque_model::{InstanceId, Invalid, Task, TaskId};
@@ -20,16 +20,16 @@ impl TaskService for Api {
         &self,
         request: Request<ProtectTaskRequest>,
     ) -> Result<Response<ProtectTaskResponse>, Status> {
-        is_of(request.extensions(), &request.get_ref().instance)?;
-        let ProtectTaskRequest { instance, task, wish } = request.into_inner();
+        check_agent_identity(request.extensions(), &request.get_ref().instance)?;
+        let ProtectTaskRequest { instance, task, desired: protection } = request.into_inner();
         self.change(async {
             let cluster = self.task_on(&instance, &task).await?.cluster.to_string();
             let (cluster, tasks) = (Some(cluster.as_str()), [task]);
-            let described = match wish {
+            let described = match protection {
                 None => self.operations.describe_protection(cluster, &tasks).await,
-                Some(wish) => {
+                Some(protection) => {
                     let agent = Caller { principal: format!("barque:agent/{instance}") };
-                    self.operations.protect_tasks(&agent, cluster, &tasks, wish.minutes).await
+                    self.operations.protect_tasks(&agent, cluster, &tasks, protection.minutes).await
                 }
             };
             let Described { found, failures } = described.map_err(status)?;
@@ -47,18 +47,18 @@ impl TaskService for Api {
         &self,
         request: Request<GetRoleCredentialsRequest>,
     ) -> Result<Response<GetRoleCredentialsResponse>, Status> {
-        is_of(request.extensions(), &request.get_ref().instance)?;
+        check_agent_identity(request.extensions(), &request.get_ref().instance)?;
         let GetRoleCredentialsRequest { instance, task } = request.into_inner();
-        // Looking for the task waits until this master knows all that the others do.
+        // `task_on` performs the linearizable read.
         self.read(true, async {
             let task = self.task_on(&instance, &task).await?;
-            let given = self.operations.role_credentials(&task).map_err(status)?;
+            let credentials = self.operations.role_credentials(&task).map_err(status)?;
             Ok(GetRoleCredentialsResponse {
-                role_arn: given.role_arn,
-                access_key_id: given.access_key_id,
-                secret_access_key: given.secret_access_key,
-                session_token: given.session_token,
-                expires_at_ms: given.expires_at.0,
+                role_arn: credentials.role_arn,
+                access_key_id: credentials.access_key_id,
+                secret_access_key: credentials.secret_access_key,
+                session_token: credentials.session_token,
+                expires_at_ms: credentials.expires_at.0,
             })
         })
         .await
@@ -66,7 +66,7 @@ impl TaskService for Api {
 }
 
 impl Api {
-    /// A task, if it is on this instance.
+    /// Returns the task if it is placed on this instance.
     async fn task_on(&self, instance: &str, task: &str) -> Result<Arc<Task>, Status> {
         let invalid = |error: Invalid| status(OperationError::invalid(error.to_string()));
         let instance: InstanceId = instance.parse().map_err(invalid)?;
@@ -81,14 +81,13 @@ impl Api {
     }
 }
 
-/// Whether the caller is the agent of this instance, where anybody is asked who he is.
-fn is_of(request: &Extensions, instance: &str) -> Result<(), Status> {
-    if let Some(Shown::Known(identity)) = request.get::<Peer>().map(|peer| &peer.caller)
+/// Checks that an authenticated caller is this instance's agent. Passes if the listener does not authenticate
+/// callers.
+fn check_agent_identity(extensions: &Extensions, instance: &str) -> Result<(), Status> {
+    if let Some(Shown::Authenticated(identity)) = extensions.get::<Peer>().map(|peer| &peer.caller)
         && identity.name() != instance
     {
-        return Err(Status::permission_denied(format!(
-            "{identity} does not speak for the instance {instance}"
-        )));
+        return Err(Status::permission_denied(format!("{identity} is not the agent of instance {instance}")));
     }
     Ok(())
 }

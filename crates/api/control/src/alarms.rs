@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page_by_name};
 use crate::error::status;
-use crate::input::word;
+use crate::input::parse_enum;
 
 #[tonic::async_trait]
 impl Alarms for Api {
@@ -33,7 +33,7 @@ impl Alarms for Api {
     ) -> Result<Response<SetAlarmStateResponse>, Status> {
         let SetAlarmStateRequest { name, state, reason } = request.into_inner();
         self.change(async {
-            let state = word(&state, "state", AlarmState::parse)?;
+            let state = parse_enum(&state, "state", AlarmState::parse)?;
             let set = self.operations.set_alarm_state(self.caller(), &name, state, &reason);
             Ok(SetAlarmStateResponse { alarm: set.await.map_err(status)?.map(|alarm| alarm.to_proto()) })
         })

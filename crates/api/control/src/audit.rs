@@ -14,9 +14,9 @@ impl Audit for Api {
         request: Request<ListCallsRequest>,
     ) -> Result<Response<ListCallsResponse>, Status> {
         let ListCallsRequest { after_number, page_size, stale } = request.into_inner();
-        let (usual, most) = PAGE_ITEMS;
-        let size = usize::try_from(page_size).unwrap_or(most);
-        let count_max = if size == 0 { usual } else { size.min(most) };
+        let (default_size, max_size) = PAGE_ITEMS;
+        let size = usize::try_from(page_size).unwrap_or(max_size);
+        let count_max = if size == 0 { default_size } else { size.min(max_size) };
         self.read(stale, async {
             let trail = self.operations.audit_trail(after_number, count_max, Consistency::Stale).await;
             let (calls, head) = trail.map_err(status)?;

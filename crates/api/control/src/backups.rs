@@ -1,4 +1,4 @@
-use barque_backup::Stored;
+use barque_backup::StoredBackup;
 use barque_proto::control::v1::backups_server::Backups;
 use barque_proto::control::v1::{
     Backup, CreateBackupRequest, CreateBackupResponse, ListBackupsRequest, ListBackupsResponse,
@@ -15,8 +15,8 @@ impl Backups for Api {
         _: Request<CreateBackupRequest>,
     ) -> Result<Response<CreateBackupResponse>, Status> {
         self.change(async {
-            let made = self.operations.create_backup().await.map_err(status)?;
-            Ok(CreateBackupResponse { backup: Some(view(made)) })
+            let created = self.operations.create_backup().await.map_err(status)?;
+            Ok(CreateBackupResponse { backup: Some(view(created)) })
         })
         .await
     }
@@ -25,7 +25,7 @@ impl Backups for Api {
         &self,
         _: Request<ListBackupsRequest>,
     ) -> Result<Response<ListBackupsResponse>, Status> {
-        // What is kept is not in the state.
+        // The backup list is not part of the replicated state, so no read index is needed.
         self.read(true, async {
             let (location, stored) = self.operations.list_backups().await.map_err(status)?;
             Ok(ListBackupsResponse { location, backups: stored.into_iter().map(view).collect() })
@@ -34,10 +34,10 @@ impl Backups for Api {
     }
 }
 
-fn view(stored: Stored) -> Backup {
+fn view(stored: StoredBackup) -> Backup {
     Backup {
         name: stored.name,
-        made_at_ms: stored.made_at.0,
+        made_at_ms: stored.created_at.0,
         index: stored.index,
         size_bytes: stored.size_bytes,
     }

@@ -1,4 +1,5 @@
-//! What all calls share: who calls, how long it may take, how many there may be, which index the answer is true for.
+//! Call handling shared by all RPCs: caller identity, timeouts, concurrency limits, pagination and the
+//! response's log index.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -14,26 +15,25 @@ use crate::NodeIdentity;
 use crate::error::{INDEX_KEY, status};
 use crate::quota::{Permit, Quota};
 
-/// How long a call may take that is not a stream. Longer than a change of leaders plus the rounds of placement behind
-/// RunTask; a caller with less patience sends `grpc-timeout`.
-pub const CALL_TIME_MAX: Duration = Duration::from_secs(30);
+/// Timeout of a unary call. It covers a leader election plus the placement rounds of `RunTask`. Callers can
+/// set a shorter one with `grpc-timeout`.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Calls of one principal under way at most; all together may have twice as many.
-/// Each waits for consensus rather than for a processor, so this is far above what one
-/// master can answer in a moment; beyond it, waiting would only make all of them late.
+/// Maximum concurrent calls per principal; the total limit is twice this. Calls mostly wait for consensus
+/// rather than CPU, so the limit is high. Queueing more calls would only delay all of them.
 pub const CALLS_MAX: usize = 2048;
 
-/// Streams of one principal under way at most (Logs, Exec, files, ports, LoadImage, Watch), because each holds buffers for as long as
-/// it lives. All together may have twice as many.
+/// Maximum concurrent streams per principal (Logs, Exec, files, ports, LoadImage, Watch); the total limit is
+/// twice this. Each stream holds buffers for its whole lifetime.
 pub const STREAMS_MAX: usize = 512;
 
-/// Size of a message at most, in either direction. Also what gRPC clients accept by default.
+/// Maximum message size in either direction. Matches the default limit of gRPC clients.
 pub const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Room for what a message holds beside its list.
-pub(crate) const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 64 * 1024;
+/// Maximum size of a list response, leaving headroom for the other fields of the message.
+pub(crate) const RESPONSE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 64 * 1024;
 
-/// Items on a page if the caller does not say, and at most.
+/// The default and maximum page size.
 pub(crate) const PAGE_ITEMS: (usize, usize) = (100, 1000);
 
 /// The implementation of every service. Cheap to clone.
@@ -47,7 +47,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// In the account's own name, until somebody calls.
+    /// Creates an API that acts as the root user until a caller is set.
     pub(crate) fn new(operations: Operations, node: NodeIdentity) -> Self {
         Self {
             node: Arc::new(node),
@@ -58,31 +58,32 @@ impl Api {
         }
     }
 
-    /// The same in the name of another caller.
-    pub(crate) fn in_the_name_of(&self, principal: &Principal) -> Self {
+    /// Returns a copy that acts as `principal`.
+    pub(crate) fn with_principal(&self, principal: &Principal) -> Self {
         let arn = principal.arn(self.operations.scope());
         Self { caller: Arc::new(Caller { principal: arn }), ..self.clone() }
     }
 
-    /// In whose name changes are made.
+    /// Returns the caller on whose behalf changes are made.
     pub(crate) fn caller(&self) -> &Caller {
         &self.caller
     }
 
-    /// Answers a call that changes something. Its index is that of before the change: the change's own events, and all
-    /// that follow, come after it.
+    /// Runs a mutating call. The response carries the index from before the change, so a watch from that
+    /// index sees the change's own events.
     pub(crate) async fn change<T>(
         &self,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
         let _permit = admit(&self.calls, &self.caller)?;
         let index = *self.operations.replica().applied().borrow();
-        let unknown = "nobody answered in time, the outcome is unknown: ask before trying again";
-        Ok(with_index(in_time(call, unknown).await?, index))
+        let timeout_message =
+            "the call timed out and its outcome is unknown; check the current state before retrying";
+        Ok(with_index(with_timeout(call, timeout_message).await?, index))
     }
 
-    /// Answers a call that changes nothing: waits until the state here is as fresh as asked for, then reads it. The
-    /// call itself reads [`Consistency::Stale`], or it would wait twice.
+    /// Runs a read-only call after waiting for the requested consistency. `call` must read with
+    /// [`Consistency::Stale`] to avoid a second wait.
     pub(crate) async fn read<T>(
         &self,
         stale: bool,
@@ -90,74 +91,75 @@ impl Api {
     ) -> Result<Response<T>, Status> {
         let _permit = admit(&self.calls, &self.caller)?;
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
-        let answer = async {
+        let result = async {
             let ready = self.operations.ready(consistency).await;
             let index = ready.map_err(|error| status(OperationError::from(error)))?;
             Ok((call.await?, index))
         };
-        let (answer, index) = in_time(answer, "nobody answered in time").await?;
-        Ok(with_index(answer, index))
+        let (result, index) = with_timeout(result, "the call timed out").await?;
+        Ok(with_index(result, index))
     }
 
-    /// The right to keep a stream, for as long as it is held.
+    /// Acquires a stream permit, which must be held for the lifetime of the stream.
     pub(crate) fn admit_stream(&self) -> Result<Permit, Status> {
         admit(&self.streams, &self.caller)
     }
 }
 
-/// A page of a list, shortened until it fits a message. `list` gives a page, `answer` makes the message of it.
+/// Fetches a page with `list` and converts it with `answer`, halving the page size until the message fits the
+/// size limit.
 pub(crate) async fn page<T, M: Message, F: Future<Output = Result<Paged<T>, OperationError>>>(
     size: u32,
     token: String,
     list: impl Fn(Page) -> F,
-    answer: impl Fn(Paged<T>) -> M,
+    to_response: impl Fn(Paged<T>) -> M,
 ) -> Result<M, Status> {
-    let (usual, most) = PAGE_ITEMS;
-    let size = usize::try_from(size).unwrap_or(most);
+    let (default_size, max_size) = PAGE_ITEMS;
+    let size = usize::try_from(size).unwrap_or(max_size);
     let token = Some(token).filter(|token| !token.is_empty());
-    let mut limit = if size == 0 { usual } else { size.min(most) };
+    let mut limit = if size == 0 { default_size } else { size.min(max_size) };
     loop {
-        let message = answer(list(Page { limit, token: token.clone() }).await.map_err(status)?);
-        if message.encoded_len() <= ANSWER_BYTES_MAX || limit == 1 {
+        let message = to_response(list(Page { limit, token: token.clone() }).await.map_err(status)?);
+        if message.encoded_len() <= RESPONSE_BYTES_MAX || limit == 1 {
             return Ok(message);
         }
         limit = limit.div_ceil(2);
     }
 }
 
-/// As many items as fit into a message, beginning after the name in `token`, and the token of the next page. `items` are in the order
-/// of their names.
+/// Returns as many items after the name in `token` as fit in a message, and the next page's token. `items`
+/// must be ordered by name.
 pub(crate) fn page_by_name<T: Message>(
     items: impl Iterator<Item = T>,
     token: &str,
     name: impl Fn(&T) -> &str,
 ) -> (Vec<T>, String) {
     let mut rest = items.skip_while(|item| name(item) <= token).peekable();
-    let page = batch::take(&mut rest, ANSWER_BYTES_MAX);
+    let page = batch::take(&mut rest, RESPONSE_BYTES_MAX);
     let next = page.last().filter(|_| rest.peek().is_some()).map(|last| name(last).to_owned());
     (page, next.unwrap_or_default())
 }
 
-/// Runs a call for as long as calls may take.
-pub(crate) async fn in_time<T>(
+/// Runs a call with the standard timeout.
+pub(crate) async fn with_timeout<T>(
     call: impl Future<Output = Result<T, Status>>,
-    late: &'static str,
+    timeout_message: &'static str,
 ) -> Result<T, Status> {
-    match tokio::time::timeout(CALL_TIME_MAX, call).await {
-        Ok(answer) => answer,
-        Err(_) => Err(status(OperationError::new(ErrorKind::Timeout, late))),
+    match tokio::time::timeout(CALL_TIMEOUT, call).await {
+        Ok(result) => result,
+        Err(_) => Err(status(OperationError::new(ErrorKind::Timeout, timeout_message))),
     }
 }
 
 fn admit(quota: &Quota, caller: &Caller) -> Result<Permit, Status> {
     quota.try_acquire(&caller.principal).ok_or_else(|| {
-        let message = "this master has too many calls under way: try again, or ask another master";
+        let message = "this master has too many concurrent calls; retry, or use another master";
         status(OperationError::new(ErrorKind::Unavailable, message))
     })
 }
 
-fn with_index<T>(answer: T, index: u64) -> Response<T> {
-    let mut response = Response::new(answer);
+fn with_index<T>(message: T, index: u64) -> Response<T> {
+    let mut response = Response::new(message);
     response.metadata_mut().insert(INDEX_KEY, index.into());
     response
 }
@@ -168,7 +170,7 @@ mod tests {
     use barque_proto::types::v1::Alarm;
 
     #[test]
-    fn a_list_larger_than_a_message_comes_in_pages() {
+    fn paginates_list_larger_than_message_limit() {
         let alarm =
             |number| Alarm { name: format!("{number:04}"), reason: "x".repeat(1024), ..Alarm::default() };
         let page = |token: &str| page_by_name((0..5000).map(alarm), token, |alarm| &alarm.name);

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{given, required, tags, value};
+use crate::input::{non_empty, required, tags, value};
 use crate::view;
 
 #[tonic::async_trait]
@@ -19,13 +19,14 @@ impl CapacityProviders for Api {
         &self,
         request: Request<CreateCapacityProviderRequest>,
     ) -> Result<Response<CreateCapacityProviderResponse>, Status> {
-        let CreateCapacityProviderRequest { name, group, settings, tags: of } = request.into_inner();
+        let CreateCapacityProviderRequest { name, group, settings, tags: input_tags } = request.into_inner();
         self.change(async {
             let settings = value::<Option<ProviderSettings>>(settings)?.unwrap_or_default();
             let caller = self.caller();
-            let made = self.operations.create_capacity_provider(caller, &name, &group, settings, tags(of)?);
-            let made = view::capacity_provider(&made.await.map_err(status)?);
-            Ok(CreateCapacityProviderResponse { capacity_provider: Some(made) })
+            let created =
+                self.operations.create_capacity_provider(caller, &name, &group, settings, tags(input_tags)?);
+            let created = view::capacity_provider(&created.await.map_err(status)?);
+            Ok(CreateCapacityProviderResponse { capacity_provider: Some(created) })
         })
         .await
     }
@@ -37,9 +38,9 @@ impl CapacityProviders for Api {
         let UpdateCapacityProviderRequest { name, settings } = request.into_inner();
         self.change(async {
             let settings: ProviderSettings = value(required(settings, "settings")?)?;
-            let changed = self.operations.update_capacity_provider(self.caller(), &name, |_| Ok(settings));
-            let changed = view::capacity_provider(&changed.await.map_err(status)?);
-            Ok(UpdateCapacityProviderResponse { capacity_provider: Some(changed) })
+            let updated = self.operations.update_capacity_provider(self.caller(), &name, |_| Ok(settings));
+            let updated = view::capacity_provider(&updated.await.map_err(status)?);
+            Ok(UpdateCapacityProviderResponse { capacity_provider: Some(updated) })
         })
         .await
     }
@@ -50,9 +51,9 @@ impl CapacityProviders for Api {
     ) -> Result<Response<DeleteCapacityProviderResponse>, Status> {
         let DeleteCapacityProviderRequest { name } = request.into_inner();
         self.change(async {
-            let gone =
+            let deleted =
                 self.operations.delete_capacity_provider(self.caller(), &name).await.map_err(status)?;
-            Ok(DeleteCapacityProviderResponse { capacity_provider: Some(view::capacity_provider(&gone)) })
+            Ok(DeleteCapacityProviderResponse { capacity_provider: Some(view::capacity_provider(&deleted)) })
         })
         .await
     }
@@ -62,7 +63,7 @@ impl CapacityProviders for Api {
         request: Request<ListCapacityProvidersRequest>,
     ) -> Result<Response<ListCapacityProvidersResponse>, Status> {
         let ListCapacityProvidersRequest { cluster, page_size, page_token, stale } = request.into_inner();
-        let cluster = given(&cluster);
+        let cluster = non_empty(&cluster);
         let list = |page| async move {
             self.operations.list_capacity_providers(cluster, &page, Consistency::Stale).await
         };

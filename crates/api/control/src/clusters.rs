@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{given, required, tags, value, word};
+use crate::input::{non_empty, parse_enum, required, tags, value};
 use crate::view;
 
 #[tonic::async_trait]
@@ -20,9 +20,9 @@ impl Clusters for Api {
         &self,
         request: Request<CreateClusterRequest>,
     ) -> Result<Response<CreateClusterResponse>, Status> {
-        let CreateClusterRequest { name, tags: of } = request.into_inner();
+        let CreateClusterRequest { name, tags: input_tags } = request.into_inner();
         self.change(async {
-            let created = self.operations.create_cluster(self.caller(), given(&name), tags(of)?);
+            let created = self.operations.create_cluster(self.caller(), non_empty(&name), tags(input_tags)?);
             let cluster = view::cluster(&created.await.map_err(status)?);
             Ok(CreateClusterResponse { cluster: Some(cluster) })
         })
@@ -37,7 +37,7 @@ impl Clusters for Api {
             request.into_inner();
         self.change(async {
             let update = ClusterUpdate {
-                container_insights: word(
+                container_insights: parse_enum(
                     &container_insights,
                     "container_insights",
                     ContainerInsights::parse,
@@ -45,7 +45,7 @@ impl Clusters for Api {
                 execute_command: value(execute_command)?,
                 capacity: value(capacity)?,
             };
-            let updated = self.operations.update_cluster(self.caller(), given(&cluster), update);
+            let updated = self.operations.update_cluster(self.caller(), non_empty(&cluster), update);
             Ok(UpdateClusterResponse { cluster: Some(view::cluster(&updated.await.map_err(status)?)) })
         })
         .await
@@ -57,8 +57,8 @@ impl Clusters for Api {
     ) -> Result<Response<DeleteClusterResponse>, Status> {
         let DeleteClusterRequest { cluster } = request.into_inner();
         self.change(async {
-            // What is deleted is named: leaving a name out is a slip here, not a wish.
-            let name = required(given(&cluster), "cluster")?;
+            // Deletion requires an explicit name, so that an omission does not delete the default cluster.
+            let name = required(non_empty(&cluster), "cluster")?;
             let deleted = self.operations.delete_cluster(self.caller(), name).await.map_err(status)?;
             Ok(DeleteClusterResponse { cluster: Some(view::cluster(&deleted)) })
         })
@@ -71,7 +71,7 @@ impl Clusters for Api {
     ) -> Result<Response<GetUsageResponse>, Status> {
         let GetUsageRequest { cluster, service } = request.into_inner();
         self.read(false, async {
-            let usage = self.operations.usage(given(&cluster), given(&service));
+            let usage = self.operations.usage(non_empty(&cluster), non_empty(&service));
             Ok(view::usage(usage.await.map_err(status)?))
         })
         .await
@@ -83,9 +83,9 @@ impl Clusters for Api {
     ) -> Result<Response<GetClusterResponse>, Status> {
         let GetClusterRequest { cluster, stale } = request.into_inner();
         self.read(stale, async {
-            let names = [given(&cluster).unwrap_or("default").to_owned()];
+            let names = [non_empty(&cluster).unwrap_or("default").to_owned()];
             let described = self.operations.describe_clusters(&names, Consistency::Stale);
-            let found = view::only(
+            let found = view::single(
                 described.await.map_err(status)?,
                 ErrorKind::ClusterNotFound,
                 "Cluster not found.",

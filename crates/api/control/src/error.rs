@@ -1,4 +1,4 @@
-//! The one place where errors become gRPC statuses.
+//! The single mapping from errors to gRPC statuses.
 
 use barque_model_codec::DecodeError;
 use barque_operations::{ErrorKind, OperationError};
@@ -6,29 +6,29 @@ use barque_state::{CapacityRejection, Rejection};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
-/// Metadata key of a status: ECS's error type, as `ClusterNotFoundException`.
+/// Status metadata key for the ECS error type, such as `ClusterNotFoundException`.
 pub const ERROR_KEY: &str = "barque-error";
 
-/// Metadata key of a response: everything up to this log index is in it.
+/// Response metadata key for the log index up to which the response is current.
 pub const INDEX_KEY: &str = "barque-index";
 
-/// The status of an error, with ECS's error type in its metadata.
+/// Converts an error to a status, with the ECS error type in its metadata.
 pub(crate) fn status(error: OperationError) -> Status {
-    let (mut code, word) = code_and_word(error.kind);
-    if let Some(finer) = error.rejection.as_ref().and_then(finer_code) {
-        code = finer;
+    let (mut code, error_type) = code_and_error_type(error.kind);
+    if let Some(specific) = error.rejection.as_ref().and_then(specific_code) {
+        code = specific;
     }
     let mut metadata = MetadataMap::new();
-    metadata.insert(ERROR_KEY, MetadataValue::from_static(word));
+    metadata.insert(ERROR_KEY, MetadataValue::from_static(error_type));
     Status::with_metadata(code, error.message, metadata)
 }
 
-/// The status of a request that cannot be read.
+/// Returns the status for a request that cannot be decoded.
 pub(crate) fn malformed(error: DecodeError) -> Status {
     status(OperationError::invalid(error.to_string()))
 }
 
-const fn code_and_word(kind: ErrorKind) -> (Code, &'static str) {
+const fn code_and_error_type(kind: ErrorKind) -> (Code, &'static str) {
     match kind {
         ErrorKind::AccessDenied => (Code::PermissionDenied, "AccessDeniedException"),
         ErrorKind::Throttled => (Code::ResourceExhausted, "ThrottlingException"),
@@ -61,8 +61,8 @@ const fn code_and_word(kind: ErrorKind) -> (Code, &'static str) {
     }
 }
 
-/// Where ECS has one error type for what gRPC tells apart.
-fn finer_code(rejection: &Rejection) -> Option<Code> {
+/// Returns a more specific code where ECS uses one error type for cases that gRPC distinguishes.
+fn specific_code(rejection: &Rejection) -> Option<Code> {
     match rejection {
         Rejection::InstanceNotFound(_)
         | Rejection::TaskNotFound(_)
@@ -83,8 +83,8 @@ fn finer_code(rejection: &Rejection) -> Option<Code> {
         | Rejection::TaskDefinitionInactive(_)
         | Rejection::InstanceNotActive(_)
         | Rejection::InstanceDisconnected(_)
-        | Rejection::NoRoom { .. }
-        | Rejection::PortTaken { .. }
+        | Rejection::InsufficientResources { .. }
+        | Rejection::PortInUse { .. }
         | Rejection::AttributeMissing { .. }
         | Rejection::NotDistinct(_)
         | Rejection::ServiceNotFound(_)

@@ -1,6 +1,7 @@
-//! Before every call: who makes it, and may he? What is behind the guard acts in his name.
+//! Authentication, rate limiting and authorization of every call. The wrapped service then acts as the
+//! caller's principal.
 
-mod lasting;
+mod reauthorize;
 
 use std::convert::Infallible;
 use std::sync::LazyLock;
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use barque_identity::{Caller, Peer, Role};
 use barque_operations::Consistency;
-use barque_operations::access::{Asker, Attempt, Effect, Principal, Rule};
+use barque_operations::access::{Attempt, Effect, Principal, Requester, Rule};
 use barque_operations::call::Call;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::StreamExt;
@@ -29,33 +30,33 @@ use tower::Service;
 use crate::access::{VOCABULARY, rules};
 use crate::call::{Api, MESSAGE_BYTES_MAX};
 use crate::error::{ERROR_KEY, status};
-use lasting::Right;
+use reauthorize::Grant;
 
-/// How long a caller may wait with the first message of a call.
-const FIRST_MESSAGE_TIME_MAX: Duration = Duration::from_secs(10);
-/// Before each message: a byte that says whether it is compressed, and its length.
+/// Timeout for the first message of a call.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Size of the gRPC message prefix: a compression flag and a 4-byte length.
 const PREFIX_BYTES: usize = 5;
 
 static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(barque_proto::DESCRIPTORS)
-        .expect("the descriptors were made when this was built, and a test reads them")
+        .expect("descriptors are generated at build time and verified by a test")
 });
 
-/// A service that is made anew for each caller.
+/// Middleware that authorizes each call and builds the inner service for its caller.
 pub(crate) struct Guard<S> {
     api: Api,
-    serve: fn(Api) -> S,
+    make_service: fn(Api) -> S,
 }
 
 impl<S> Guard<S> {
-    pub(crate) const fn new(api: Api, serve: fn(Api) -> S) -> Self {
-        Self { api, serve }
+    pub(crate) const fn new(api: Api, make_service: fn(Api) -> S) -> Self {
+        Self { api, make_service }
     }
 }
 
 impl<S> Clone for Guard<S> {
     fn clone(&self) -> Self {
-        Self { api: self.api.clone(), serve: self.serve }
+        Self { api: self.api.clone(), make_service: self.make_service }
     }
 }
 
@@ -77,136 +78,146 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (api, serve) = (self.api.clone(), self.serve);
+        let (api, make_service) = (self.api.clone(), self.make_service);
         Box::pin(async move {
-            let admitted = match asker(&request) {
-                Ok(asker) => admit(&api, asker, request).await,
-                Err(refusal) => Err(refusal),
+            let admitted = match authenticate(&request) {
+                Ok(requester) => admit(&api, requester, request).await,
+                Err(rejection) => Err(rejection),
             };
-            let Admitted { principal, request, call, right } = match admitted {
+            let Admitted { principal, request, call, grant } = match admitted {
                 Ok(admitted) => admitted,
-                Err(refusal) => return Ok(refusal.into_http()),
+                Err(rejection) => return Ok(rejection.into_http()),
             };
-            let serving = serve(api.in_the_name_of(&principal)).call(request);
+            let serving = make_service(api.with_principal(&principal)).call(request);
             let serving = async {
                 match &call {
-                    Some(call) => call.carry_out(serving).await,
+                    Some(call) => call.execute(serving).await,
                     None => serving.await,
                 }
             };
-            let response = match right {
-                Some(right) => lasting::serve(right, serving).await?,
+            let response = match grant {
+                Some(grant) => reauthorize::serve(grant, serving).await?,
                 None => serving.await?,
             };
             if let Some(call) = call {
-                call.end(error(&response));
+                call.end(error_type(&response));
             }
             Ok(response)
         })
     }
 }
 
-/// The type of error that a response has, if it has any. What a stream ends with is not known yet.
-fn error(response: &Response<Body>) -> Option<&str> {
+/// Returns the error type in a response's headers, if any. The final status of a stream is not known yet at
+/// this point.
+fn error_type(response: &Response<Body>) -> Option<&str> {
     let text = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
     let code = text("grpc-status").filter(|code| *code != "0")?;
     text(ERROR_KEY).or(Some(code))
 }
 
-/// Who makes a call. The gate has let him in; here a connection of unknown make is nobody's either.
-fn asker(request: &Request<Body>) -> Result<Asker, Status> {
+/// Identifies the caller. The listener has already authenticated it; a connection without peer information is
+/// rejected.
+fn authenticate(request: &Request<Body>) -> Result<Requester, Status> {
     let peer = request.extensions().get::<Peer>();
     let (principal, is_tls) = match peer.map(|peer| &peer.caller) {
         Some(Caller::Unchecked) => (Principal::Root, false),
-        Some(Caller::Known(identity)) if identity.role() == Role::Operator => {
+        Some(Caller::Authenticated(identity)) if identity.role() == Role::Operator => {
             (Principal::Operator(identity.name().to_owned()), true)
         }
-        Some(Caller::Known(_) | Caller::Expired(_) | Caller::Revoked(_) | Caller::Anonymous) | None => {
-            return Err(Status::unauthenticated("only operators may call this"));
+        Some(Caller::Authenticated(_) | Caller::Expired(_) | Caller::Revoked(_) | Caller::Anonymous)
+        | None => {
+            return Err(Status::unauthenticated("this call requires an operator certificate"));
         }
     };
     let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
-    Ok(Asker { principal, access_key_id: None, source, is_tls })
+    Ok(Requester { principal, access_key_id: None, source, is_tls })
 }
 
-/// A call that was let in.
+/// An authorized call.
 struct Admitted {
-    /// In whose name it acts.
+    /// The principal that the call acts as.
     principal: Principal,
     request: Request<Body>,
-    /// None where policies do not bind the caller, and nothing is changed or goes on.
+    /// `None` for a unary read by an unrestricted caller, which needs neither authorization nor an audit
+    /// record.
     call: Option<Call>,
-    /// Looked at again for as long as it goes on, if it does: policies can come to bind him meanwhile.
-    right: Option<Right>,
+    /// Set for streams, which are reauthorized periodically because policies can change while they are open.
+    grant: Option<Grant>,
 }
 
-/// Lets in a call that its caller may make, and not too often for now. What its message says is looked at only to judge that, or to
-/// record what is to change; that it comes at all is waited for here, where there is an end to it.
-async fn admit(api: &Api, asker: Asker, request: Request<Body>) -> Result<Admitted, Status> {
+/// Applies the rate limit and authorizes the call. The first message is always awaited here, under a timeout,
+/// but is decoded only if authorization or the audit trail needs it.
+async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Result<Admitted, Status> {
     let (parts, body) = request.into_parts();
     let path = parts.uri.path();
-    let is_limited = api.operations.is_limited(&asker.principal);
+    let is_limited = api.operations.is_limited(&requester.principal);
     let rules = rules(path);
     if rules.is_none() && is_limited {
         return Err(Status::permission_denied(format!("{path} is for administrators only")));
     }
     let action = rules.and_then(<[Rule]>::first).map_or(path, |rule| rule.action);
-    let counted = api.operations.count_call(&asker.principal, action).map_err(status);
-    let first = tokio::time::timeout(FIRST_MESSAGE_TIME_MAX, peek(body)).await;
+    let rate_check = api.operations.check_rate_limit(&requester.principal, action).map_err(status);
+    let first = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, peek(body)).await;
     let (message, body) =
-        first.map_err(|_| Status::deadline_exceeded("the first message did not come"))??;
-    let changes = |rules: &[Rule]| rules.iter().any(|rule| rule.effect == Effect::Changes);
-    let goes_on = is_stream(path);
-    let Some(rules) = rules.filter(|rules| is_limited || goes_on || changes(rules)) else {
-        let (principal, request) = (asker.principal, Request::from_parts(parts, body));
-        return counted.map(|()| Admitted { principal, request, call: None, right: None });
+        first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
+    let mutates = |rules: &[Rule]| rules.iter().any(|rule| rule.effect == Effect::Changes);
+    let is_streaming = is_stream(path);
+    let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
+        let (principal, request) = (requester.principal, Request::from_parts(parts, body));
+        return rate_check.map(|()| Admitted { principal, request, call: None, grant: None });
     };
-    let input = read(path, &message).ok_or_else(|| Status::invalid_argument("the message cannot be read"))?;
-    let rules: Vec<&'static Rule> = Rule::holding(rules, &input).collect();
-    let attempt =
-        |rule: &&'static Rule| Attempt { asker: &asker, rule, vocabulary: &VOCABULARY, input: &input };
+    let input = decode_to_json(path, &message)
+        .ok_or_else(|| Status::invalid_argument("failed to decode the request message"))?;
+    let rules: Vec<&'static Rule> = Rule::applicable(rules, &input).collect();
+    let attempt = |rule: &&'static Rule| Attempt {
+        requester: &requester,
+        rule,
+        vocabulary: &VOCABULARY,
+        input: &input,
+    };
     let attempts: Vec<Attempt<'_>> = rules.iter().map(attempt).collect();
     let call = api.operations.begin(&attempts);
-    // Who reads an old state is judged by that: he sees nothing that is newer than his right to see it.
+    // A stale read is authorized against the same stale state, so it returns nothing newer than the
+    // permission that allowed it.
     let is_stale = input["stale"] == true && rules.iter().all(|rule| rule.effect == Effect::Reads);
     let consistency = if is_stale { Consistency::Stale } else { Consistency::Linearizable };
-    let admitted = match counted {
+    let admitted = match rate_check {
         Ok(()) => call.admit(&attempts, consistency).await.map_err(status),
-        Err(refusal) => Err(refusal),
+        Err(rejection) => Err(rejection),
     };
-    if let Err(refusal) = admitted {
-        call.end(refusal.metadata().get(ERROR_KEY).and_then(|kind| kind.to_str().ok()));
-        return Err(refusal);
+    if let Err(rejection) = admitted {
+        call.end(rejection.metadata().get(ERROR_KEY).and_then(|kind| kind.to_str().ok()));
+        return Err(rejection);
     }
-    let (principal, operations) = (asker.principal.clone(), api.operations.clone());
-    let right = goes_on.then(|| Right { operations, asker, rules, input });
-    Ok(Admitted { principal, request: Request::from_parts(parts, body), call: Some(call), right })
+    let (principal, operations) = (requester.principal.clone(), api.operations.clone());
+    let grant = is_streaming.then(|| Grant { operations, requester, rules, input });
+    Ok(Admitted { principal, request: Request::from_parts(parts, body), call: Some(call), grant })
 }
 
-/// The first message of a call, and the whole body as it came.
+/// Returns the first message of a call, and a body that replays the whole request.
 async fn peek(mut body: Body) -> Result<(Bytes, Body), Status> {
-    let mut held = BytesMut::new();
+    let mut buffer = BytesMut::new();
     let message = loop {
-        if let Some(mut prefix) = held.get(..PREFIX_BYTES) {
+        if let Some(mut prefix) = buffer.get(..PREFIX_BYTES) {
             let (is_compressed, length) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
             if is_compressed || length > MESSAGE_BYTES_MAX {
                 return Err(Status::out_of_range("the message is compressed or too large"));
             }
-            if let Some(message) = held.get(PREFIX_BYTES..PREFIX_BYTES + length) {
+            if let Some(message) = buffer.get(PREFIX_BYTES..PREFIX_BYTES + length) {
                 break Bytes::copy_from_slice(message);
             }
         }
         match body.frame().await.transpose()?.map(Frame::into_data) {
-            Some(Ok(data)) => held.extend_from_slice(&data),
-            Some(Err(_)) | None => return Err(Status::invalid_argument("the call has no message")),
+            Some(Ok(data)) => buffer.extend_from_slice(&data),
+            Some(Err(_)) | None => return Err(Status::invalid_argument("the request has no message")),
         }
     };
-    let begun = futures::stream::iter([Ok(Frame::data(held.freeze()))]);
-    Ok((message, Body::new(StreamBody::new(begun.chain(BodyStream::new(body))))))
+    let replay = futures::stream::iter([Ok(Frame::data(buffer.freeze()))]);
+    Ok((message, Body::new(StreamBody::new(replay.chain(BodyStream::new(body))))))
 }
 
-/// A message as JSON, without what it has of bytes.
-fn read(path: &str, message: &[u8]) -> Option<Value> {
+/// Decodes a message to JSON, omitting its `bytes` fields.
+fn decode_to_json(path: &str, message: &[u8]) -> Option<Value> {
     let input: MessageDescriptor = method(path)?.input();
     let mut message = DynamicMessage::decode(input.clone(), message).ok()?;
     for field in input.fields().filter(|field| field.kind() == Kind::Bytes) {
@@ -216,7 +227,7 @@ fn read(path: &str, message: &[u8]) -> Option<Value> {
     message.serialize_with_options(serde_json::value::Serializer, &options).ok()
 }
 
-/// Whether either side of a call may say more than one thing.
+/// Returns whether the RPC streams in either direction.
 fn is_stream(path: &str) -> bool {
     method(path).is_some_and(|method| method.is_client_streaming() || method.is_server_streaming())
 }

@@ -10,9 +10,9 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// What every service here answers for; the empty name is the server as a whole.
+/// The name prefix of all services that are checked. The empty name refers to the whole server.
 const PACKAGE: &str = "barque.control.v1.";
-/// Whether anything new is taken: not while a master's disk is nearly full.
+/// The health check name for writes, which is NOT_SERVING while a master's disk is nearly full.
 const WRITES: &str = "barque.writes";
 
 pub(crate) fn service(replica: Replica) -> HealthServer<impl Health> {
@@ -35,30 +35,33 @@ impl Health for MasterHealth {
     ) -> Result<Response<HealthCheckResponse>, Status> {
         let service = &request.get_ref().service;
         if service == WRITES {
-            let has_space = !*self.replica.disks().is_short().borrow();
-            return Ok(Response::new(answer(has_space && self.replica.consensus().is_ready())));
+            let has_space = !*self.replica.disks().watch_shortage().borrow();
+            return Ok(Response::new(health_response(has_space && self.replica.consensus().is_ready())));
         }
         if !is_known(service) {
-            return Err(Status::not_found(format!("no service '{service}' here")));
+            return Err(Status::not_found(format!("unknown service '{service}'")));
         }
-        Ok(Response::new(answer(self.replica.consensus().is_ready())))
+        Ok(Response::new(health_response(self.replica.consensus().is_ready())))
     }
 
-    /// Answers at once and then at every change.
+    /// Sends the current status, then every change.
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Statuses>, Status> {
         let needs_space = request.get_ref().service == WRITES;
         if !needs_space && !is_known(&request.get_ref().service) {
             let unknown = HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() };
             return Ok(Response::new(futures::stream::iter([Ok(unknown)]).boxed()));
         }
-        let (ready, is_short) = (self.replica.consensus().watch_ready(), self.replica.disks().is_short());
-        let updates =
-            futures::stream::select(WatchStream::new(ready.clone()), WatchStream::new(is_short.clone()));
+        let (ready, is_low_on_space) =
+            (self.replica.consensus().watch_ready(), self.replica.disks().watch_shortage());
+        let updates = futures::stream::select(
+            WatchStream::new(ready.clone()),
+            WatchStream::new(is_low_on_space.clone()),
+        );
         let mut last = None;
         let changes = updates.filter_map(move |_| {
-            let now = *ready.borrow() && !(needs_space && *is_short.borrow());
-            let changed = last.replace(now) != Some(now);
-            std::future::ready(changed.then(|| Ok(answer(now))))
+            let is_serving = *ready.borrow() && !(needs_space && *is_low_on_space.borrow());
+            let changed = last.replace(is_serving) != Some(is_serving);
+            std::future::ready(changed.then(|| Ok(health_response(is_serving))))
         });
         Ok(Response::new(changes.boxed()))
     }
@@ -68,7 +71,7 @@ fn is_known(service: &str) -> bool {
     service.is_empty() || service.starts_with(PACKAGE)
 }
 
-fn answer(serving: bool) -> HealthCheckResponse {
+fn health_response(serving: bool) -> HealthCheckResponse {
     let status = if serving { ServingStatus::Serving } else { ServingStatus::NotServing };
     HealthCheckResponse { status: status.into() }
 }

@@ -1,4 +1,5 @@
-//! Requests, made ready for operations: empty means absent, and what a person need not write gets ECS's default.
+//! Converts request fields to operation inputs. Empty values mean absent, and omitted values get ECS's
+//! defaults.
 
 use barque_model::limits;
 use barque_model::task_definition::TaskDefinitionSpec;
@@ -13,68 +14,68 @@ use tonic::Status;
 
 use crate::error::{malformed, status};
 
-/// The text, unless it is empty.
-pub(crate) fn given(text: &str) -> Option<&str> {
+/// Returns `None` for an empty string.
+pub(crate) fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// The text, unless it is empty.
-pub(crate) fn given_owned(text: String) -> Option<String> {
+/// Returns `None` for an empty string.
+pub(crate) fn non_empty_owned(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// A word of ECS, unless it is empty.
-pub(crate) fn word<T>(
+/// Parses an ECS enum value. Returns `None` for an empty string.
+pub(crate) fn parse_enum<T>(
     text: &str,
     field: &str,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, Status> {
-    let Some(text) = given(text) else { return Ok(None) };
+    let Some(text) = non_empty(text) else { return Ok(None) };
     match parse(text) {
         Some(word) => Ok(Some(word)),
         None => Err(invalid(format!("{field}: '{text}' is not a known value"))),
     }
 }
 
-/// A field that must be there.
+/// Rejects a missing required field.
 pub(crate) fn required<T>(value: Option<T>, field: &str) -> Result<T, Status> {
     value.ok_or_else(|| invalid(format!("{field} is missing")))
 }
 
-/// INVALID_ARGUMENT with this message.
+/// Returns an INVALID_ARGUMENT status with this message.
 pub(crate) fn invalid(message: impl Into<String>) -> Status {
     status(OperationError::from(Invalid::parameter(message)))
 }
 
-/// Where interfaces of tasks belong. Security groups may be named by their names.
+/// Decodes a network configuration. Security groups may be specified by name.
 pub(crate) fn network(
-    given: Option<wire::NetworkConfiguration>,
+    config: Option<wire::NetworkConfiguration>,
 ) -> Result<Option<NetworkConfiguration>, Status> {
-    let Some(mut given) = given else { return Ok(None) };
-    for group in &mut given.security_groups {
+    let Some(mut config) = config else { return Ok(None) };
+    for group in &mut config.security_groups {
         *group = security_group_id(group).map_err(status)?.to_string();
     }
-    value(Some(given))
+    value(Some(config))
 }
 
-/// A value of the model.
+/// Decodes a model value.
 pub(crate) fn value<T: FromProto>(proto: T::Proto) -> Result<T, Status> {
     T::from_proto(proto).map_err(malformed)
 }
 
-/// Tags.
+/// Decodes tags.
 pub(crate) fn tags(tags: Vec<wire::Tag>) -> Result<Vec<Tag>, Status> {
     value(tags)
 }
 
-/// A launch type or a capacity provider strategy; neither means the cluster's default.
+/// Decodes a launch type or a capacity provider strategy. If neither is set, the cluster's default applies.
 pub(crate) fn capacity(
     launch_type: &str,
     strategy: Vec<wire::CapacityProviderStrategyItem>,
 ) -> Result<(LaunchType, Capacity), Status> {
-    match word(launch_type, "launch_type", LaunchType::parse)? {
+    match parse_enum(launch_type, "launch_type", LaunchType::parse)? {
         Some(_) if !strategy.is_empty() => {
-            Err(invalid("launch_type and capacity_provider_strategy exclude each other"))
+            Err(invalid("launch_type and capacity_provider_strategy are mutually exclusive"))
         }
         Some(launch_type) => Ok((launch_type, Capacity::AnyInstance)),
         None if strategy.is_empty() => Ok((LaunchType::Ec2, Capacity::ClusterDefault)),
@@ -82,51 +83,52 @@ pub(crate) fn capacity(
     }
 }
 
-/// Overrides; absent means none.
+/// Decodes task overrides, which default to none.
 pub(crate) fn overrides(overrides: Option<wire::TaskOverride>) -> Result<TaskOverride, Status> {
     let overrides = overrides.unwrap_or_default();
     let size = overrides.encoded_len();
     if size > limits::OVERRIDES_LENGTH_MAX {
         return Err(invalid(format!(
-            "overrides: {size} bytes are above the limit of {}",
+            "overrides: {size} bytes exceed the limit of {}",
             limits::OVERRIDES_LENGTH_MAX
         )));
     }
     value(overrides)
 }
 
-/// A task definition. Absent: network mode `bridge`, protocols `tcp`, and the numbers of a health check.
+/// Decodes a task definition, defaulting to network mode `bridge`, protocol `tcp` and ECS's health check
+/// timings.
 pub(crate) fn task_definition(spec: Option<wire::TaskDefinitionSpec>) -> Result<TaskDefinitionSpec, Status> {
     let mut spec = required(spec, "spec")?;
     let size = spec.encoded_len();
     if size > limits::TASK_DEFINITION_SIZE_BYTES_MAX {
         return Err(invalid(format!(
-            "spec: {size} bytes are above the limit of {}",
+            "spec: {size} bytes exceed the limit of {}",
             limits::TASK_DEFINITION_SIZE_BYTES_MAX
         )));
     }
     spec.network_mode_given = !spec.network_mode.is_empty();
-    or_default(&mut spec.network_mode, "bridge");
+    default_if_empty(&mut spec.network_mode, "bridge");
     for container in &mut spec.containers {
         for mapping in &mut container.port_mappings {
-            or_default(&mut mapping.protocol, "tcp");
+            default_if_empty(&mut mapping.protocol, "tcp");
         }
         if let Some(check) = &mut container.health_check {
-            or_number(&mut check.interval_s, 30);
-            or_number(&mut check.timeout_s, 5);
-            or_number(&mut check.retries, 3);
+            default_if_zero(&mut check.interval_s, 30);
+            default_if_zero(&mut check.timeout_s, 5);
+            default_if_zero(&mut check.retries, 3);
         }
     }
     value(spec)
 }
 
-fn or_default(text: &mut String, default: &str) {
+fn default_if_empty(text: &mut String, default: &str) {
     if text.is_empty() {
         default.clone_into(text);
     }
 }
 
-fn or_number(number: &mut u32, default: u32) {
+fn default_if_zero(number: &mut u32, default: u32) {
     if *number == 0 {
         *number = default;
     }

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{given, given_owned, value, word};
+use crate::input::{non_empty, non_empty_owned, parse_enum, value};
 use crate::stream::pull::Pulls;
 use crate::{stream, view};
 
@@ -24,7 +24,7 @@ impl Instances for Api {
     ) -> Result<Response<GetInstanceResponse>, Status> {
         let GetInstanceRequest { cluster, instance, stale } = request.into_inner();
         self.read(stale, async {
-            let found = self.operations.get_instance(given(&cluster), &instance, Consistency::Stale);
+            let found = self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Stale);
             Ok(GetInstanceResponse { instance: Some(view::instance(&found.await.map_err(status)?)) })
         })
         .await
@@ -37,11 +37,11 @@ impl Instances for Api {
         let ListInstancesRequest { cluster, filter, status, page_size, page_token, stale } =
             request.into_inner();
         let filter = InstanceFilter {
-            filter: given_owned(filter),
-            status: word(&status, "status", InstanceStatus::parse)?,
-            leaves_out_provided: false,
+            filter: non_empty_owned(filter),
+            status: parse_enum(&status, "status", InstanceStatus::parse)?,
+            excludes_fargate: false,
         };
-        let (cluster, filter) = (given(&cluster), &filter);
+        let (cluster, filter) = (non_empty(&cluster), &filter);
         let list = |page| async move {
             self.operations.list_instances(cluster, filter, &page, Consistency::Stale).await
         };
@@ -59,11 +59,12 @@ impl Instances for Api {
         &self,
         request: Request<SetInstanceStatusRequest>,
     ) -> Result<Response<SetInstanceStatusResponse>, Status> {
-        let SetInstanceStatusRequest { cluster, instance, status: to } = request.into_inner();
+        let SetInstanceStatusRequest { cluster, instance, status: new_status } = request.into_inner();
         self.change(async {
             let (caller, instances) = (self.caller(), [instance]);
-            let set = self.operations.set_instances_status(caller, given(&cluster), &instances, &to);
-            let set = view::only(
+            let set =
+                self.operations.set_instances_status(caller, non_empty(&cluster), &instances, &new_status);
+            let set = view::single(
                 set.await.map_err(status)?,
                 ErrorKind::ResourceNotFound,
                 "The specified container instance was not found.",
@@ -80,8 +81,11 @@ impl Instances for Api {
         let DeregisterInstanceRequest { cluster, instance, force } = request.into_inner();
         self.change(async {
             let caller = self.caller();
-            let gone = self.operations.deregister_instance(caller, given(&cluster), &instance, force);
-            Ok(DeregisterInstanceResponse { instance: Some(view::instance(&gone.await.map_err(status)?)) })
+            let deregistered =
+                self.operations.deregister_instance(caller, non_empty(&cluster), &instance, force);
+            Ok(DeregisterInstanceResponse {
+                instance: Some(view::instance(&deregistered.await.map_err(status)?)),
+            })
         })
         .await
     }
@@ -92,19 +96,20 @@ impl Instances for Api {
     ) -> Result<Response<ChangeAttributesResponse>, Status> {
         let ChangeAttributesRequest { cluster, instance, set, remove } = request.into_inner();
         self.change(async {
-            let (caller, cluster) = (self.caller(), given(&cluster));
-            let on = |attribute| AttributeChange { target: instance.clone(), attribute };
-            let removed = remove.into_iter().map(|name| on(Attribute { name, value: None }));
+            let (caller, cluster) = (self.caller(), non_empty(&cluster));
+            let to_change = |attribute| AttributeChange { target: instance.clone(), attribute };
+            let removed = remove.into_iter().map(|name| to_change(Attribute { name, value: None }));
             let removed: Vec<AttributeChange> = removed.collect();
-            let set: Vec<AttributeChange> = value::<Vec<Attribute>>(set)?.into_iter().map(on).collect();
+            let set: Vec<AttributeChange> =
+                value::<Vec<Attribute>>(set)?.into_iter().map(to_change).collect();
             if !removed.is_empty() {
                 self.operations.delete_attributes(caller, cluster, &removed).await.map_err(status)?;
             }
             if !set.is_empty() {
                 self.operations.put_attributes(caller, cluster, &set).await.map_err(status)?;
             }
-            let now = self.operations.get_instance(cluster, &instance, Consistency::Stale);
-            Ok(ChangeAttributesResponse { instance: Some(view::instance(&now.await.map_err(status)?)) })
+            let updated = self.operations.get_instance(cluster, &instance, Consistency::Stale);
+            Ok(ChangeAttributesResponse { instance: Some(view::instance(&updated.await.map_err(status)?)) })
         })
         .await
     }

@@ -1,30 +1,36 @@
-//! The native gRPC API: typed calls for people's tools and programs, over `barque-operations`.
+//! The native gRPC API for the CLI and other clients, implemented on top of `barque-operations`.
 //!
 //! ```text
-//! request --(guard: may he?)--> decode, defaults --> Operations --(view)--> response, with `barque-index`
+//! request --(authorization)--> decode, defaults --> Operations --(view)--> response, with `barque-index`
 //!                                                        '--(OperationError)--> status, with `barque-error`
-//! Logs, Exec, files, ports, LoadImage --> Operations::streams --> the agent, whichever master its session is on
+//! Logs, Exec, files, ports, LoadImage --> Operations::streams --> the agent, via the master that holds its session
 //! ```
 //!
 //! **Invariants**
-//! - Every call that is not a stream ends within [`CALL_TIME_MAX`]; every stream ends with its caller or its agent.
-//!   How many of either are under way is bounded, in total and per principal; the next one is refused at once.
-//! - A message from a caller has at most [`MESSAGE_BYTES_MAX`] bytes, and no answer has more: longer lists come in
-//!   shorter pages than asked for.
-//! - A response holds everything up to the log index in its metadata key `barque-index`: whoever watches from there
-//!   misses nothing. A read waits for that index once, and then reads what is applied.
-//! - A caller acts in his own name, and does only what his policies allow: a call without rules is for administrators.
-//! - Nothing here spawns: a caller who goes takes his work with him.
+//! - Every unary call completes within [`CALL_TIMEOUT`], and every stream ends when its caller or agent
+//!   disconnects. Concurrent calls and streams are limited, in total and per principal; excess ones are
+//!   rejected immediately.
+//! - Requests and responses are at most [`MESSAGE_BYTES_MAX`] bytes. A list that would be larger is returned
+//!   in shorter pages than requested.
+//! - A response reflects everything up to the log index in its `barque-index` metadata, so a watch from that
+//!   index misses nothing. A read waits for that index once and then reads the applied state.
+//! - A caller acts as its own principal and is limited by its policies. A call without rules is available
+//!   only to administrators.
+//! - This crate spawns no tasks, so a call's work is cancelled when its caller disconnects.
 //!
-//! **Not here**: what is allowed and what it does (`barque-operations`), the agents' session (`barque-dispatcher`),
-//! listening and shutting down (`barque`).
+//! **Not here**: authorization decisions and the operations themselves (`barque-operations`), agent sessions
+//! (`barque-dispatcher`), listeners and shutdown (`barque`).
 //!
-//! Map: one file per service of `control.proto` (`clusters`, `instances`, `machines`, `capacity_providers`, `task_definitions`, `tasks`,
-//! `services`, `task_sets`, `alarms`, `placements`, `networks`, `security_groups`, `masters`, `tags`, `account_settings`, `watches`
-//! with `past_events`) and `access.proto` (`users`, `policies`, `identities`, `audit`), `backups`, `guard` who may call with the rules in `access`,
-//! `stream/` logs, exec, files, ports, images and machines, `view` answers, `input` requests,
-//! `call` what all calls share, `error` statuses, `health` and
-//! `reflection` the services that every gRPC server has.
+//! **Modules**
+//! - One per service of `control.proto`: `clusters`, `instances`, `machines`, `capacity_providers`,
+//!   `task_definitions`, `tasks`, `services`, `task_sets`, `alarms`, `placements`, `networks`,
+//!   `security_groups`, `masters`, `tags`, `account_settings`, `watches` with `past_events`.
+//! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), and `backups`.
+//! - `guard` authorizes calls with the rules in `access`.
+//! - `stream/` implements logs, exec, files, ports, images and host commands.
+//! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
+//!   call handling.
+//! - `health` and `reflection` are the standard gRPC services.
 
 mod access;
 mod account_settings;
@@ -61,8 +67,8 @@ mod users;
 mod view;
 mod watches;
 
-pub use access::change_by;
-pub use call::{CALL_TIME_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
+pub use access::mutating_action;
+pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
 pub use error::{ERROR_KEY, INDEX_KEY};
 
 use barque_operations::Operations;
@@ -93,16 +99,17 @@ use tonic::service::Routes;
 use crate::call::Api;
 use crate::guard::Guard;
 
-/// The master that answers.
+/// The identity of the serving master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeIdentity {
-    /// Id of its Raft cluster.
+    /// The ID of its Raft cluster.
     pub cluster_id: String,
     /// Version of its binary.
     pub version: String,
 }
 
-/// All services of the native API, with server reflection and health, to be served over HTTP/2.
+/// Returns all services of the native API, including server reflection and health checking, to be served over
+/// HTTP/2.
 #[must_use]
 pub fn routes(operations: Operations, node: NodeIdentity) -> Routes {
     let health = health::service(operations.replica().clone());

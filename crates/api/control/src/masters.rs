@@ -1,5 +1,5 @@
 use barque_operations::Consistency;
-use barque_operations::master::{Overview, id_of};
+use barque_operations::master::{Overview, node_id_for};
 use barque_proto::control::v1::masters_server::Masters;
 use barque_proto::control::v1::{
     AddLearnerRequest, AddLearnerResponse, GetStatusRequest, GetStatusResponse, ListReleasesRequest,
@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{given, invalid, required};
+use crate::input::{invalid, non_empty, required};
 use crate::{stream, view};
 
 #[tonic::async_trait]
@@ -25,7 +25,7 @@ impl Masters for Api {
     ) -> Result<Response<GetStatusResponse>, Status> {
         let GetStatusRequest { stale } = request.into_inner();
         self.read(stale, async {
-            Ok(self.glance(self.operations.overview(Consistency::Stale).await.map_err(status)?))
+            Ok(self.status_response(self.operations.overview(Consistency::Stale).await.map_err(status)?))
         })
         .await
     }
@@ -85,7 +85,7 @@ impl Masters for Api {
     ) -> Result<Response<TransferLeadershipResponse>, Status> {
         let TransferLeadershipRequest { to } = request.into_inner();
         self.change(async {
-            self.operations.transfer_leadership(given(&to)).await.map_err(status)?;
+            self.operations.transfer_leadership(non_empty(&to)).await.map_err(status)?;
             Ok(TransferLeadershipResponse {})
         })
         .await
@@ -133,7 +133,7 @@ fn release((master, release): (String, MasterRelease)) -> Release {
 }
 
 impl Api {
-    fn glance(&self, overview: Overview) -> GetStatusResponse {
+    fn status_response(&self, overview: Overview) -> GetStatusResponse {
         let counts = overview.counts;
         GetStatusResponse {
             cluster_id: self.node.cluster_id.clone(),
@@ -156,7 +156,7 @@ impl Api {
     }
 }
 
-/// Id and addresses of a master that is to come. Without an id it gets the one that goes with its name.
+/// Validates a new master and returns its ID and node. A missing ID is derived from the name.
 fn new_member(master: Option<Master>, field: &str) -> Result<(u64, Node), Status> {
     let master = required(master, field)?;
     for (address, name) in [(&master.raft, "raft"), (&master.grpc, "grpc")] {
@@ -164,10 +164,12 @@ fn new_member(master: Option<Master>, field: &str) -> Result<(u64, Node), Status
             .rsplit_once(':')
             .and_then(|(host, port)| port.parse::<u16>().ok().filter(|port| *port != 0 && !host.is_empty()));
         if port.is_none() {
-            return Err(invalid(format!("{field}.{name}: '{address}' is not an address like 10.0.0.4:7020")));
+            return Err(invalid(format!(
+                "{field}.{name}: '{address}' is not a valid address such as 10.0.0.4:7020"
+            )));
         }
     }
-    let id = if master.id == 0 { id_of(&master.name) } else { master.id };
+    let id = if master.id == 0 { node_id_for(&master.name) } else { master.id };
     let node = Node {
         name: master.name,
         raft_addr: master.raft,

@@ -37,7 +37,7 @@ impl Networks for Api {
 }
 
 fn view(network: &NetworkView) -> wire::NetworkView {
-    let subnet = |SubnetView { subnet, taken }: &SubnetView| wire::SubnetView {
+    let subnet = |SubnetView { subnet, used_addresses: taken }: &SubnetView| wire::SubnetView {
         id: subnet.id.to_string(),
         zone: subnet.zone.clone(),
         range: subnet.range.to_string(),

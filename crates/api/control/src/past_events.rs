@@ -1,4 +1,4 @@
-//! What happened, from the archive of this master.
+//! Lists past events from this master's archive.
 
 use barque_model::Timestamp;
 use barque_model_codec::ToProto;
@@ -7,7 +7,7 @@ use barque_proto::control::v1::{ListPastEventsRequest, ListPastEventsResponse};
 use tonic::Status;
 
 use crate::call::{Api, page};
-use crate::input::given_owned;
+use crate::input::non_empty_owned;
 
 pub(crate) async fn list(
     api: &Api,
@@ -15,8 +15,8 @@ pub(crate) async fn list(
 ) -> Result<ListPastEventsResponse, Status> {
     let ListPastEventsRequest { cluster, about, since_ms, after_index, page_size, page_token } = request;
     let filter = &PastEventFilter {
-        cluster: given_owned(cluster),
-        about: given_owned(about),
+        cluster: non_empty_owned(cluster),
+        about: non_empty_owned(about),
         since: Timestamp(since_ms),
         after_index,
     };

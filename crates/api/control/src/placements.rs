@@ -1,5 +1,5 @@
 use barque_operations::Consistency;
-use barque_operations::placement::{Answer, Finding, Question, TaskMove};
+use barque_operations::placement::{InstanceEvaluation, PlacementPlan, PlanRequest, TaskMove};
 use barque_proto::control::v1 as wire;
 use barque_proto::control::v1::placements_server::Placements;
 use barque_proto::control::v1::{
@@ -11,9 +11,10 @@ use tonic::{Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{self, given, given_owned, value};
+use crate::input::{self, non_empty, non_empty_owned, value};
 
-/// Findings in one message: a cluster may have thousands of instances, and a message has some megabytes at most.
+/// Maximum instance evaluations per message. A cluster can have thousands of instances, and messages are
+/// limited to a few megabytes.
 const FINDINGS_MAX: usize = 1000;
 
 type Responses = BoxStream<'static, Result<PlanTasksResponse, Status>>;
@@ -25,12 +26,12 @@ impl Placements for Api {
     async fn plan_tasks(&self, request: Request<PlanTasksRequest>) -> Result<Response<Responses>, Status> {
         let request = request.into_inner();
         let (cluster, stale) = (request.cluster.clone(), request.stale);
-        let answer = self.read(stale, async {
-            let question = question(request)?;
-            let answer = self.operations.plan_tasks(given(&cluster), &question, Consistency::Stale).await;
-            Ok(responses(answer.map_err(status)?))
+        let plan = self.read(stale, async {
+            let question = plan_request(request)?;
+            let plan = self.operations.plan_tasks(non_empty(&cluster), &question, Consistency::Stale).await;
+            Ok(responses(plan.map_err(status)?))
         });
-        Ok(answer.await?.map(|responses| futures::stream::iter(responses.into_iter().map(Ok)).boxed()))
+        Ok(plan.await?.map(|responses| futures::stream::iter(responses.into_iter().map(Ok)).boxed()))
     }
 
     async fn plan_rebalancing(
@@ -39,7 +40,7 @@ impl Placements for Api {
     ) -> Result<Response<PlanRebalancingResponse>, Status> {
         let PlanRebalancingRequest { cluster, service, stale } = request.into_inner();
         self.read(stale, async {
-            let planned = self.operations.plan_rebalancing(given(&cluster), &service, Consistency::Stale);
+            let planned = self.operations.plan_rebalancing(non_empty(&cluster), &service, Consistency::Stale);
             let planned = planned.await.map_err(status)?;
             Ok(PlanRebalancingResponse {
                 enabled: planned.enabled,
@@ -63,10 +64,10 @@ fn task_move(TaskMove { task, from, to }: &TaskMove) -> wire::TaskMove {
     }
 }
 
-fn question(request: PlanTasksRequest) -> Result<Question, Status> {
-    Ok(Question {
-        task_definition: given_owned(request.task_definition),
-        service: given_owned(request.service),
+fn plan_request(request: PlanTasksRequest) -> Result<PlanRequest, Status> {
+    Ok(PlanRequest {
+        task_definition: non_empty_owned(request.task_definition),
+        service: non_empty_owned(request.service),
         count: request.count.max(1),
         placement_constraints: value(request.placement_constraints)?,
         placement_strategy: value(request.placement_strategy)?,
@@ -74,12 +75,12 @@ fn question(request: PlanTasksRequest) -> Result<Question, Status> {
     })
 }
 
-fn responses(answer: Answer) -> Vec<PlanTasksResponse> {
-    let mut findings = answer.findings.into_iter().map(finding);
+fn responses(plan: PlacementPlan) -> Vec<PlanTasksResponse> {
+    let mut findings = plan.evaluations.into_iter().map(finding);
     let mut responses = vec![PlanTasksResponse {
-        places: answer.places.iter().map(|instance| instance.id.to_string()).collect(),
-        unplaced: answer.unplaced,
-        summary: answer.summary,
+        places: plan.placements.iter().map(|instance| instance.id.to_string()).collect(),
+        unplaced: plan.unplaced,
+        summary: plan.summary,
         findings: findings.by_ref().take(FINDINGS_MAX).collect(),
     }];
     while findings.len() > 0 {
@@ -89,8 +90,8 @@ fn responses(answer: Answer) -> Vec<PlanTasksResponse> {
     responses
 }
 
-fn finding(finding: Finding) -> PlacementFinding {
-    let verdict = finding.verdict.as_ref();
+fn finding(finding: InstanceEvaluation) -> PlacementFinding {
+    let verdict = finding.ineligibility.as_ref();
     let (free, wanted) = verdict.and_then(|verdict| verdict.amounts()).unwrap_or_default();
     PlacementFinding {
         instance: finding.instance.id.to_string(),
@@ -114,19 +115,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_cluster_is_told_in_several_messages() {
+    fn splits_large_plan_across_messages() {
         let mut world = Builder::new("default");
         let id = world.instance(1, "us-east-1a", 1024, 1024);
         let instance = world.state().instance(id).cloned().unwrap();
-        let finding = Finding { instance, arn: String::new(), verdict: None, tasks: 0 };
-        let answer = |count| Answer {
-            findings: vec![finding.clone(); count],
-            places: vec![Arc::clone(&finding.instance)],
+        let finding = InstanceEvaluation { instance, arn: String::new(), ineligibility: None, tasks: 0 };
+        let plan = |count| PlacementPlan {
+            evaluations: vec![finding.clone(); count],
+            placements: vec![Arc::clone(&finding.instance)],
             unplaced: 0,
             summary: String::new(),
         };
         let shape = |count: usize| -> Vec<(usize, usize)> {
-            let responses = responses(answer(count));
+            let responses = responses(plan(count));
             responses.iter().map(|response| (response.places.len(), response.findings.len())).collect()
         };
         assert_eq!(shape(0), [(1, 0)]);

@@ -43,7 +43,7 @@ impl Policies for Api {
         let GetPolicyRequest { name, stale } = request.into_inner();
         self.read(stale, async {
             let policy = self.operations.get_policy(&name, Consistency::Stale).await.map_err(status)?;
-            let users = self.operations.users_with(&policy.name);
+            let users = self.operations.users_with_policy(&policy.name);
             Ok(GetPolicyResponse {
                 policy: Some(policy.to_proto()),
                 users: users.iter().map(ToString::to_string).collect(),

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_principal_leaves_room_for_others() {
+    fn one_principal_cannot_exhaust_quota() {
         let quota = Quota::new(2);
         let take_all = |principal| std::iter::from_fn(|| quota.try_acquire(principal)).collect::<Vec<_>>();
         let (mut ann, bob) = (take_all("ann"), take_all("bob"));

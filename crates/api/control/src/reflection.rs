@@ -1,8 +1,8 @@
-//! Server reflection: what is served here, for tools that ask.
+//! gRPC server reflection.
 
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
 
-/// What this port serves to callers. Masters' own protocols are not for them.
+/// The services advertised to callers. Internal master-to-master services are omitted.
 const SERVICES: [&str; 22] = [
     "barque.control.v1.AccountSettings",
     "barque.control.v1.Alarms",
@@ -36,5 +36,5 @@ pub(crate) fn service() -> ServerReflectionServer<impl ServerReflection> {
         .into_iter()
         .fold(builder, |builder, name| builder.with_service_name(name))
         .build_v1()
-        .expect("the descriptors were made when this was built, and a test reads them")
+        .expect("descriptors are generated at build time and verified by a test")
 }

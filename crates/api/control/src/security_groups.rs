@@ -1,6 +1,6 @@
 use barque_model::security_group::{Direction, Traffic};
 use barque_model_codec::ToProto;
-use barque_operations::security_group::WrittenRule;
+use barque_operations::security_group::RuleInput;
 use barque_operations::{Consistency, OperationError};
 use barque_proto::control::v1::security_groups_server::SecurityGroups;
 use barque_proto::control::v1::{
@@ -48,7 +48,7 @@ impl SecurityGroups for Api {
     ) -> Result<Response<ChangeSecurityGroupRulesResponse>, Status> {
         let ChangeSecurityGroupRulesRequest { group, allow, revoke } = request.into_inner();
         self.change(async {
-            let (allow, revoke) = (written(allow)?, written(revoke)?);
+            let (allow, revoke) = (rule_inputs(allow)?, rule_inputs(revoke)?);
             let changed = self.operations.change_security_group_rules(self.caller(), &group, &allow, &revoke);
             Ok(ChangeSecurityGroupRulesResponse { group: Some(changed.await.map_err(status)?.to_proto()) })
         })
@@ -68,14 +68,14 @@ impl SecurityGroups for Api {
     }
 }
 
-fn written(rules: Vec<wire::SecurityGroupRule>) -> Result<Vec<WrittenRule>, Status> {
-    let read = |rule: wire::SecurityGroupRule| {
+fn rule_inputs(rules: Vec<wire::SecurityGroupRule>) -> Result<Vec<RuleInput>, Status> {
+    let decode = |rule: wire::SecurityGroupRule| {
         let traffic = Traffic::new(&rule.protocol, rule.first_port, rule.last_port);
-        Ok(WrittenRule {
+        Ok(RuleInput {
             direction: if rule.egress { Direction::Egress } else { Direction::Ingress },
             traffic: traffic.map_err(|invalid| status(OperationError::from(invalid)))?,
             peer: rule.peer,
         })
     };
-    rules.into_iter().map(read).collect()
+    rules.into_iter().map(decode).collect()
 }

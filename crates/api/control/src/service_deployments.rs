@@ -1,4 +1,4 @@
-//! Deployments of services: the part of `Services` that looks back.
+//! The deployment RPCs of `Services`: list, stop, continue and roll back.
 
 use barque_model::HookAction;
 use barque_model_codec::ToProto;
@@ -13,7 +13,7 @@ use tonic::{Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{given, invalid, word};
+use crate::input::{invalid, non_empty, parse_enum};
 use crate::view;
 
 pub(crate) async fn list(
@@ -21,18 +21,19 @@ pub(crate) async fn list(
     request: ListServiceDeploymentsRequest,
 ) -> Result<Response<ListServiceDeploymentsResponse>, Status> {
     let ListServiceDeploymentsRequest { cluster, service, page_size, page_token, stale } = request;
-    let (cluster, service, filter) = (given(&cluster), &service, &ServiceDeploymentFilter::default());
+    let (cluster, service, filter) = (non_empty(&cluster), &service, &ServiceDeploymentFilter::default());
     let list = |page| async move {
         let listed =
             api.operations.list_service_deployments(cluster, service, filter, &page, Consistency::Stale);
         listed.await
     };
-    let answer = |paged: barque_operations::Paged<ServiceDeploymentView>| ListServiceDeploymentsResponse {
-        revisions: paged.items.first().map(|view| view.service.revisions.to_proto()).unwrap_or_default(),
-        deployments: paged.items.iter().map(|view| view.deployment.to_proto()).collect(),
-        next_page_token: paged.next.unwrap_or_default(),
-    };
-    api.read(stale, page(page_size, page_token, list, answer)).await
+    let to_response =
+        |paged: barque_operations::Paged<ServiceDeploymentView>| ListServiceDeploymentsResponse {
+            revisions: paged.items.first().map(|view| view.service.revisions.to_proto()).unwrap_or_default(),
+            deployments: paged.items.iter().map(|view| view.deployment.to_proto()).collect(),
+            next_page_token: paged.next.unwrap_or_default(),
+        };
+    api.read(stale, page(page_size, page_token, list, to_response)).await
 }
 
 pub(crate) async fn stop(
@@ -41,12 +42,12 @@ pub(crate) async fn stop(
 ) -> Result<Response<StopServiceDeploymentResponse>, Status> {
     let StopServiceDeploymentRequest { service_deployment, stop_type } = request;
     api.change(async {
-        let how = match stop_type.as_str() {
+        let stop_mode = match stop_type.as_str() {
             "" | "ROLLBACK" => StopType::Rollback,
             "ABORT" => StopType::Abort,
             other => return Err(invalid(format!("stop_type: '{other}' is neither ROLLBACK nor ABORT"))),
         };
-        let stopped = api.operations.stop_service_deployment(api.caller(), &service_deployment, how);
+        let stopped = api.operations.stop_service_deployment(api.caller(), &service_deployment, stop_mode);
         Ok(StopServiceDeploymentResponse { service_deployment: stopped.await.map_err(status)? })
     })
     .await
@@ -58,7 +59,7 @@ pub(crate) async fn resume(
 ) -> Result<Response<ContinueServiceDeploymentResponse>, Status> {
     let ContinueServiceDeploymentRequest { service_deployment, pause, action } = request;
     api.change(async {
-        let action = word(&action, "action", HookAction::parse)?.unwrap_or(HookAction::Continue);
+        let action = parse_enum(&action, "action", HookAction::parse)?.unwrap_or(HookAction::Continue);
         let hook = pause.to_string();
         let resumed =
             api.operations.continue_service_deployment(api.caller(), &service_deployment, &hook, action);
@@ -73,7 +74,7 @@ pub(crate) async fn roll_back(
 ) -> Result<Response<RollBackServiceResponse>, Status> {
     let RollBackServiceRequest { cluster, service, revision } = request;
     api.change(async {
-        let (cluster, to) = (given(&cluster), given(&revision));
+        let (cluster, to) = (non_empty(&cluster), non_empty(&revision));
         let rolled = api.operations.roll_back_service(api.caller(), cluster, &service, to);
         Ok(RollBackServiceResponse { service: Some(view::service(&rolled.await.map_err(status)?)) })
     })

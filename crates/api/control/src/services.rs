@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{capacity, given, network, tags, value, word};
+use crate::input::{capacity, network, non_empty, parse_enum, tags, value};
 use crate::{service_deployments, view};
 
 #[tonic::async_trait]
@@ -24,9 +24,9 @@ impl Services for Api {
     ) -> Result<Response<CreateServiceResponse>, Status> {
         let CreateServiceRequest { cluster, client_token, .. } = request.get_ref().clone();
         self.change(async {
-            let wanted = service(request.into_inner())?;
-            let (caller, token) = (self.caller(), given(&client_token));
-            let created = self.operations.create_service(caller, given(&cluster), wanted, token);
+            let input = service(request.into_inner())?;
+            let (caller, token) = (self.caller(), non_empty(&client_token));
+            let created = self.operations.create_service(caller, non_empty(&cluster), input, token);
             Ok(CreateServiceResponse { service: Some(view::service(&created.await.map_err(status)?)) })
         })
         .await
@@ -47,12 +47,12 @@ impl Services for Api {
                     request.capacity_provider_strategy.map(|strategy| strategy.items),
                 )?,
                 network: network(request.network_configuration)?,
-                placement_constraints: value(request.placement_constraints.map(|given| given.items))?,
-                placement_strategy: value(request.placement_strategy.map(|given| given.items))?,
+                placement_constraints: value(request.placement_constraints.map(|list| list.items))?,
+                placement_strategy: value(request.placement_strategy.map(|list| list.items))?,
                 force_new_deployment: request.force_new_deployment,
                 revision: None,
             };
-            let (caller, cluster) = (self.caller(), given(&request.cluster));
+            let (caller, cluster) = (self.caller(), non_empty(&request.cluster));
             let updated = self.operations.update_service(caller, cluster, &request.service, changes);
             Ok(UpdateServiceResponse { service: Some(view::service(&updated.await.map_err(status)?)) })
         })
@@ -66,7 +66,7 @@ impl Services for Api {
         let DeleteServiceRequest { cluster, service, force } = request.into_inner();
         self.change(async {
             let caller = self.caller();
-            let deleted = self.operations.delete_service(caller, given(&cluster), &service, force);
+            let deleted = self.operations.delete_service(caller, non_empty(&cluster), &service, force);
             Ok(DeleteServiceResponse { service: Some(view::service(&deleted.await.map_err(status)?)) })
         })
         .await
@@ -79,8 +79,9 @@ impl Services for Api {
         let GetServiceRequest { cluster, service, stale } = request.into_inner();
         self.read(stale, async {
             let names = [service];
-            let described = self.operations.describe_services(given(&cluster), &names, Consistency::Stale);
-            let found = view::only(
+            let described =
+                self.operations.describe_services(non_empty(&cluster), &names, Consistency::Stale);
+            let found = view::single(
                 described.await.map_err(status)?,
                 ErrorKind::ServiceNotFound,
                 "Service not found.",
@@ -96,10 +97,10 @@ impl Services for Api {
     ) -> Result<Response<ListServicesResponse>, Status> {
         let ListServicesRequest { cluster, page_size, page_token, stale, scheduling_strategy, launch_type } =
             request.into_inner();
-        let cluster = given(&cluster);
+        let cluster = non_empty(&cluster);
         let filter = ServiceFilter {
-            launch_type: word(&launch_type, "launch_type", LaunchType::parse)?,
-            scheduling_strategy: word(
+            launch_type: parse_enum(&launch_type, "launch_type", LaunchType::parse)?,
+            scheduling_strategy: parse_enum(
                 &scheduling_strategy,
                 "scheduling_strategy",
                 SchedulingStrategy::parse,
@@ -148,17 +149,18 @@ impl Services for Api {
 }
 
 fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
-    let strategy = word(&request.scheduling_strategy, "scheduling_strategy", SchedulingStrategy::parse)?
-        .unwrap_or(SchedulingStrategy::Replica);
+    let strategy =
+        parse_enum(&request.scheduling_strategy, "scheduling_strategy", SchedulingStrategy::parse)?
+            .unwrap_or(SchedulingStrategy::Replica);
     let (launch_type, capacity) = capacity(&request.launch_type, request.capacity_provider_strategy)?;
-    let is_counted = strategy == SchedulingStrategy::Replica || request.desired_count > 0;
+    let has_count = strategy == SchedulingStrategy::Replica || request.desired_count > 0;
     let controller =
-        word(&request.deployment_controller, "deployment_controller", DeploymentController::parse)?;
+        parse_enum(&request.deployment_controller, "deployment_controller", DeploymentController::parse)?;
     Ok(ServiceRequest {
         name: request.name,
         controller: controller.unwrap_or(DeploymentController::Ecs),
         task_definition: request.task_definition,
-        desired_count: is_counted.then_some(request.desired_count),
+        desired_count: has_count.then_some(request.desired_count),
         deployment_configuration: value(request.deployment_configuration.unwrap_or_default())?,
         scheduling_strategy: strategy,
         placement_constraints: value(request.placement_constraints)?,

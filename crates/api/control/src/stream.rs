@@ -1,6 +1,6 @@
 //! Streams between callers and agents.
 
-mod conversation;
+mod duplex;
 pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod image;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use barque_model::{InstanceId, Task};
 use barque_operations::{Consistency, ErrorKind, OperationError};
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame};
 use barque_proto::control::v1::{ConnectPortResponse, ExecResponse, LogsResponse, ReadFilesResponse};
 use barque_streams::{AgentStream, input_frames};
@@ -27,74 +27,76 @@ use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::call::{Api, in_time};
+use crate::call::{Api, with_timeout};
 use crate::error::status;
-use crate::input::given;
+use crate::input::non_empty;
 
-/// Log lines, as they are sent.
+/// The response stream of log lines.
 pub(crate) type Logs = BoxStream<'static, Result<LogsResponse, Status>>;
-/// What a command says, as it is sent.
+/// The response stream of an exec session.
 pub(crate) type Exec = BoxStream<'static, Result<ExecResponse, Status>>;
-/// An archive of files, as it is sent.
+/// The response stream of a file archive.
 pub(crate) type Files = BoxStream<'static, Result<ReadFilesResponse, Status>>;
-/// What comes from a port, as it is sent.
+/// The response stream of a port connection.
 pub(crate) type Port = BoxStream<'static, Result<ConnectPortResponse, Status>>;
 
-/// How long a caller may pause within a file that he sends.
-const CHUNK_TIME_MAX: Duration = Duration::from_secs(60);
+/// Maximum gap between two chunks of an upload.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a caller may wait with the first message of a stream.
-const FIRST_MESSAGE_TIME_MAX: Duration = Duration::from_secs(10);
+/// Timeout for the first message of a stream.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-const LATE: &str = "the agent did not answer in time";
+const AGENT_TIMEOUT_MESSAGE: &str = "the agent did not respond in time";
 
 impl Api {
-    /// The task that a caller wants to reach into.
+    /// Resolves the task that a stream targets.
     async fn task(&self, cluster: &str, task: &str) -> Result<Arc<Task>, Status> {
         let found = async {
-            let found = self.operations.get_task(given(cluster), task, Consistency::Linearizable);
+            let found = self.operations.get_task(non_empty(cluster), task, Consistency::Linearizable);
             Ok(found.await.map_err(status)?.task)
         };
-        in_time(found, "nobody answered in time").await
+        with_timeout(found, "timed out looking up the task").await
     }
 
-    /// A stream to the agent of a task's instance.
-    async fn open_for(&self, task: &Task, want: Want) -> Result<AgentStream, Status> {
-        let opened = async { self.operations.attach(task, want).await.map_err(status) };
-        in_time(opened, LATE).await
+    /// Opens a stream to the agent of a task's instance.
+    async fn open_for(&self, task: &Task, request: StreamRequest) -> Result<AgentStream, Status> {
+        let opened = async { self.operations.attach(task, request).await.map_err(status) };
+        with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await
     }
 
-    async fn open(&self, instance: InstanceId, want: Want) -> Result<AgentStream, Status> {
+    async fn open(&self, instance: InstanceId, request: StreamRequest) -> Result<AgentStream, Status> {
         let opened = async {
-            self.operations.streams().open(instance, want).await.map_err(|error| status(error.into()))
+            self.operations.streams().open(instance, request).await.map_err(|error| status(error.into()))
         };
-        in_time(opened, LATE).await
+        with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await
     }
 }
 
-/// The first message of a caller's stream.
-async fn first<T>(messages: &mut tonic::Streaming<T>) -> Result<T, Status> {
-    let message = tokio::time::timeout(FIRST_MESSAGE_TIME_MAX, messages.message()).await;
-    let message = message.map_err(|_| Status::deadline_exceeded("the first message did not come"))?;
+/// Receives the first message of a request stream.
+async fn first_message<T>(messages: &mut tonic::Streaming<T>) -> Result<T, Status> {
+    let message = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, messages.message()).await;
+    let message =
+        message.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))?;
     message?.ok_or_else(|| Status::invalid_argument("the stream ended before its first message"))
 }
 
-/// The pieces of a file that a caller sends: that of his first message, then the others.
-fn pieces<M>(
-    first: Bytes,
+/// Returns the chunks of an upload: `first_message`, followed by those of the remaining messages.
+fn upload_chunks<M>(
+    first_chunk: Bytes,
     rest: tonic::Streaming<M>,
     chunk: impl Fn(M) -> Bytes,
 ) -> impl Stream<Item = Result<Bytes, Status>> {
-    let late = || Status::deadline_exceeded("no piece of the file came for a minute");
-    let rest = tokio_stream::StreamExt::timeout(rest, CHUNK_TIME_MAX);
-    let rest = rest.map(move |message| Ok(chunk(message.map_err(|_| late())??)));
-    futures::stream::iter([Ok(first)]).chain(rest)
+    let timed_out =
+        || Status::deadline_exceeded("the upload timed out: no chunk was received for one minute");
+    let rest = tokio_stream::StreamExt::timeout(rest, CHUNK_TIMEOUT);
+    let rest = rest.map(move |message| Ok(chunk(message.map_err(|_| timed_out())??)));
+    futures::stream::iter([Ok(first_chunk)]).chain(rest)
 }
 
-/// Sends input. False if the agent takes no more.
+/// Sends input to the agent. Returns false if the agent has closed the stream.
 async fn send_input(to_agent: &mpsc::Sender<StreamFrame>, input: Bytes) -> bool {
-    for piece in input_frames(input) {
-        if to_agent.send(piece).await.is_err() {
+    for input_frame in input_frames(input) {
+        if to_agent.send(input_frame).await.is_err() {
             return false;
         }
     }
@@ -105,18 +107,18 @@ fn frame(frame: Frame) -> StreamFrame {
     StreamFrame { frame: Some(frame) }
 }
 
-/// The agent, or the master between, went away in the middle.
-fn broken() -> Status {
-    let message = "the connection to the agent broke: try again";
+/// Returns the status for a stream that lost its connection to the agent or to a relaying master.
+fn connection_lost() -> Status {
+    let message = "the connection to the agent was lost; try again";
     status(OperationError::new(ErrorKind::TargetNotConnected, message))
 }
 
-/// How a stream ended that did not go well.
-fn failed(end: StreamEnd) -> Status {
+/// Returns the status for a stream that the agent ended with an error.
+fn agent_error(end: StreamEnd) -> Status {
     status(OperationError::new(ErrorKind::Client, end.error))
 }
 
-/// The agent sent what does not belong into this stream.
-fn unexpected() -> Status {
-    status(OperationError::new(ErrorKind::Server, "the agent sent a frame that does not belong here"))
+/// Returns the status for a frame that is not valid on this stream.
+fn unexpected_frame() -> Status {
+    status(OperationError::new(ErrorKind::Server, "the agent sent an unexpected frame"))
 }

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{self, given_owned, word};
+use crate::input::{self, non_empty_owned, parse_enum};
 use crate::view;
 
 impl Api {
@@ -49,9 +49,9 @@ impl TaskDefinitions for Api {
     ) -> Result<Response<DeregisterTaskDefinitionResponse>, Status> {
         let DeregisterTaskDefinitionRequest { task_definition } = request.into_inner();
         self.change(async {
-            let gone = self.operations.deregister_task_definition(self.caller(), &task_definition);
-            let gone = gone.await.map_err(status)?.to_proto();
-            Ok(DeregisterTaskDefinitionResponse { task_definition: Some(gone) })
+            let removed = self.operations.deregister_task_definition(self.caller(), &task_definition);
+            let removed = removed.await.map_err(status)?.to_proto();
+            Ok(DeregisterTaskDefinitionResponse { task_definition: Some(removed) })
         })
         .await
     }
@@ -62,11 +62,11 @@ impl TaskDefinitions for Api {
     ) -> Result<Response<DeleteTaskDefinitionsResponse>, Status> {
         let DeleteTaskDefinitionsRequest { task_definitions } = request.into_inner();
         self.change(async {
-            let gone = self.operations.delete_task_definitions(self.caller(), &task_definitions);
-            let gone = gone.await.map_err(status)?;
+            let removed = self.operations.delete_task_definitions(self.caller(), &task_definitions);
+            let removed = removed.await.map_err(status)?;
             Ok(DeleteTaskDefinitionsResponse {
-                task_definitions: gone.found.iter().map(|definition| definition.to_proto()).collect(),
-                failures: gone.failures.into_iter().map(view::failure).collect(),
+                task_definitions: removed.found.iter().map(|definition| definition.to_proto()).collect(),
+                failures: removed.failures.into_iter().map(view::failure).collect(),
             })
         })
         .await
@@ -78,7 +78,7 @@ impl TaskDefinitions for Api {
     ) -> Result<Response<ListTaskDefinitionFamiliesResponse>, Status> {
         let ListTaskDefinitionFamiliesRequest { prefix, status, page_size, page_token, stale } =
             request.into_inner();
-        let active = word(&status, "status", FamilyFilter::parse_status)?.flatten();
+        let active = parse_enum(&status, "status", FamilyFilter::parse_status)?.flatten();
         let filter = &FamilyFilter { prefix, active };
         let list = |page| async move {
             self.operations.list_task_definition_families(filter, &page, Consistency::Stale).await
@@ -116,8 +116,8 @@ impl TaskDefinitions for Api {
         let ListTaskDefinitionsRequest { family, status, descending, page_size, page_token, stale } =
             request.into_inner();
         let filter = &TaskDefinitionFilter {
-            family: given_owned(family),
-            status: word(&status, "status", TaskDefinitionStatus::parse)?,
+            family: non_empty_owned(family),
+            status: parse_enum(&status, "status", TaskDefinitionStatus::parse)?,
             descending,
         };
         let list = |page| async move {

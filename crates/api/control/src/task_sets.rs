@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{capacity, given, tags, value};
+use crate::input::{capacity, non_empty, tags, value};
 
 #[tonic::async_trait]
 impl TaskSets for Api {
@@ -19,7 +19,7 @@ impl TaskSets for Api {
         let request = request.into_inner();
         self.change(async {
             let (launch_type, capacity) = capacity(&request.launch_type, request.capacity_provider_strategy)?;
-            let wanted = TaskSetRequest {
+            let input = TaskSetRequest {
                 task_definition: request.task_definition,
                 external_id: request.external_id,
                 scale: share(request.scale_thousandths)?,
@@ -28,9 +28,9 @@ impl TaskSets for Api {
                 network: value(request.network_configuration)?,
                 tags: tags(request.tags)?,
             };
-            let (cluster, token) = (given(&request.cluster), given(&request.client_token));
+            let (cluster, token) = (non_empty(&request.cluster), non_empty(&request.client_token));
             let created =
-                self.operations.create_task_set(self.caller(), cluster, &request.service, wanted, token);
+                self.operations.create_task_set(self.caller(), cluster, &request.service, input, token);
             Ok(wire::CreateTaskSetResponse { task_set: Some(view(&created.await.map_err(status)?)) })
         })
         .await
@@ -44,7 +44,8 @@ impl TaskSets for Api {
             request.into_inner();
         self.change(async {
             let (caller, scale) = (self.caller(), share(scale_thousandths)?);
-            let scaled = self.operations.scale_task_set(caller, given(&cluster), &service, &task_set, scale);
+            let scaled =
+                self.operations.scale_task_set(caller, non_empty(&cluster), &service, &task_set, scale);
             Ok(wire::ScaleTaskSetResponse { task_set: Some(view(&scaled.await.map_err(status)?)) })
         })
         .await
@@ -57,7 +58,7 @@ impl TaskSets for Api {
         let wire::PromoteTaskSetRequest { cluster, service, task_set } = request.into_inner();
         self.change(async {
             let promoted =
-                self.operations.promote_task_set(self.caller(), given(&cluster), &service, &task_set);
+                self.operations.promote_task_set(self.caller(), non_empty(&cluster), &service, &task_set);
             Ok(wire::PromoteTaskSetResponse { task_set: Some(view(&promoted.await.map_err(status)?)) })
         })
         .await
@@ -71,7 +72,7 @@ impl TaskSets for Api {
         self.change(async {
             let caller = self.caller();
             let deleted =
-                self.operations.delete_task_set(caller, given(&cluster), &service, &task_set, force);
+                self.operations.delete_task_set(caller, non_empty(&cluster), &service, &task_set, force);
             Ok(wire::DeleteTaskSetResponse { task_set: Some(view(&deleted.await.map_err(status)?)) })
         })
         .await
@@ -83,7 +84,8 @@ impl TaskSets for Api {
     ) -> Result<Response<wire::ListTaskSetsResponse>, Status> {
         let wire::ListTaskSetsRequest { cluster, service, stale } = request.into_inner();
         self.read(stale, async {
-            let all = self.operations.describe_task_sets(given(&cluster), &service, &[], Consistency::Stale);
+            let all =
+                self.operations.describe_task_sets(non_empty(&cluster), &service, &[], Consistency::Stale);
             let task_sets = all.await.map_err(status)?.found.iter().map(view).collect();
             Ok(wire::ListTaskSetsResponse { task_sets })
         })

@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{self, given, given_owned, value, word};
+use crate::input::{self, non_empty, non_empty_owned, parse_enum, value};
 use crate::{stream, view};
 
 #[tonic::async_trait]
@@ -30,9 +30,9 @@ impl Tasks for Api {
     async fn run_task(&self, request: Request<RunTaskRequest>) -> Result<Response<RunTaskResponse>, Status> {
         let RunTaskRequest { cluster, client_token, .. } = request.get_ref().clone();
         self.change(async {
-            let wanted = run_task(request.into_inner())?;
+            let input = run_task(request.into_inner())?;
             let started =
-                self.operations.run_task(self.caller(), given(&cluster), wanted, given(&client_token));
+                self.operations.run_task(self.caller(), non_empty(&cluster), input, non_empty(&client_token));
             let started = started.await.map_err(status)?;
             Ok(RunTaskResponse {
                 tasks: started.tasks.iter().map(view::task).collect(),
@@ -50,9 +50,11 @@ impl Tasks for Api {
         let (cluster, definition) = (take(&mut request.cluster), take(&mut request.task_definition));
         let instances = take(&mut request.instances);
         self.change(async {
-            let (caller, launch) = (self.caller(), launch_at(request)?);
-            let started =
-                self.operations.start_task(caller, given(&cluster), &definition, &instances, launch).await;
+            let (caller, launch) = (self.caller(), start_task_launch(request)?);
+            let started = self
+                .operations
+                .start_task(caller, non_empty(&cluster), &definition, &instances, launch)
+                .await;
             let started = started.map_err(status)?;
             Ok(StartTaskResponse {
                 tasks: started.tasks.iter().map(view::task).collect(),
@@ -68,8 +70,10 @@ impl Tasks for Api {
     ) -> Result<Response<StopTaskResponse>, Status> {
         let StopTaskRequest { cluster, task, reason } = request.into_inner();
         self.change(async {
-            let stopped =
-                self.operations.stop_task(self.caller(), given(&cluster), &task, given(&reason)).await;
+            let stopped = self
+                .operations
+                .stop_task(self.caller(), non_empty(&cluster), &task, non_empty(&reason))
+                .await;
             Ok(StopTaskResponse { task: Some(view::task(&stopped.map_err(status)?)) })
         })
         .await
@@ -83,7 +87,7 @@ impl Tasks for Api {
         self.change(async {
             let minutes = Some(minutes).filter(|minutes| *minutes != 0);
             let protected =
-                self.operations.protect_tasks(self.caller(), given(&cluster), &tasks, minutes).await;
+                self.operations.protect_tasks(self.caller(), non_empty(&cluster), &tasks, minutes).await;
             let protected = protected.map_err(status)?;
             Ok(ProtectTasksResponse {
                 tasks: protected.found.iter().map(view::task).collect(),
@@ -96,7 +100,7 @@ impl Tasks for Api {
     async fn get_task(&self, request: Request<GetTaskRequest>) -> Result<Response<GetTaskResponse>, Status> {
         let GetTaskRequest { cluster, task, stale } = request.into_inner();
         self.read(stale, async {
-            let found = self.operations.find_task(given(&cluster), &task, Consistency::Stale).await;
+            let found = self.operations.find_task(non_empty(&cluster), &task, Consistency::Stale).await;
             Ok(GetTaskResponse { task: Some(view::task(&found.map_err(status)?)) })
         })
         .await
@@ -110,7 +114,7 @@ impl Tasks for Api {
         let (page_size, stale) = (request.page_size, request.stale);
         let page_token = request.page_token.clone();
         let cluster = request.cluster.clone();
-        let (cluster, filter) = (given(&cluster), &task_filter(request)?);
+        let (cluster, filter) = (non_empty(&cluster), &task_filter(request)?);
         let list = |page| async move {
             self.operations.list_tasks(cluster, filter, &page, Consistency::Stale).await
         };
@@ -131,11 +135,11 @@ impl Tasks for Api {
         let ListStoppedTasksRequest { cluster, service, family, since_ms, page_size, page_token, stale } =
             request.into_inner();
         let filter = &StoppedFilter {
-            service: given_owned(service),
-            family: given_owned(family),
+            service: non_empty_owned(service),
+            family: non_empty_owned(family),
             since: Timestamp(since_ms),
         };
-        let cluster = given(&cluster);
+        let cluster = non_empty(&cluster);
         let list = |page| async move {
             self.operations.list_stopped_tasks(cluster, filter, &page, Consistency::Stale).await
         };
@@ -193,48 +197,50 @@ fn run_task(request: RunTaskRequest) -> Result<RunTask, Status> {
         capacity,
         launch: Launch {
             overrides: input::overrides(request.overrides)?,
-            group: given_owned(request.group),
-            started_by: given_owned(request.started_by),
+            group: non_empty_owned(request.group),
+            started_by: non_empty_owned(request.started_by),
             launch_type,
             network: input::network(request.network_configuration)?,
             tags: input::tags(request.tags)?,
-            propagate_tags: propagate(&request.propagate_tags)?,
+            propagate_tags: parse_propagate_tags(&request.propagate_tags)?,
             enable_managed_tags: request.enable_managed_tags,
             enable_execute_command: request.enable_execute_command,
         },
     })
 }
 
-/// What is said of tasks whose instances are named.
-fn launch_at(request: StartTaskRequest) -> Result<Launch, Status> {
+/// Decodes the launch parameters of `StartTask`.
+fn start_task_launch(request: StartTaskRequest) -> Result<Launch, Status> {
     Ok(Launch {
         overrides: input::overrides(request.overrides)?,
-        group: given_owned(request.group),
-        started_by: given_owned(request.started_by),
+        group: non_empty_owned(request.group),
+        started_by: non_empty_owned(request.started_by),
         launch_type: LaunchType::Ec2,
         network: value(request.network_configuration)?,
         tags: input::tags(request.tags)?,
-        propagate_tags: propagate(&request.propagate_tags)?,
+        propagate_tags: parse_propagate_tags(&request.propagate_tags)?,
         enable_managed_tags: request.enable_managed_tags,
         enable_execute_command: request.enable_execute_command,
     })
 }
 
-fn propagate(text: &str) -> Result<PropagateTags, Status> {
-    Ok(word(text, "propagate_tags", PropagateTags::parse)?.unwrap_or(PropagateTags::Nobody))
+fn parse_propagate_tags(text: &str) -> Result<PropagateTags, Status> {
+    Ok(parse_enum(text, "propagate_tags", PropagateTags::parse)?.unwrap_or(PropagateTags::None))
 }
 
 fn task_filter(request: ListTasksRequest) -> Result<TaskFilter, Status> {
     let desired_status = match request.desired_status.as_str() {
         "ALL" => None,
-        text => Some(word(text, "desired_status", DesiredStatus::parse)?.unwrap_or(DesiredStatus::Running)),
+        text => {
+            Some(parse_enum(text, "desired_status", DesiredStatus::parse)?.unwrap_or(DesiredStatus::Running))
+        }
     };
     Ok(TaskFilter {
-        service: given_owned(request.service),
-        family: given_owned(request.family),
-        instance: given_owned(request.instance),
+        service: non_empty_owned(request.service),
+        family: non_empty_owned(request.family),
+        instance: non_empty_owned(request.instance),
         desired_status,
-        started_by: given_owned(request.started_by),
-        launch_type: word(&request.launch_type, "launch_type", LaunchType::parse)?,
+        started_by: non_empty_owned(request.started_by),
+        launch_type: parse_enum(&request.launch_type, "launch_type", LaunchType::parse)?,
     })
 }

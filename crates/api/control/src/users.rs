@@ -21,9 +21,9 @@ impl Users for Api {
         &self,
         request: Request<CreateUserRequest>,
     ) -> Result<Response<CreateUserResponse>, Status> {
-        let CreateUserRequest { name, tags: of } = request.into_inner();
+        let CreateUserRequest { name, tags: input_tags } = request.into_inner();
         self.change(async {
-            let created = self.operations.create_user(self.caller(), &name, tags(of)?).await;
+            let created = self.operations.create_user(self.caller(), &name, tags(input_tags)?).await;
             Ok(CreateUserResponse { user: Some(self.user_view(&*created.map_err(status)?)) })
         })
         .await
@@ -117,7 +117,7 @@ impl Users for Api {
 }
 
 impl Api {
-    /// A user without the secrets of his keys.
+    /// Converts a user, omitting the secrets of its access keys.
     fn user_view(&self, user: &User) -> UserView {
         let keys = user.access_keys.iter().map(|key| AccessKeyView {
             id: key.id.clone(),

@@ -1,4 +1,4 @@
-//! Answers: what operations give, as messages.
+//! Converts operation results to response messages.
 
 use barque_model_codec::ToProto;
 use barque_operations::capacity_provider::CapacityProviderView;
@@ -32,7 +32,7 @@ pub(crate) fn instance(view: &InstanceView) -> wire::InstanceView {
         instance: Some(view.instance.to_proto()),
         arn: view.arn.clone(),
         remaining: Some(view.remaining.to_proto()),
-        ports_taken: view.ports_taken.to_proto(),
+        ports_taken: view.used_ports.to_proto(),
         running_task_count: view.running_task_count,
         pending_task_count: view.pending_task_count,
         capacity_provider: view.capacity_provider.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -66,7 +66,7 @@ pub(crate) fn service(view: &ServiceView) -> wire::ServiceView {
         wire::DeploymentCounts { id: deployment.id.0, running_count, pending_count }
     });
     let mut service = view.service.to_proto();
-    // These have a call of their own, and would make lists long.
+    // These have their own RPC and would bloat list responses.
     service.history.clear();
     service.revisions.clear();
     wire::ServiceView {
@@ -103,26 +103,26 @@ pub(crate) fn master(master: Master) -> wire::Master {
     }
 }
 
-/// The one thing that was asked for.
-pub(crate) fn only<T>(described: Described<T>, kind: ErrorKind, missing: &str) -> Result<T, Status> {
+/// Returns the single described resource, or an error of `kind` with the message `missing`.
+pub(crate) fn single<T>(described: Described<T>, kind: ErrorKind, missing: &str) -> Result<T, Status> {
     described.found.into_iter().next().ok_or_else(|| status(OperationError::new(kind, missing)))
 }
 
-/// What tasks reserve and use.
+/// Converts resource usage, truncating the lists to fit in one message.
 pub(crate) fn usage(usage: ClusterUsage) -> wire::GetUsageResponse {
-    let service = |(name, of): (String, ServiceUsage)| wire::ServiceUsage {
+    let service = |(name, entry): (String, ServiceUsage)| wire::ServiceUsage {
         name,
-        tasks: of.tasks,
-        cpu_used_thousandths: of.cpu_used,
-        memory_used_thousandths: of.memory_used,
+        tasks: entry.tasks,
+        cpu_used_thousandths: entry.cpu_used,
+        memory_used_thousandths: entry.memory_used,
     };
-    let task = |of: TaskUsage| {
-        let (task, used) = (&of.task.task, of.used);
-        let (cpu_used_thousandths, memory_used_thousandths) = used.of_reserved(task.reserved);
+    let task = |entry: TaskUsage| {
+        let (task, used) = (&entry.task.task, entry.used);
+        let (cpu_used_thousandths, memory_used_thousandths) = used.utilization(task.reserved);
         wire::TaskUsage {
             task: task.id.to_string(),
             service: task.service.as_ref().map(|(name, _)| name.to_string()).unwrap_or_default(),
-            instance_name: of.task.instance_name,
+            instance_name: entry.task.instance_name,
             cpu_units: u32::try_from(used.cpu_units).unwrap_or(u32::MAX),
             memory_bytes: used.memory_bytes,
             received_bytes: used.received_bytes,
@@ -138,8 +138,8 @@ pub(crate) fn usage(usage: ClusterUsage) -> wire::GetUsageResponse {
     wire::GetUsageResponse {
         cpu_reservation_percent: usage.reservation.cpu_percent,
         memory_reservation_percent: usage.reservation.memory_percent,
-        services: barque_model_codec::batch::take(&mut services, crate::call::ANSWER_BYTES_MAX / 4),
-        tasks: barque_model_codec::batch::take(&mut tasks, crate::call::ANSWER_BYTES_MAX / 4 * 3),
+        services: barque_model_codec::batch::take(&mut services, crate::call::RESPONSE_BYTES_MAX / 4),
+        tasks: barque_model_codec::batch::take(&mut tasks, crate::call::RESPONSE_BYTES_MAX / 4 * 3),
         omitted_service_count: u32::try_from(services.len()).unwrap_or(u32::MAX),
         omitted_task_count: u32::try_from(tasks.len()).unwrap_or(u32::MAX),
     }

@@ -1,4 +1,4 @@
-//! Changes as they are applied.
+//! Streams state changes as they are applied.
 
 use std::collections::VecDeque;
 use std::iter::Peekable;
@@ -19,16 +19,16 @@ use futures::stream::BoxStream;
 use tonic::{Request, Response, Status};
 
 use crate::call::Api;
-use crate::input::{given, invalid};
+use crate::input::{invalid, non_empty};
 use crate::past_events;
 use crate::quota::Permit;
 
-/// How often a quiet watch says how far it is, so that a resume need not begin long ago.
+/// Interval at which an idle watch reports its index, so that a client can resume from a recent one.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Size of the changes in one message at most.
+/// Maximum total size of the changes in one message.
 const CHANGES_BYTES_MAX: usize = 1024 * 1024;
-/// Changes in one message at most. An entry with more or larger changes is sent in several messages.
+/// Maximum changes per message. An entry with more or larger changes is split across messages.
 const CHANGES_MAX: usize = 100;
 
 type Changes = Peekable<Box<dyn Iterator<Item = Change> + Send>>;
@@ -41,7 +41,7 @@ impl Watches for Api {
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Responses>, Status> {
         let WatchRequest { after_index, cluster } = request.into_inner();
         let permit = self.admit_stream()?;
-        let cluster = match given(&cluster) {
+        let cluster = match non_empty(&cluster) {
             None => None,
             Some(text) => {
                 let name = self.operations.scope().parse_cluster(Some(text));
@@ -49,13 +49,13 @@ impl Watches for Api {
             }
         };
         let watch = self.operations.watch((after_index != 0).then_some(after_index));
-        let begin = WatchResponse { index: watch.cursor(), ..WatchResponse::default() };
+        let initial = WatchResponse { index: watch.cursor(), ..WatchResponse::default() };
         let watcher = Watcher {
-            told: begin.index,
+            last_index: initial.index,
             watch,
             cluster,
             operations: self.operations.clone(),
-            ready: VecDeque::from([begin]),
+            ready: VecDeque::from([initial]),
             entries: VecDeque::new(),
             end: None,
             _permit: permit,
@@ -75,15 +75,15 @@ struct Watcher {
     watch: Watch,
     cluster: Option<ClusterName>,
     operations: Operations,
-    /// Made, not yet sent.
+    /// Responses that are built but not yet sent.
     ready: VecDeque<WatchResponse>,
-    /// Changes by entry that are still to be sent. They share their values with the state and are encoded one message at a time, so a
-    /// watcher that does not read holds little memory.
+    /// Unsent changes, grouped by log entry. They share their values with the state and are encoded one
+    /// message at a time, so a slow watcher holds little memory.
     entries: VecDeque<(u64, Changes)>,
-    /// How it ends once all that was sent.
+    /// The final status, sent after all pending responses.
     end: Option<Status>,
-    /// Index of the last response made.
-    told: u64,
+    /// Index of the last response built.
+    last_index: u64,
     _permit: Permit,
 }
 
@@ -98,7 +98,7 @@ async fn next(watcher: Option<Watcher>) -> Option<(Result<WatchResponse, Status>
             if changes.peek().is_some() {
                 watcher.entries.push_front((index, changes));
             }
-            watcher.told = response.index;
+            watcher.last_index = response.index;
             return Some((Ok(response), Some(watcher)));
         }
         if let Some(end) = watcher.end.take() {
@@ -111,52 +111,59 @@ async fn next(watcher: Option<Watcher>) -> Option<(Result<WatchResponse, Status>
 }
 
 impl Watcher {
-    /// Waits for changes or for the time to tell how far it is.
+    /// Waits for changes or for the progress interval, and queues the responses.
     async fn fill(&mut self) -> Result<(), Status> {
         let changes = match tokio::time::timeout(PROGRESS_INTERVAL, self.watch.next()).await {
             Err(_) => {
-                self.tell_progress();
+                self.queue_progress();
                 return Ok(());
             }
-            Ok(Err(gone)) => {
-                let expired = Some(CursorExpired { oldest_index: gone.oldest });
-                self.ready.push_back(WatchResponse { index: self.told, changes: Vec::new(), expired });
-                self.end = Some(Status::out_of_range(gone.to_string()));
+            Ok(Err(expiry)) => {
+                let expired = Some(CursorExpired { oldest_index: expiry.oldest });
+                self.ready.push_back(WatchResponse { index: self.last_index, changes: Vec::new(), expired });
+                self.end = Some(Status::out_of_range(expiry.to_string()));
                 return Ok(());
             }
             Ok(Ok(None)) => {
-                let message = format!("this master stops: watch another one from index {}", self.told);
+                let message = format!(
+                    "this master is shutting down; resume the watch on another master from index {}",
+                    self.last_index
+                );
                 return Err(Status::unavailable(message));
             }
             Ok(Ok(Some(changes))) => changes,
         };
         for entry in changes {
-            let found: Vec<Found> = self.operations.replica().with_state(|state| {
-                entry.events.iter().filter_map(|event| find(state, event, self.cluster.as_ref())).collect()
+            let found: Vec<PendingChange> = self.operations.replica().with_state(|state| {
+                entry
+                    .events
+                    .iter()
+                    .filter_map(|event| pending_change(state, event, self.cluster.as_ref()))
+                    .collect()
             });
             if !found.is_empty() {
                 let changes: Box<dyn Iterator<Item = Change> + Send> =
-                    Box::new(found.into_iter().map(Found::into_change));
+                    Box::new(found.into_iter().map(PendingChange::into_change));
                 self.entries.push_back((entry.index, changes.peekable()));
             }
         }
         if self.entries.is_empty() {
-            self.tell_progress();
+            self.queue_progress();
         }
         Ok(())
     }
 
-    fn tell_progress(&mut self) {
+    fn queue_progress(&mut self) {
         let index = self.watch.cursor();
-        if index > self.told {
+        if index > self.last_index {
             self.ready.push_back(WatchResponse { index, ..WatchResponse::default() });
-            self.told = index;
+            self.last_index = index;
         }
     }
 }
 
-/// The next response of an entry. All but the last carry the index before, so that a watcher that resumes from one of them gets the
-/// whole entry again.
+/// Builds the next response for an entry. All but the last carry the previous index, so a watcher that
+/// resumes from one of them receives the whole entry again.
 fn response(index: u64, rest: &mut Peekable<impl Iterator<Item = Change>>) -> WatchResponse {
     let (mut changes, mut bytes) = (Vec::new(), 0);
     while changes.len() < CHANGES_MAX
@@ -170,46 +177,54 @@ fn response(index: u64, rest: &mut Peekable<impl Iterator<Item = Change>>) -> Wa
     WatchResponse { index, changes, expired: None }
 }
 
-/// A change with its value still shared with the state: made into a message after the state is let go.
-struct Found {
+/// A change whose value is shared with the state. It is encoded after the state lock is released.
+struct PendingChange {
     kind: &'static str,
     id: String,
     value: Subject,
 }
 
-impl Found {
+impl PendingChange {
     fn into_change(self) -> Change {
         let value = match self.value {
-            Subject::Gone => None,
+            Subject::Absent => None,
             Subject::Cluster(value) => Some(Value::Cluster(value.to_proto())),
             Subject::CapacityProvider(value) => Some(Value::CapacityProvider(value.to_proto())),
             Subject::TaskDefinition(value) => Some(Value::TaskDefinition(value.to_proto())),
             Subject::Instance(value) => Some(Value::Instance(value.to_proto())),
             Subject::Task(value) => Some(Value::Task(value.to_proto())),
             Subject::Service(value) => Some(Value::Service(value.to_proto())),
-            // Who has which keys and rights is told to those who ask for that alone.
+            // Users and policies are exposed only through their own RPCs, which require separate permissions.
             Subject::User(_) | Subject::Policy(_) => None,
         };
         Change { kind: self.kind.to_owned(), value, id: self.id }
     }
 }
 
-/// The change that an event tells of, if it concerns the cluster asked for. What has no cluster, or none any more,
-/// concerns nobody who asks for one; but for instances that are gone, as nothing says where they were.
-fn find(state: &State, event: &Event, wanted: Option<&ClusterName>) -> Option<Found> {
+/// Returns the change for an event if it passes the cluster filter. Events without a cluster do not pass it,
+/// except for deregistered instances, whose cluster is no longer known.
+fn pending_change(
+    state: &State,
+    event: &Event,
+    cluster_filter: Option<&ClusterName>,
+) -> Option<PendingChange> {
     let value = Subject::of(event, state);
-    let concerns = |wanted: &ClusterName| match event.cluster().or(value.cluster()) {
-        Some(cluster) => cluster == wanted,
+    let matches_cluster = |cluster_filter: &ClusterName| match event.cluster().or(value.cluster()) {
+        Some(cluster) => cluster == cluster_filter,
         None => matches!(event, Event::InstanceDeregistered(_)),
     };
-    wanted.is_none_or(concerns).then(|| Found { kind: event.kind(), id: event.id(), value })
+    cluster_filter.is_none_or(matches_cluster).then(|| PendingChange {
+        kind: event.kind(),
+        id: event.id(),
+        value,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Indexes and sizes of the responses of an entry with so many changes of this size.
+    /// Returns the index and change count of each response for an entry with `count` changes of size `bytes`.
     fn shape(count: usize, bytes: usize) -> Vec<(u64, usize)> {
         let mut changes =
             vec![Change { id: "x".repeat(bytes), ..Change::default() }; count].into_iter().peekable();
@@ -218,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_response_of_an_entry_carries_its_index() {
+    fn only_last_response_carries_entry_index() {
         assert_eq!(shape(100, 0), [(7, 100)]);
         assert_eq!(shape(250, 0), [(6, 100), (6, 100), (7, 50)]);
     }

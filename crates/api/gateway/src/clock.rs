@@ -3,5 +3,5 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// Reads the time of day; replaced in tests.
+/// Returns the wall-clock time. Replaced in tests.
 pub(crate) type Clock = Arc<dyn Fn() -> SystemTime + Send + Sync>;

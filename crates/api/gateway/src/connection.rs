@@ -1,5 +1,5 @@
 //! Properties of the connection on which a request arrived.
 
-/// Marks requests that came over TLS.
+/// Marks requests that arrived over TLS.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OverTls;

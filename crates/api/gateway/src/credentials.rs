@@ -1,74 +1,77 @@
-//! Who may sign requests.
+//! Access keys, and the callers that they authenticate.
 
 use std::net::IpAddr;
 
 use async_trait::async_trait;
 use barque_operations::Operations;
-use barque_operations::access::{Asker, Principal};
+use barque_operations::access::{Principal, Requester};
 
-/// The length of every AWS secret access key. The signature library takes no other.
+/// The length of every AWS secret access key. The signature library accepts no other.
 pub const SECRET_ACCESS_KEY_LENGTH: usize = 40;
 
-/// Finds the secret that belongs to an access key.
+/// Looks up the secret of an access key.
 #[async_trait]
 pub trait Credentials: Send + Sync + 'static {
-    /// The key of this id, or `None` when nobody has it.
+    /// Returns the key with this ID, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Unavailable`] when it cannot be told now; the caller is asked to try again.
+    ///
+    /// Returns [`Unavailable`] if the lookup cannot be performed now. The client receives a retryable error.
     async fn find(&self, access_key_id: &str) -> Result<Option<AccessKey>, Unavailable>;
 
-    /// The key of a session, if this token proves that it was given out here and is not over.
+    /// Returns a session's key if the token was issued by this installation and is still valid.
     fn find_session(&self, _access_key_id: &str, _session_token: &str) -> Option<AccessKey> {
         None
     }
 }
 
-/// An access key and whom it stands for.
+/// An access key and the caller that it authenticates.
 #[derive(Clone)]
 pub struct AccessKey {
     /// Exactly [`SECRET_ACCESS_KEY_LENGTH`] bytes.
     pub secret: String,
-    /// Whom a request signed with it comes from.
+    /// The caller of requests signed with this key.
     pub caller: Caller,
 }
 
-/// The author of a request.
+/// The authenticated sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    /// Twelve digits.
+    /// The 12-digit account ID.
     pub account: String,
     /// `arn:aws:iam::ACCOUNT:user/NAME`.
     pub arn: String,
-    /// The unique id of the user or role session.
+    /// The unique ID of the user or role session.
     pub user_id: String,
-    /// Whose rights count.
+    /// The principal whose permissions apply.
     pub principal: Principal,
 }
 
-/// Who signed a request, and how.
+/// The signer of a request and the properties of its connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Signer {
-    /// Whom the key stands for.
+    /// The caller that the key authenticates.
     pub(crate) caller: Caller,
-    /// The key.
+    /// The access key ID.
     pub(crate) access_key_id: String,
-    /// What came with it, if it is that of a session.
+    /// The session token, for temporary credentials.
     pub(crate) session_token: Option<String>,
-    /// The host that the request was signed for: this endpoint as the caller knows it, whatever is between.
+    /// The host that the request was signed for, which is this endpoint's name as the client sees it through
+    /// any proxy.
     pub(crate) host: String,
-    /// Whether the caller speaks TLS: with this endpoint, or with somebody who passes it on in the clear.
+    /// Whether the client uses TLS, either to this endpoint or to a TLS-terminating proxy.
     pub(crate) is_tls: bool,
-    /// Where the connection comes from, if that is known.
+    /// The source address of the connection, if known.
     pub(crate) source: Option<IpAddr>,
-    /// Whether the connection with this endpoint is encrypted: the caller's word does not count here.
+    /// Whether the connection to this endpoint itself is encrypted. Client-supplied headers do not affect
+    /// this.
     pub(crate) is_encrypted: bool,
 }
 
 impl Signer {
-    /// For those who judge what he may do.
-    pub(crate) fn asker(&self) -> Asker {
-        Asker {
+    /// Returns the identity used for authorization.
+    pub(crate) fn requester(&self) -> Requester {
+        Requester {
             principal: self.caller.principal.clone(),
             access_key_id: Some(self.access_key_id.clone()),
             source: self.source,
@@ -85,25 +88,26 @@ impl From<Signer> for Caller {
 
 /// The credentials could not be looked up.
 #[derive(Debug, thiserror::Error)]
-#[error("credentials cannot be looked up now: {0}")]
+#[error("credentials are temporarily unavailable: {0}")]
 pub struct Unavailable(pub String);
 
 /// A secret of the wrong length.
 #[derive(Debug, thiserror::Error)]
-#[error("a secret access key has {SECRET_ACCESS_KEY_LENGTH} bytes, this one has {0}")]
+#[error("a secret access key must have {SECRET_ACCESS_KEY_LENGTH} bytes, but this one has {0}")]
 pub struct BadSecret(usize);
 
-/// One key, fixed at start: the administrator's, which no policy binds and nobody can delete.
+/// The administrator's key, which is fixed at startup, is unrestricted and cannot be deleted.
 pub struct StaticKey {
     access_key_id: String,
     key: AccessKey,
 }
 
 impl StaticKey {
-    /// The key of the account's root user.
+    /// Creates the key of the account's root user.
     ///
     /// # Errors
-    /// [`BadSecret`] when the secret cannot be a secret access key.
+    ///
+    /// Returns [`BadSecret`] if the secret has the wrong length.
     pub fn new(
         access_key_id: impl Into<String>,
         secret: impl Into<String>,
@@ -130,14 +134,14 @@ impl Credentials for StaticKey {
     }
 }
 
-/// The keys of users, and the administrator's if there is one.
+/// The users' access keys, plus the optional administrator key.
 pub struct UserKeys {
     operations: Operations,
     administrator: Option<StaticKey>,
 }
 
 impl UserKeys {
-    /// The keys in the state behind `operations`.
+    /// Creates a lookup backed by the state of `operations`.
     #[must_use]
     pub fn new(operations: Operations, administrator: Option<StaticKey>) -> Self {
         Self { operations, administrator }

@@ -1,24 +1,28 @@
-//! Terminals in containers, for ExecuteCommand: the data channel of AWS's Session Manager, as its plugin speaks it.
+//! The AWS Session Manager data channel, which carries `ExecuteCommand` terminals to the Session Manager
+//! plugin.
 //!
 //! ```text
-//! ExecuteCommand --> ticket: signed, says who may run what and where --> the caller's plugin
-//! plugin == WebSocket ==> open (ticket) > handshake > frames both ways > channel_closed
+//! ExecuteCommand --> signed ticket (caller, command, container) --> the caller's plugin
+//! plugin == WebSocket ==> open (ticket) > handshake > frames in both directions > channel_closed
 //!                                                       '--> Operations::exec --> the agent
 //! ```
 //!
 //! **Invariants**
-//! - Any master takes any ticket, and each takes it once: it is verified with the key of the caller it was made for. He has that key
-//!   too, and could make a ticket himself: so he is judged, counted and recorded again where he shows it.
-//! - Whoever has shown no ticket yet keeps nobody out who has one.
-//! - A terminal ends when its caller may not run commands there any more.
-//! - What a client has not acknowledged is said again, and a session ends only after all that its command said has arrived.
-//! - Both directions are bounded: input that finds no room is not acknowledged, so that it comes again.
-//! - However a client goes, its command loses its terminal.
+//! - Any master accepts any ticket, and each master accepts it once. A ticket is signed with the caller's own
+//!   key, so the caller could forge one. The call is therefore authorized, rate limited and audited again
+//!   when the ticket is presented.
+//! - Connections that have not presented a ticket cannot exhaust the slots of those that have.
+//! - A terminal closes when its caller loses permission to run commands in the container.
+//! - Unacknowledged output is retransmitted, and a session ends only after all of its command's output is
+//!   acknowledged.
+//! - Both directions are bounded. Input that does not fit in the queue is not acknowledged, so the client
+//!   retransmits it.
+//! - The command loses its terminal whenever the client disconnects, for any reason.
 //!
-//! Facts of the protocol are from the sources of AWS's `session-manager-plugin` and `amazon-ssm-agent`.
+//! The protocol details come from the sources of AWS's `session-manager-plugin` and `amazon-ssm-agent`.
 //!
-//! [`ticket`] who may, [`session`] the conversation, [`client`] its other end, [`delivery`] the order of frames, [`frame`]
-//! their bytes.
+//! [`ticket`] authenticates clients, [`session`] runs a session, [`client`] exchanges frames with the plugin,
+//! [`delivery`] orders and retransmits them, and [`frame`] encodes them.
 
 mod client;
 mod delivery;
@@ -33,7 +37,7 @@ use std::time::Instant;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use barque_identity::{ConnectionSlot, Peer, Places};
+use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
 use http::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -51,10 +55,10 @@ use crate::connection::OverTls;
 use crate::credentials::Caller;
 use crate::limits::Limits;
 
-/// Where the sessions are, as on AWS. What follows is the session's id.
+/// The URL path prefix of data channels, as on AWS. The session ID follows it.
 pub(crate) const PATH: &str = "/v1/data-channel/";
 
-/// Bytes of one message of a client: its frames carry a kilobyte, a handshake a few.
+/// Maximum size of a client message. Data frames carry about a kilobyte, and a handshake a few.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
 /// The sessions of this master. Cheap to clone.
@@ -65,52 +69,53 @@ struct Shared {
     operations: Operations,
     tickets: Tickets,
     slots: Semaphore,
-    /// For those who have not shown a ticket yet.
-    strangers: Places,
-    /// By id, whose they are and what ends them.
-    live: Mutex<BTreeMap<String, (String, CancellationToken)>>,
-    /// Those that were begun, and when, until their tickets are worth nothing.
-    begun: Mutex<BTreeMap<String, Instant>>,
+    /// Limits the connections that have not presented a ticket yet.
+    unauthenticated: CallerLimiter,
+    /// The owner and cancellation token of each active session, by ID.
+    active: Mutex<BTreeMap<String, (String, CancellationToken)>>,
+    /// The start time of each session, kept until its ticket expires in order to detect replays.
+    used_tickets: Mutex<BTreeMap<String, Instant>>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
 
-/// Where a session comes from.
+/// The properties of a session's connection.
 #[derive(Debug, Clone, Copy)]
 struct Origin {
     source: Option<IpAddr>,
     is_tls: bool,
 }
 
-/// A session that is under way.
-struct Live<'a> {
+/// An active session, which is unregistered on drop.
+struct ActiveSession<'a> {
     sessions: &'a Shared,
     id: &'a str,
     end: CancellationToken,
 }
 
-impl Drop for Live<'_> {
+impl Drop for ActiveSession<'_> {
     fn drop(&mut self) {
-        self.sessions.live.lock().remove(self.id);
+        self.sessions.active.lock().remove(self.id);
     }
 }
 
 impl Sessions {
-    /// None yet.
+    /// Creates an empty session registry.
     pub(crate) fn new(operations: Operations, tickets: Tickets, limits: Limits) -> Self {
         Self(Arc::new(Shared {
             operations,
             tickets,
             slots: Semaphore::new(limits.sessions_max),
-            strangers: Places::new(limits.late_bodies_max.0, limits.late_bodies_max.1),
-            live: Mutex::default(),
-            begun: Mutex::default(),
+            unauthenticated: CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1),
+            active: Mutex::default(),
+            used_tickets: Mutex::default(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         }))
     }
 
-    /// Takes a request to open a data channel. Who asks is known by the ticket that comes as its first message.
+    /// Accepts a WebSocket upgrade for a data channel. The client is authenticated by the ticket in its first
+    /// message.
     pub(crate) fn accept(&self, mut request: Request<Body>) -> Response {
         let response = match create_response_with_body(&request, Body::empty) {
             Ok(response) => response,
@@ -119,8 +124,8 @@ impl Sessions {
         let peer = request.extensions().get::<Peer>().and_then(|peer| peer.address);
         let is_tls = request.extensions().get::<OverTls>().is_some();
         let origin = Origin { source: peer.map(|peer| peer.ip()), is_tls };
-        let Some(place) = self.0.strangers.take(origin.source) else {
-            return (StatusCode::SERVICE_UNAVAILABLE, "Too many sessions are opened at once.")
+        let Some(permit) = self.0.unauthenticated.try_acquire(origin.source) else {
+            return (StatusCode::SERVICE_UNAVAILABLE, "Too many sessions are being opened at once.")
                 .into_response();
         };
         let slot = request.extensions().get::<ConnectionSlot>().cloned();
@@ -135,22 +140,24 @@ impl Sessions {
                         .max_write_buffer_size(MESSAGE_BYTES_MAX);
                     let socket = TokioIo::new(upgraded);
                     let socket = WebSocketStream::from_raw_socket(socket, Role::Server, Some(config)).await;
-                    session::serve(socket, (origin, place, slot), &sessions).await;
+                    session::serve(socket, (origin, permit, slot), &sessions).await;
                 }
-                Err(error) => tracing::debug!(%error, "a data channel was not opened after all"),
+                Err(error) => tracing::debug!(%error, "failed to upgrade a data channel connection"),
             }
         });
         response
     }
 
-    /// Ends a session, for whom it belongs to or an administrator. False if there is none of this id here.
-    pub(crate) fn end(&self, id: &str, by: &Caller) -> bool {
-        let may_end = |owner: &String| *owner == by.arn || !self.0.operations.is_limited(&by.principal);
-        let live = self.0.live.lock();
-        live.get(id).filter(|(owner, _)| may_end(owner)).inspect(|(_, end)| end.cancel()).is_some()
+    /// Ends a session on behalf of its owner or an administrator. Returns false if this master has no such
+    /// session that `caller` may end.
+    pub(crate) fn end(&self, id: &str, caller: &Caller) -> bool {
+        let may_end =
+            |owner: &String| *owner == caller.arn || !self.0.operations.is_limited(&caller.principal);
+        let active = self.0.active.lock();
+        active.get(id).filter(|(owner, _)| may_end(owner)).inspect(|(_, end)| end.cancel()).is_some()
     }
 
-    /// Ends all of them, and waits until their clients have heard of it.
+    /// Ends all sessions and waits until their clients have been notified.
     pub(crate) async fn shutdown(&self) {
         self.0.stop.cancel();
         self.0.tasks.close();
@@ -159,16 +166,16 @@ impl Sessions {
 }
 
 impl Shared {
-    /// Begins a session, unless its ticket was used already.
-    fn begin<'a>(&'a self, id: &'a str, owner: &str) -> Option<Live<'a>> {
-        let mut begun = self.begun.lock();
-        begun.retain(|_, at| at.elapsed() <= ticket::VALID_FOR);
-        if begun.insert(id.to_owned(), Instant::now()).is_some() {
+    /// Registers a session, or returns `None` if its ticket was already used.
+    fn begin<'a>(&'a self, id: &'a str, owner: &str) -> Option<ActiveSession<'a>> {
+        let mut used_tickets = self.used_tickets.lock();
+        used_tickets.retain(|_, at| at.elapsed() <= ticket::TICKET_LIFETIME);
+        if used_tickets.insert(id.to_owned(), Instant::now()).is_some() {
             return None;
         }
-        drop(begun);
+        drop(used_tickets);
         let end = self.stop.child_token();
-        self.live.lock().insert(id.to_owned(), (owner.to_owned(), end.clone()));
-        Some(Live { sessions: self, id, end })
+        self.active.lock().insert(id.to_owned(), (owner.to_owned(), end.clone()));
+        Some(ActiveSession { sessions: self, id, end })
     }
 }

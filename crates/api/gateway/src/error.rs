@@ -1,46 +1,46 @@
-//! What can go wrong with a call, and what each protocol calls it.
+//! The gateway's errors, and their names in each protocol.
 //!
-//! [`ApiError`] is what every layer of the gateway returns. How a service's own operations fail is mapped to it in one
-//! file per service (`service/ecs/error.rs`).
+//! Every layer of the gateway returns [`ApiError`]. Each service maps its operation errors to it in one file
+//! (`service/ecs/error.rs`).
 
 use http::StatusCode;
 use serde_json::{Map, Value};
 
-/// A refusal, ready to be written in any protocol.
+/// An error that can be encoded in any protocol.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ApiError {
     pub(crate) code: Code,
     pub(crate) message: String,
-    /// Members of the error shape beside the message.
+    /// Members of the error shape other than the message.
     pub(crate) members: Map<String, Value>,
 }
 
-/// The kinds of refusal.
+/// Error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
     /// The request carries no signature.
     MissingAuthenticationToken,
     /// The `Authorization` header is malformed.
     IncompleteSignature,
-    /// The signature, its scope or its date does not fit the request.
+    /// The signature, its scope or its date does not match the request.
     InvalidSignature,
-    /// No such access key.
+    /// The access key does not exist.
     UnrecognizedClient,
-    /// The caller's policies do not allow it.
+    /// The caller's policies do not allow the call.
     AccessDenied,
-    /// The caller calls too often.
+    /// The caller exceeded a rate limit.
     Throttled,
-    /// No such operation.
+    /// The operation does not exist.
     UnknownOperation,
-    /// The body is not what the protocol prescribes.
+    /// The body is not valid for the protocol.
     Serialization,
-    /// The body is over the limit.
+    /// The body exceeds the size limit.
     TooLarge,
-    /// More requests at once than this server takes.
+    /// The server has too many concurrent requests.
     Overloaded,
-    /// Not done in time. Whether it took effect is unknown.
+    /// The request timed out and may or may not have taken effect.
     TimedOut,
-    /// A defect or an outage of this server.
+    /// An internal error or outage of this server.
     Internal,
     /// An error that the service's model declares.
     Declared { name: &'static str, fault: bool },
@@ -59,7 +59,7 @@ impl ApiError {
 }
 
 impl Code {
-    /// `__type` of the JSON protocols.
+    /// Returns the `__type` of the JSON protocols.
     pub(crate) fn json_name(self) -> &'static str {
         match self {
             Self::MissingAuthenticationToken => "MissingAuthenticationTokenException",
@@ -77,7 +77,7 @@ impl Code {
         }
     }
 
-    /// `Code` of the query protocol.
+    /// Returns the `Code` of the query protocol.
     pub(crate) fn query_name(self) -> &'static str {
         match self {
             Self::MissingAuthenticationToken => "MissingAuthenticationToken",
@@ -95,7 +95,7 @@ impl Code {
         }
     }
 
-    /// The status of the JSON protocols, where the caller's faults are all 400.
+    /// Returns the HTTP status for the JSON protocols, where client errors are generally 400.
     pub(crate) fn json_status(self) -> StatusCode {
         if self == Self::TooLarge {
             StatusCode::PAYLOAD_TOO_LARGE
@@ -108,15 +108,16 @@ impl Code {
         }
     }
 
-    /// The status of the query protocol, where refused credentials are 403.
+    /// Returns the HTTP status for the query protocol, where authentication and authorization failures are
+    /// 403.
     pub(crate) fn query_status(self) -> StatusCode {
-        let is_refused =
-            self == Self::AccessDenied || self.is_of_stranger() && self != Self::IncompleteSignature;
-        if is_refused { StatusCode::FORBIDDEN } else { self.json_status() }
+        let is_forbidden = self == Self::AccessDenied
+            || self.is_authentication_failure() && self != Self::IncompleteSignature;
+        if is_forbidden { StatusCode::FORBIDDEN } else { self.json_status() }
     }
 
-    /// Whether the caller did not prove who he is.
-    pub(crate) fn is_of_stranger(self) -> bool {
+    /// Returns whether this is an authentication failure.
+    pub(crate) fn is_authentication_failure(self) -> bool {
         [
             Self::MissingAuthenticationToken,
             Self::IncompleteSignature,
@@ -126,7 +127,7 @@ impl Code {
         .contains(&self)
     }
 
-    /// Whether the server is to blame.
+    /// Returns whether this is a server fault.
     pub(crate) fn is_fault(self) -> bool {
         match self {
             Self::Overloaded | Self::TimedOut | Self::Internal => true,

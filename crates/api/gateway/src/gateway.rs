@@ -1,7 +1,7 @@
-//! One request from its head to its response.
+//! Handles one request, from its headers to its response.
 //!
 //! ```text
-//! request id > time-out > scope > service > body (bounded) > overload > signature > operation, input > service > reply
+//! request ID > timeout > scope > service > body (bounded) > load shedding > signature > operation, input > service > response
 //! ```
 
 use std::fmt;
@@ -14,7 +14,7 @@ use axum::body::Body;
 use axum::error_handling::HandleErrorLayer;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use barque_identity::{ConnectionSlot, Peer, Places};
+use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
 use bytes::Bytes;
 use http::request::Parts;
@@ -36,22 +36,22 @@ use crate::service::sts::Sts;
 use crate::service::{Service, Services};
 use crate::sigv4;
 
-/// The AWS endpoint: every service on one port.
+/// The AWS endpoint, which serves all services on one port.
 #[derive(Clone)]
 pub struct Gateway(Arc<Inner>);
 
 struct Inner {
     services: Services,
-    /// Terminals in containers.
+    /// `ExecuteCommand` terminal sessions.
     sessions: Option<Sessions>,
     credentials: Arc<dyn Credentials>,
     region: String,
     limits: Limits,
     clock: Clock,
-    /// For requests that are worked on.
+    /// Limits the requests being processed.
     slots: Semaphore,
-    /// For requests that are not whole yet.
-    late_bodies: Places,
+    /// Limits the requests whose bodies are still being received.
+    pending_bodies: CallerLimiter,
 }
 
 impl fmt::Debug for Gateway {
@@ -61,7 +61,7 @@ impl fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// An endpoint for the region and account of `operations`.
+    /// Creates an endpoint for the region and account of `operations`.
     pub fn new(operations: Operations, credentials: Arc<dyn Credentials>, limits: Limits) -> Self {
         Self::with_clock(operations, credentials, limits, Arc::new(SystemTime::now))
     }
@@ -91,26 +91,35 @@ impl Gateway {
     ) -> Self {
         let services = Services::new(services);
         let slots = Semaphore::new(limits.concurrent_requests_max);
-        let late_bodies = Places::new(limits.late_bodies_max.0, limits.late_bodies_max.1);
-        Self(Arc::new(Inner { services, sessions, credentials, region, limits, clock, slots, late_bodies }))
+        let pending_bodies = CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1);
+        Self(Arc::new(Inner {
+            services,
+            sessions,
+            credentials,
+            region,
+            limits,
+            clock,
+            slots,
+            pending_bodies,
+        }))
     }
 
-    /// What the endpoint may take.
+    /// Returns the endpoint's limits.
     pub fn limits(&self) -> Limits {
         self.0.limits
     }
 
-    /// The routes: every path and method is answered here, because AWS has one path and tells by the headers.
+    /// Returns a router that handles every path and method, because AWS selects the operation by headers.
     ///
-    /// The router does not limit connections and heads: serve it with [`crate::serve()`].
+    /// The router does not limit connections or header sizes. Serve it with [`crate::serve()`].
     pub fn router(&self) -> Router {
         let layers = ServiceBuilder::new()
-            .layer(HandleErrorLayer::new(not_served))
+            .layer(HandleErrorLayer::new(handle_layer_error))
             .timeout(self.0.limits.request_timeout);
-        Router::new().fallback(answer).with_state(self.clone()).layer(layers)
+        Router::new().fallback(handle_request).with_state(self.clone()).layer(layers)
     }
 
-    /// Ends what outlives its request.
+    /// Ends the terminal sessions, which outlive their requests.
     pub(crate) async fn shutdown(&self) {
         if let Some(sessions) = &self.0.sessions {
             sessions.shutdown().await;
@@ -128,8 +137,8 @@ impl Gateway {
         let unknown = |message: String| ApiError::new(Code::UnknownOperation, message);
         let scope = sigv4::scope(&parts.headers)?;
         let service = services.find(scope.service).ok_or_else(|| {
-            let (served, asked) = (services.names(), scope.service);
-            unknown(format!("This endpoint serves {served}. The request is signed for '{asked}'."))
+            let (served, requested) = (services.names(), scope.service);
+            unknown(format!("This endpoint serves {served}. The request is signed for '{requested}'."))
         })?;
         let body = self.receive(parts, body).await?;
         let _slot = slots.try_acquire().map_err(|_| overloaded())?;
@@ -139,36 +148,38 @@ impl Gateway {
             slot.mark_authenticated();
         }
         let protocol = protocol
-            .filter(|protocol| parts.method == Method::POST && service.speaks(*protocol))
-            .ok_or_else(|| unknown(format!("Not a protocol in which '{name}' is served here.")))?;
+            .filter(|protocol| parts.method == Method::POST && service.supports(*protocol))
+            .ok_or_else(|| unknown(format!("The service '{name}' is not served in this protocol.")))?;
         let call = protocol.decode(&parts.headers, &body)?;
         if call.target_prefix.as_deref() != service.target_prefix() {
-            return Err(unknown(format!("The target is not one of the service '{name}'.")));
+            return Err(unknown(format!("The target does not belong to the service '{name}'.")));
         }
         let operation = call.operation.clone();
         let output = service.call(call, signer).await?;
         Ok(protocol.success(&operation, &output, service.namespace(), id))
     }
 
-    /// The whole body. One that is not here yet takes a place of its sender's until it is.
+    /// Reads the whole body. While it is incomplete, the request counts against its source address's limit of
+    /// pending bodies.
     async fn receive(&self, parts: &Parts, body: Body) -> Result<Bytes, ApiError> {
-        let Inner { limits, late_bodies, .. } = self.0.as_ref();
+        let Inner { limits, pending_bodies, .. } = self.0.as_ref();
         let mut reading = Box::pin(body::read(&parts.headers, body, limits.body_bytes_max));
         if let Poll::Ready(body) = futures::poll!(&mut reading) {
             return body;
         }
         let sender = parts.extensions.get::<Peer>().and_then(|peer| peer.address);
-        let _place = late_bodies.take(sender.map(|sender| sender.ip())).ok_or_else(overloaded)?;
-        let late = |_| Err(ApiError::new(Code::Serialization, "The body did not come in time."));
-        tokio::time::timeout(limits.body_timeout, reading).await.unwrap_or_else(late)
+        let _permit = pending_bodies.try_acquire(sender.map(|sender| sender.ip())).ok_or_else(overloaded)?;
+        let timed_out =
+            |_| Err(ApiError::new(Code::Serialization, "Timed out waiting for the request body."));
+        tokio::time::timeout(limits.body_timeout, reading).await.unwrap_or_else(timed_out)
     }
 }
 
 fn overloaded() -> ApiError {
-    ApiError::new(Code::Overloaded, "Too many requests at once. Try again in a moment.")
+    ApiError::new(Code::Overloaded, "Too many concurrent requests. Try again in a moment.")
 }
 
-async fn answer(State(gateway): State<Gateway>, request: Request) -> Response {
+async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Response {
     let id = request_id::new();
     if let Some(sessions) = &gateway.0.sessions
         && request.uri().path().starts_with(data_channel::PATH)
@@ -176,23 +187,23 @@ async fn answer(State(gateway): State<Gateway>, request: Request) -> Response {
         return sessions.accept(request);
     }
     let (parts, body) = request.into_parts();
-    let protocol = Protocol::of(&parts.headers);
+    let protocol = Protocol::detect(&parts.headers);
     let response = gateway.call(&parts, body, protocol, &id).await;
     let response = response.unwrap_or_else(|error| {
-        gateway.0.services.refused(&parts, &error);
+        gateway.0.services.on_rejected(&parts, &error);
         let target = parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok());
         let (code, message) = (error.code.json_name(), error.message.as_str());
-        tracing::debug!(request_id = id, target, code, message, "refused an AWS call");
+        tracing::debug!(request_id = id, target, code, message, "rejected an AWS call");
         protocol.unwrap_or(Protocol::Json11).failure(&error, &id)
     });
     finish(response, &id)
 }
 
-/// A request that took too long.
-async fn not_served(headers: HeaderMap, error: BoxError) -> Response {
+/// Builds the response for a request that timed out or failed in middleware.
+async fn handle_layer_error(headers: HeaderMap, error: BoxError) -> Response {
     let id = request_id::new();
     let error = if error.is::<tower::timeout::error::Elapsed>() {
-        let message = "The request was not done in time. Whether it took effect is unknown.";
+        let message = "The request timed out and may or may not have taken effect.";
         ApiError::new(Code::TimedOut, message)
     } else {
         ApiError::new(Code::Internal, "The request could not be served.")
@@ -201,9 +212,9 @@ async fn not_served(headers: HeaderMap, error: BoxError) -> Response {
         request_id = id,
         code = error.code.json_name(),
         error.message,
-        "did not serve an AWS call"
+        "failed to serve an AWS call"
     );
-    finish(Protocol::of(&headers).unwrap_or(Protocol::Json11).failure(&error, &id), &id)
+    finish(Protocol::detect(&headers).unwrap_or(Protocol::Json11).failure(&error, &id), &id)
 }
 
 fn finish(response: http::Response<Bytes>, id: &str) -> Response {

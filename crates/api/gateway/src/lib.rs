@@ -1,29 +1,35 @@
-//! The AWS endpoint: what unmodified AWS clients talk to.
+//! The AWS-compatible endpoint, which serves unmodified AWS clients.
 //!
 //! ```text
 //!             gateway (one request)                        service (documents in, documents out)
 //! HTTP > scope > body > sigv4 > protocol ----document---> ecs: access > schema > validate > operation/<name> > operations
-//!                                  ^                      sts: who am I
+//!                                  ^                      sts: GetCallerIdentity
 //!                                  +--------document---------+
-//! HTTP > data_channel: WebSocket > ticket of ExecuteCommand > terminal in a container
+//! HTTP > data_channel: WebSocket > ticket from ExecuteCommand > terminal in a container
 //! ```
 //!
 //! # Invariants
-//! - Nothing of a request is believed before its signature is verified, but for the service it says it is for.
-//! - A body over the limit is refused before it is kept; every message is bounded; no input panics.
-//! - Every operation is allowed by its caller's policies before it is looked at; one without a rule is for administrators only.
-//! - A field that an operation does not act on is refused by name, never dropped in silence.
-//! - Errors of operations become AWS's errors in one file a service, and protocols name the endpoint's own errors in one
-//!   file ([`error`]).
-//! - Shapes (`service/<service>/shapes.rs`) are generated; a test compares them with their table.
+//! - Nothing in a request is trusted before its signature is verified, except the service name in its
+//!   credential scope.
+//! - An oversized body is rejected before it is buffered, every message is bounded, and no input causes a
+//!   panic.
+//! - Every operation is authorized before its input is validated. An operation without a rule is available
+//!   only to administrators.
+//! - Unsupported fields are rejected by name, never silently ignored.
+//! - Each service maps operation errors to AWS errors in one file. The gateway's own errors are named for
+//!   each protocol in [`error`].
+//! - Shapes (`service/<service>/shapes.rs`) are generated, and a test compares them with their source table.
 //!
 //! # Not here
-//! What operations mean and do and what policies say (`barque-operations`), consensus and state, who owns which key
-//! ([`Credentials`] is asked).
+//! The semantics of operations and policies (`barque-operations`), consensus and state, and key storage
+//! (behind [`Credentials`]).
 //!
-//! # Map
-//! [`gateway`] one request; [`serve()`] the socket; [`data_channel`] terminals in containers; [`sigv4`] and [`credentials`] who asks; [`protocol`] wire formats;
-//! [`schema`] and [`validate`] what AWS accepts; [`service`] the services; [`limits`] bounds; [`error`] refusals.
+//! # Modules
+//! - [`gateway`] handles one request, and [`serve()`] runs the listener.
+//! - [`sigv4`] and [`credentials`] authenticate callers.
+//! - [`protocol`] implements the wire formats; [`schema`] and [`validate`] check inputs as AWS does.
+//! - [`service`] contains the AWS services, and [`data_channel`] the `ExecuteCommand` terminals.
+//! - [`limits`] defines resource limits, and [`error`] the errors.
 #![cfg_attr(doc, allow(rustdoc::private_intra_doc_links))]
 
 mod body;

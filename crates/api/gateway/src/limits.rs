@@ -1,35 +1,36 @@
-//! What one request, and all of them together, may take.
+//! Resource limits, per request and in total.
 
 use std::time::Duration;
 
-/// Bounds of the endpoint.
+/// The limits of the endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes of a request's body. ECS bounds a task definition to 64 KiB; nothing else comes near.
+    /// Maximum size of a request body. The largest ECS input, a task definition, is limited to 64 KiB.
     pub body_bytes_max: usize,
-    /// Time from a request's headers to its response.
+    /// Timeout from a request's headers to its response.
     pub request_timeout: Duration,
-    /// Time from a request's headers to the end of its body.
+    /// Timeout from a request's headers to the end of its body.
     pub body_timeout: Duration,
-    /// Requests at once whose headers are here and whose body is not: of one address, and of all. They do not count as worked on, so
-    /// that whoever dawdles keeps no others out. As many may open terminals whose tickets are not here.
-    pub late_bodies_max: (usize, usize),
-    /// Requests worked on at once. More are refused at once, for the caller to come back. With the bound of the body, and that of
-    /// late ones, it bounds the memory that requests take.
+    /// Maximum requests whose body is still being received, per address and in total. They are counted
+    /// separately from requests being processed, so slow clients cannot block others. The same limits apply
+    /// to terminals that have not presented a ticket.
+    pub pending_bodies_max: (usize, usize),
+    /// Maximum requests being processed. Excess requests are rejected immediately with a retryable error.
+    /// Together with the body limits, this bounds the memory used by requests.
     pub concurrent_requests_max: usize,
-    /// Terminals in containers at once: each holds buffers for as long as it is open.
+    /// Maximum concurrent terminal sessions. Each holds buffers while it is open.
     pub sessions_max: usize,
-    /// Open connections, if the limit on open files allows as many.
+    /// Maximum open connections, if the open file limit allows that many.
     pub connections_max: usize,
-    /// Open connections of one address.
+    /// Maximum open connections per address.
     pub address_connections_max: usize,
-    /// Time for a connection to say what it speaks.
-    pub greeting_timeout: Duration,
-    /// Bytes of a request's head, all headers together.
+    /// Timeout for a new connection to reveal its protocol.
+    pub handshake_timeout: Duration,
+    /// Maximum total size of a request's headers.
     pub head_bytes_max: usize,
-    /// Headers of a request.
+    /// Maximum number of headers per request.
     pub headers_max: usize,
-    /// Time for a connection to send the head of its next request.
+    /// Timeout for a connection to send the headers of its next request.
     pub head_timeout: Duration,
 }
 
@@ -39,12 +40,12 @@ impl Default for Limits {
             body_bytes_max: 1 << 20,
             request_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(20),
-            late_bodies_max: (128, 512),
+            pending_bodies_max: (128, 512),
             concurrent_requests_max: 256,
             sessions_max: 256,
             connections_max: 4096,
             address_connections_max: 1024,
-            greeting_timeout: Duration::from_secs(10),
+            handshake_timeout: Duration::from_secs(10),
             head_bytes_max: 64 << 10,
             headers_max: 100,
             head_timeout: Duration::from_secs(60),

@@ -1,7 +1,8 @@
-//! The AWS wire protocols: how an operation and its input are read from a request, and how a reply is written.
+//! The AWS wire protocols, which decode requests and encode responses.
 //!
-//! Every protocol turns a request into a [`Call`] whose input is a document (a JSON value that follows the service's
-//! schema), and a document into a reply. Services know documents only, so that a new protocol is one file here.
+//! Each protocol turns a request into a [`Call`] whose input is a document (a JSON value that follows the
+//! service's schema), and a document into a response. Services handle only documents, so adding a protocol
+//! takes one file here.
 
 mod json;
 mod query;
@@ -12,35 +13,35 @@ use serde_json::Value;
 
 use crate::error::ApiError;
 
-/// A protocol that clients speak to this endpoint.
+/// A wire protocol that this endpoint supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// awsJson1.0: `application/x-amz-json-1.0`.
     Json10,
     /// awsJson1.1: `application/x-amz-json-1.1`.
     Json11,
-    /// awsQuery: a form in, XML out.
+    /// awsQuery: form-encoded requests and XML responses.
     Query,
 }
 
-/// What a request asks for.
+/// A decoded request.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Call {
-    /// The service that the target names, in the protocols that name it.
+    /// The service prefix of `X-Amz-Target`, in the protocols that have one.
     pub(crate) target_prefix: Option<String>,
-    /// `ListTasks`.
+    /// The operation name, such as `ListTasks`.
     pub(crate) operation: String,
-    /// The input.
+    /// The input document.
     pub(crate) input: Value,
 }
 
-/// What the query protocol says of a service in its XML.
+/// A service's XML namespace in the query protocol.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct XmlNamespace(pub(crate) &'static str);
 
 impl Protocol {
-    /// The protocol of a request by its content type. `None` for what is no AWS call.
-    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+    /// Detects the protocol from the content type. Returns `None` if it is not an AWS protocol.
+    pub(crate) fn detect(headers: &HeaderMap) -> Option<Self> {
         let content_type = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
         let essence = content_type.split(';').next().unwrap_or_default().trim();
         let known = [
@@ -51,7 +52,7 @@ impl Protocol {
         known.iter().find(|(name, _)| essence.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol)
     }
 
-    /// Reads the operation and its input.
+    /// Decodes the operation and its input.
     pub(crate) fn decode(self, headers: &HeaderMap, body: &[u8]) -> Result<Call, ApiError> {
         match self {
             Self::Json10 | Self::Json11 => json::decode(headers, body),
@@ -59,7 +60,7 @@ impl Protocol {
         }
     }
 
-    /// Writes the output of an operation that succeeded.
+    /// Encodes the output of a successful operation.
     pub(crate) fn success(
         self,
         operation: &str,
@@ -73,7 +74,7 @@ impl Protocol {
         }
     }
 
-    /// Writes a refusal.
+    /// Encodes an error.
     pub(crate) fn failure(self, error: &ApiError, id: &str) -> Response<Bytes> {
         match self {
             Self::Json10 | Self::Json11 => json::failure(self.content_type(), error),

@@ -1,17 +1,17 @@
-//! The id that every response carries, for finding it in the logs.
+//! Request IDs, which every response carries for correlation with the logs.
 
-/// A random UUID (version 4) as text.
+/// Generates a random version 4 UUID as a string.
 pub(crate) fn new() -> String {
     uuid(random())
 }
 
-/// The number of a random UUID (version 4).
+/// Generates a random version 4 UUID as an integer.
 pub(crate) fn random() -> u128 {
     let number: u128 = rand::random();
     number & !(0xf << 76) & !(3 << 62) | 4 << 76 | 2 << 62
 }
 
-/// A number as a UUID.
+/// Formats an integer as a UUID.
 pub(crate) fn uuid(number: u128) -> String {
     let hex = format!("{number:032x}");
     let (a, b, c, d, e) = (&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]);

@@ -1,9 +1,10 @@
-//! The endpoint on a socket: connections bounded in number, heads bounded in size and time, every task supervised.
+//! Serves the endpoint on a socket, limiting connections and the size and time of request headers. All
+//! connection tasks are supervised.
 
 use std::sync::Arc;
 
 use axum::{Extension, Router};
-use barque_identity::{Acceptor, Connection, Places};
+use barque_identity::{Acceptor, CallerLimiter, Connection};
 use http::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -18,26 +19,28 @@ use crate::connection::OverTls;
 use crate::gateway::Gateway;
 use crate::limits::Limits;
 
-/// After a failed `accept` (out of descriptors) the loop waits this long instead of spinning.
-const ACCEPT_RETRY: std::time::Duration = std::time::Duration::from_millis(100);
+/// Retry backoff after a failed `accept`, typically caused by running out of file descriptors.
+const ACCEPT_BACKOFF: std::time::Duration = std::time::Duration::from_millis(100);
 
-/// Serves `gateway` on `listener`, through the handshakes of `acceptor`, until `shutdown`; then requests under way are finished, for as long as one request may
-/// take, and the rest is dropped.
+/// Serves `gateway` on `listener`, using `acceptor` for handshakes, until `shutdown` is cancelled. Requests
+/// in flight then get one request timeout to finish before they are dropped.
 pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, shutdown: CancellationToken) {
     let limits = gateway.limits();
     let router = gateway.router();
     let router = if acceptor.is_tls() { router.layer(Extension(OverTls)) } else { router };
     let builder = Arc::new(builder(limits));
-    let acceptor = acceptor.greeted_within(limits.greeting_timeout).limited_to(limits.connections_max);
-    let places = Places::new(limits.address_connections_max, usize::MAX);
+    let acceptor = acceptor
+        .with_preamble_timeout(limits.handshake_timeout)
+        .with_connection_limit(limits.connections_max);
+    let address_limits = CallerLimiter::new(limits.address_connections_max, usize::MAX);
     let mut connections = JoinSet::new();
     loop {
         let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await else { break };
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, from)) => {
-                let Some(place) = places.take(Some(from.ip())) else {
-                    tracing::debug!(%from, "closed a connection: its address has too many");
+                let Some(permit) = address_limits.try_acquire(Some(from.ip())) else {
+                    tracing::debug!(%from, "closed a connection: its address has reached the connection limit");
                     continue;
                 };
                 let Some(Ok(stream)) = shutdown.run_until_cancelled(acceptor.admit(stream)).await else {
@@ -49,14 +52,14 @@ pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, 
                 connections.spawn(async move {
                     match acceptor.handshake(stream).await {
                         Ok(stream) => connection(&builder, stream, router, shutdown).await,
-                        Err(error) => tracing::debug!(%error, "no connection came of a handshake"),
+                        Err(error) => tracing::debug!(%error, "connection handshake failed"),
                     }
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY).await;
+                tracing::warn!(%error, "failed to accept a connection");
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -65,7 +68,7 @@ pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, 
         gateway.shutdown().await;
     };
     if tokio::time::timeout(limits.request_timeout, finished).await.is_err() {
-        tracing::warn!("dropped requests that did not end in time");
+        tracing::warn!("dropped requests that did not finish before shutdown");
     }
 }
 
@@ -90,7 +93,7 @@ async fn connection(
         tokio::select! {
             result = connection.as_mut() => {
                 if let Err(error) = result {
-                    tracing::debug!(error, "a connection ended badly");
+                    tracing::debug!(error, "connection closed with an error");
                 }
                 return;
             }
@@ -103,7 +106,7 @@ async fn connection(
 }
 
 fn builder(limits: Limits) -> auto::Builder<TokioExecutor> {
-    // hyper takes no less than 8 KiB.
+    // hyper requires at least 8 KiB.
     let head_bytes_max = limits.head_bytes_max.max(8 << 10);
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder

@@ -1,4 +1,4 @@
-//! The AWS services behind the endpoint, told apart by the service name in the signature's scope.
+//! The AWS services behind the endpoint, selected by the service name in the signature's credential scope.
 
 pub(crate) mod ecs;
 pub(crate) mod ssm;
@@ -15,28 +15,28 @@ use crate::credentials::Signer;
 use crate::error::ApiError;
 use crate::protocol::{Call, Protocol, XmlNamespace};
 
-/// One AWS service: documents in, documents out.
+/// An AWS service, which maps input documents to output documents.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
-    /// The name it is signed for: `ecs`.
+    /// Returns the SigV4 signing name, such as `ecs`.
     fn signing_name(&self) -> &'static str;
 
-    /// The prefix of its targets, if it speaks JSON.
+    /// Returns the `X-Amz-Target` prefix, if the service uses a JSON protocol.
     fn target_prefix(&self) -> Option<&str>;
 
-    /// Whether its clients speak this protocol.
-    fn speaks(&self, protocol: Protocol) -> bool;
+    /// Returns whether the service supports this protocol.
+    fn supports(&self, protocol: Protocol) -> bool;
 
-    /// The namespace of its XML, if it has one.
+    /// Returns the service's XML namespace, if it has one.
     fn namespace(&self) -> XmlNamespace {
         XmlNamespace("")
     }
 
-    /// Does what the call asks for.
+    /// Executes a call.
     async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError>;
 
-    /// Hears of a call with this target whose author did not prove who he is.
-    fn refused(&self, _target: &str, _source: Option<IpAddr>, _error: &ApiError) {}
+    /// Called when a request for `target` fails authentication.
+    fn on_rejected(&self, _target: &str, _source: Option<IpAddr>, _error: &ApiError) {}
 }
 
 /// The services of an endpoint.
@@ -47,20 +47,20 @@ impl Services {
         Self(services)
     }
 
-    /// The service that is signed for by this name.
+    /// Looks up a service by signing name.
     pub(crate) fn find(&self, signing_name: &str) -> Option<&dyn Service> {
         self.0.iter().find(|service| service.signing_name() == signing_name).map(AsRef::as_ref)
     }
 
-    /// Tells of a call that was refused, if nobody knows whose it was.
-    pub(crate) fn refused(&self, parts: &Parts, error: &ApiError) {
+    /// Notifies the services of a rejected request if it failed authentication.
+    pub(crate) fn on_rejected(&self, parts: &Parts, error: &ApiError) {
         let target = parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok());
-        let Some(target) = target.filter(|_| error.code.is_of_stranger()) else { return };
+        let Some(target) = target.filter(|_| error.code.is_authentication_failure()) else { return };
         let source = parts.extensions.get::<Peer>().and_then(|peer| peer.address).map(|address| address.ip());
-        self.0.iter().for_each(|service| service.refused(target, source, error));
+        self.0.iter().for_each(|service| service.on_rejected(target, source, error));
     }
 
-    /// The names that can be signed for.
+    /// Returns the signing names, separated by commas.
     pub(crate) fn names(&self) -> String {
         self.0.iter().map(|service| service.signing_name()).collect::<Vec<_>>().join(", ")
     }

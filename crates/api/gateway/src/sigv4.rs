@@ -1,11 +1,13 @@
-//! Signature Version 4: is the request what the holder of a key has signed, and just now?
+//! Verifies AWS Signature Version 4.
 //!
-//! The canonical form and the comparison are `scratchstack-aws-signature`'s. Here: the scope is read first, because it
-//! says which service the request is for; the key is looked up; failures get the names and texts that AWS uses.
+//! `scratchstack-aws-signature` builds the canonical request and compares signatures. This module reads the
+//! credential scope to select the service, looks up the key, and maps failures to AWS's error names and
+//! messages.
 //!
-//! **Invariants:** only the `Authorization` header counts, a signature in the query string is not accepted. `host` and
-//! every `x-amz-*` header must be signed, so that the operation cannot be exchanged. The body's hash is taken of the
-//! body that arrived, never from a header: an unsigned payload does not verify.
+//! **Invariants:** Only the `Authorization` header is used; a signature in the query string is not accepted.
+//! `host` and every `x-amz-*` header must be signed, so that the operation cannot be swapped. The payload
+//! hash is computed from the received body and never read from a header, so an unsigned payload fails
+//! verification.
 
 use std::borrow::Cow;
 use std::future::ready;
@@ -27,7 +29,7 @@ use crate::connection::OverTls;
 use crate::credentials::{Credentials, SECRET_ACCESS_KEY_LENGTH, Signer};
 use crate::error::{ApiError, Code};
 
-/// What the credential of a request is scoped to: `AKID/20261123/us-east-1/ecs/aws4_request`.
+/// A request's credential scope, such as `AKID/20261123/us-east-1/ecs/aws4_request`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Scope<'a> {
     pub(crate) access_key_id: &'a str,
@@ -35,7 +37,7 @@ pub(crate) struct Scope<'a> {
     pub(crate) service: &'a str,
 }
 
-/// Reads the scope without believing it.
+/// Parses the credential scope without verifying it.
 pub(crate) fn scope(headers: &HeaderMap) -> Result<Scope<'_>, ApiError> {
     let Some(authorization) = headers.get(header::AUTHORIZATION) else {
         return Err(ApiError::new(Code::MissingAuthenticationToken, "Missing Authentication Token"));
@@ -56,7 +58,7 @@ pub(crate) fn scope(headers: &HeaderMap) -> Result<Scope<'_>, ApiError> {
     Ok(Scope { access_key_id, region, service })
 }
 
-/// Verifies the signature of a request for `service` in `region` at the time `now`. Returns who signed it, and how.
+/// Verifies a request's signature for `service` in `region` at time `now`, and returns the signer.
 pub(crate) async fn verify(
     parts: &request::Parts,
     body: &Bytes,
@@ -70,7 +72,7 @@ pub(crate) async fn verify(
     let key = match &token {
         Some(token) => credentials.find_session(id, token),
         None => credentials.find(id).await.map_err(|error| {
-            tracing::warn!(%error, "the key of a request could not be looked up");
+            tracing::warn!(%error, "failed to look up the access key of a request");
             ApiError::new(Code::Internal, error.to_string())
         })?,
     };
@@ -78,26 +80,26 @@ pub(crate) async fn verify(
     let session_token = token.clone();
     let key = key.map(|key| Key { id: id.to_owned(), secret: key.secret, token });
     let mut signing_key = tower::service_fn(move |request| ready(signing_key(&request, key.as_ref())));
-    let (signed, now) = (signed_request(parts, body.clone()), moment(now));
+    let (signed, now) = (signed_request(parts, body.clone()), to_datetime(now));
     let header = |name| signed.headers().get(name).and_then(|value| value.to_str().ok());
     let host = header(header::HOST.as_str()).unwrap_or_default().to_owned();
     let peer = parts.extensions.get::<Peer>();
-    // Agents pass on what their containers say, over connections of their own.
-    let is_from_agent = peer.is_some_and(|peer| matches!(peer.caller, Shown::Known(_)));
+    // Agents proxy their containers' requests over their own authenticated TLS connections.
+    let is_from_agent = peer.is_some_and(|peer| matches!(peer.caller, Shown::Authenticated(_)));
     let is_encrypted = is_from_agent || parts.extensions.get::<OverTls>().is_some();
     let is_tls = is_encrypted || header("x-forwarded-proto") == Some("https");
     let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
     let options = SignatureOptions::default();
-    // The library waits for nothing but the key, which is here already: its future is done at its first poll.
+    // The library awaits only the key, which is already available, so its future completes on the first poll.
     sigv4_validate_request(signed, region, service, &mut signing_key, now, &SIGNED_HEADERS, options)
         .now_or_never()
         .ok_or_else(|| ApiError::new(Code::Internal, "The signature could not be verified."))?
-        .map_err(refusal)?;
+        .map_err(to_api_error)?;
     let caller = caller.ok_or_else(unknown_key)?;
     Ok(Signer { caller, access_key_id: id.to_owned(), session_token, host, is_tls, source, is_encrypted })
 }
 
-/// The headers that must be signed: the host (which the library demands itself) and everything of AWS.
+/// Requires all `x-amz-*` headers to be signed. The library itself requires `host`.
 static SIGNED_HEADERS: AwsHeaders = AwsHeaders;
 
 struct AwsHeaders;
@@ -117,7 +119,7 @@ impl SignedHeaderRequirements for AwsHeaders {
     }
 }
 
-/// The request as the library wants it. HTTP/2 has the host in the URI only.
+/// Builds the request to verify. HTTP/2 carries the host only in the URI, so it is copied to a header.
 fn signed_request(parts: &request::Parts, body: Bytes) -> Request<Bytes> {
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
@@ -136,15 +138,15 @@ fn unknown_key() -> ApiError {
     ApiError::new(Code::UnrecognizedClient, UNKNOWN_KEY)
 }
 
-/// With what a request was signed, as far as it is known here.
+/// The credentials that were looked up for a request.
 struct Key {
     id: String,
     secret: String,
-    /// Without it, the key of a session is none.
+    /// The session token, without which temporary credentials are invalid.
     token: Option<String>,
 }
 
-/// The signing key for `request`, if `key` is the key that it names.
+/// Derives the signing key for `request` if `key` matches its access key ID and session token.
 fn signing_key(request: &GetSigningKeyRequest, key: Option<&Key>) -> Result<GetSigningKeyResponse, BoxError> {
     let secret = key
         .filter(|key| key.id == request.access_key() && key.token.as_deref() == request.session_token())
@@ -158,8 +160,8 @@ fn signing_key(request: &GetSigningKeyRequest, key: Option<&Key>) -> Result<GetS
 const SESSION_TOKEN: &str = "x-amz-security-token";
 const UNKNOWN_KEY: &str = "The security token included in the request is invalid.";
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enumeration is non-exhaustive")]
-fn refusal(error: BoxError) -> ApiError {
+#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enum is non-exhaustive")]
+fn to_api_error(error: BoxError) -> ApiError {
     let message = match error.to_string() {
         message if message.is_empty() => "The request carries more than one signature.".to_owned(),
         message => message,
@@ -177,13 +179,13 @@ fn refusal(error: BoxError) -> ApiError {
         | SignatureError::InvalidBodyEncoding(_)
         | SignatureError::InvalidContentType(_)
         | SignatureError::InvalidRequestMethod(_) => Code::InvalidSignature,
-        // The enumeration is open: what it may hold one day is no fault of the caller's either.
+        // Treat any other variant, including future ones, as a server fault.
         _ => return ApiError::new(Code::Internal, "The signature could not be verified."),
     };
     ApiError::new(code, message)
 }
 
-fn moment(now: SystemTime) -> DateTime<Utc> {
+fn to_datetime(now: SystemTime) -> DateTime<Utc> {
     let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs())
         .ok()

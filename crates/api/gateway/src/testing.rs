@@ -1,4 +1,4 @@
-//! What the tests of this crate share: a service that repeats what it hears, signing, and the recorded requests.
+//! Shared test helpers: an echo service, request signing, and recorded requests.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,7 +20,7 @@ use crate::protocol::{Call, Protocol};
 use crate::service::Service;
 use crate::service::sts::Sts;
 
-/// The example key of AWS's own documents.
+/// The example key from AWS's documentation.
 pub(crate) const KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 pub(crate) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
 pub(crate) const ACCOUNT: &str = "123456789012";
@@ -31,7 +31,7 @@ pub(crate) fn recorded_at() -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(1_795_435_200)
 }
 
-/// Answers every ECS operation with what it understood.
+/// A fake ECS service that echoes the operation, input and caller.
 pub(crate) struct Echo;
 
 #[async_trait]
@@ -44,7 +44,7 @@ impl Service for Echo {
         Some(ECS_TARGET)
     }
 
-    fn speaks(&self, protocol: Protocol) -> bool {
+    fn supports(&self, protocol: Protocol) -> bool {
         protocol != Protocol::Query
     }
 
@@ -56,7 +56,7 @@ impl Service for Echo {
     }
 }
 
-/// An endpoint with [`Echo`] and STS whose clock shows `now`.
+/// Creates a gateway with [`Echo`] and STS, whose clock is fixed at `now`.
 pub(crate) fn gateway(now: SystemTime, limits: Limits) -> Gateway {
     let credentials = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
     let services: Vec<Box<dyn Service>> = vec![Box::new(Echo), Box::new(Sts)];
@@ -64,7 +64,7 @@ pub(crate) fn gateway(now: SystemTime, limits: Limits) -> Gateway {
     Gateway::with_services(services, None, Arc::new(credentials), "us-east-1".to_owned(), limits, clock)
 }
 
-/// A request as botocore signed it.
+/// A request recorded from botocore.
 #[derive(Clone, Deserialize)]
 pub(crate) struct Recorded {
     pub(crate) name: String,
@@ -74,7 +74,7 @@ pub(crate) struct Recorded {
     pub(crate) body: String,
 }
 
-/// The recorded request of this name.
+/// Returns the recorded request with this name.
 pub(crate) fn recorded(name: &str) -> Recorded {
     let all: Vec<Recorded> = serde_json::from_str(include_str!("../tests/fixtures/botocore-requests.json"))
         .expect("the fixture is a list of requests");
@@ -87,21 +87,21 @@ impl Recorded {
         for (name, value) in &self.headers {
             request = request.header(name, value);
         }
-        request.body(Body::from(self.body.clone())).expect("the recorded request is a request")
+        request.body(Body::from(self.body.clone())).expect("the recorded request is valid")
     }
 }
 
-/// A call of `operation` signed with the example key at [`recorded_at`].
+/// Builds a call of `operation`, signed with the example key at [`recorded_at`].
 pub(crate) fn signed(operation: &str, body: impl Into<Vec<u8>>) -> Request<Body> {
     signed_as("application/x-amz-json-1.1", &format!("{ECS_TARGET}.{operation}"), body.into())
 }
 
-/// The same with any content type and target.
+/// Builds a signed request with any content type and target.
 pub(crate) fn signed_as(content_type: &str, target: &str, body: Vec<u8>) -> Request<Body> {
     signed_with((KEY, SECRET), content_type, target, body)
 }
 
-/// The same with any key: its id and secret.
+/// Builds a request signed with any key, given as ID and secret.
 pub(crate) fn signed_with(
     key: (&str, &str),
     content_type: &str,
@@ -111,7 +111,7 @@ pub(crate) fn signed_with(
     signed_in_session(key, None, (content_type, target), body)
 }
 
-/// The same with the key of a session, and its token.
+/// Builds a signed request with an optional session token.
 pub(crate) fn signed_in_session(
     (id, secret): (&str, &str),
     token: Option<&str>,
@@ -151,7 +151,7 @@ pub(crate) fn signed_in_session(
         .expect("the parts are well formed")
 }
 
-/// HMAC-SHA256 (RFC 2104) for keys of at most one block, which signing keys are.
+/// Computes HMAC-SHA256 (RFC 2104) for keys of at most one block, which covers signing keys.
 fn hmac(key: &[u8], message: &[u8]) -> Vec<u8> {
     let pad =
         |byte: u8| -> Vec<u8> { (0..64).map(|at| key.get(at).copied().unwrap_or_default() ^ byte).collect() };
@@ -159,7 +159,8 @@ fn hmac(key: &[u8], message: &[u8]) -> Vec<u8> {
     Sha256::digest([pad(0x5c).as_slice(), inner.as_slice()].concat()).to_vec()
 }
 
-/// Sends `request` and returns the status, whether there was a request id, and the body without it.
+/// Sends `request` and returns the status, whether the response had a request ID, and the body with that ID
+/// masked.
 pub(crate) async fn send(gateway: &Gateway, request: Request<Body>) -> (u16, bool, String) {
     let response = gateway.router().oneshot(request).await.expect("the router cannot fail");
     let (parts, body) = response.into_parts();
@@ -169,14 +170,14 @@ pub(crate) async fn send(gateway: &Gateway, request: Request<Body>) -> (u16, boo
     (parts.status.as_u16(), id.len() == 36, body)
 }
 
-/// The same as one line, for expectations.
-pub(crate) async fn shown(gateway: &Gateway, request: Request<Body>) -> String {
+/// Sends `request` and formats the status and body as one line, for snapshots.
+pub(crate) async fn send_formatted(gateway: &Gateway, request: Request<Body>) -> String {
     let (status, id, body) = send(gateway, request).await;
-    assert!(id, "a response without a request id: {body}");
+    assert!(id, "response has no request ID: {body}");
     format!("{status} {body}")
 }
 
-/// A document with one member a line, for expectations.
+/// Formats a document with one member per line, for snapshots.
 pub(crate) fn lines(document: &Value) -> String {
     let members = document.as_object().expect("the document is an object").iter();
     members.map(|(name, value)| format!("{name}: {value}\n")).collect()

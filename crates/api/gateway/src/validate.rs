@@ -1,13 +1,15 @@
-//! Checks of a request's document against its service's schema, before anything typed is made of it.
+//! Validates a request document against its service's schema before it is deserialized.
 //!
-//! Three passes, in the order in which AWS reports: [`types`] (is it the right JSON at all: `SerializationException`),
-//! [`constraints`] (required, lengths, ranges, patterns, enumerations: all violations in one message), and
-//! [`supported`] (does this server know what to do with the field: never dropped in silence).
+//! There are three passes, in the order in which AWS reports errors:
+//! 1. [`types`] checks the JSON types (`SerializationException`).
+//! 2. [`constraints`] checks required members, lengths, ranges, patterns and enums, and reports all
+//!    violations in one message.
+//! 3. [`supported`] rejects fields that this server does not support.
 //!
-//! [`response`] checks what goes out: clients of typed languages refuse a document that does not fit.
+//! [`response`] checks outgoing documents, because typed clients reject one that does not match the model.
 //!
-//! **Invariants:** `null` means absent everywhere, as on AWS. Members that the schema does not know are ignored, as on
-//! AWS. A sensitive value never appears in a message. A message is bounded whatever the request holds.
+//! **Invariants:** As on AWS, `null` always means absent, and members that are not in the schema are ignored.
+//! Sensitive values never appear in error messages. Error messages are bounded in size for any request.
 
 pub(crate) mod constraints;
 pub(crate) mod path;

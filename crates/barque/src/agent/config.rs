@@ -1,4 +1,4 @@
-//! What an agent is told.
+//! The agent configuration file.
 
 use super::cleanup::CleanupTable;
 use super::error::ConfigError;
@@ -20,191 +20,197 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
-/// Where agents have the networks and the mounts of tasks while the machine runs. Who changed anything there would lead others elsewhere.
+/// Runtime directory for task networks and mounts. Tasks must not mount it, because changing its contents
+/// would redirect those of other tasks.
 const RUN_DIR: &str = "/run/barque";
 
-/// Where an agent keeps what it has if nobody says anything.
+/// Default data directory.
 const DATA_DIR: &str = "/var/lib/barque/agent";
 
-/// The file of an agent (`deploy/agent.toml`). What may be said elsewhere, too, may be missing in it: see `settings`.
+/// The agent configuration file (see `deploy/agent.toml`). Settings that other sources can supply are
+/// optional here; see `settings`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AgentFile {
-    /// The cluster it joins.
+    /// Cluster that the agent joins.
     #[serde(default = "default_cluster")]
     pub(crate) cluster: String,
-    /// Name of the machine; its host name if unset.
+    /// Instance name. Defaults to the host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
-    /// Its availability zone.
+    /// Availability zone of the instance.
     #[serde(default)]
     pub(crate) zone: String,
-    /// gRPC addresses of masters to begin with.
+    /// gRPC addresses of the seed masters.
     #[serde(default)]
     pub(crate) masters: Vec<String>,
-    /// With which it gets its certificate at its first start, from masters with TLS (`barque authority token`).
+    /// Token from `barque authority token`, exchanged for a certificate on first start if the masters use
+    /// TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) join_token: Option<String>,
-    /// Where it keeps containers and the checkpoint of its tasks.
+    /// Directory for containers and the task checkpoint.
     #[serde(default = "default_data_dir")]
     pub(crate) data_dir: PathBuf,
-    /// Where it keeps images; agents of one machine may share it. In `data_dir` if unset.
+    /// Image directory, which agents on the same host can share. Defaults to a directory in `data_dir`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) images_dir: Option<PathBuf>,
-    /// What runs containers.
+    /// Container runtime.
     #[serde(default)]
     pub(crate) runtime: RuntimeChoice,
     /// Socket of the Docker Engine, as `unix:///...`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) docker_host: Option<String>,
-    /// What it logs.
+    /// Log level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log_level: Option<Level>,
-    /// Containers get a file in which they read about themselves.
+    /// Whether each container gets a container metadata file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) metadata_files: bool,
-    /// How often a container may ask its agent: times a second in the long run, and at once.
+    /// Rate limit for a container's metadata requests: steady rate per second, then burst size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) metadata_rate: Option<[u32; 2]>,
-    /// Where introspection is served; empty for nowhere.
+    /// Listen address of the introspection API. Empty disables it.
     #[serde(default = "default_introspection_addr")]
     pub(crate) introspection_addr: String,
-    /// IPv4 address at which other machines reach this one; that on the way to the masters if unset. Tasks with an interface of
-    /// their own talk through UDP port 4789 of it.
+    /// IPv4 address at which other hosts reach this one. Defaults to the source address of the route to the
+    /// masters. `awsvpc` tasks communicate through UDP port 4789 of this address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Ipv4Addr>,
-    /// Tasks with an interface of their own cannot reach the metadata of the machine, where it is one of a cloud.
+    /// Whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) block_instance_metadata: bool,
-    /// CPU units for tasks; those of the machine if unset.
+    /// CPU units available to tasks. Defaults to all of the host's CPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cpu_units: Option<u32>,
-    /// Memory for tasks; that of the machine if unset.
+    /// Memory available to tasks. Defaults to all of the host's memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) memory_mib: Option<u32>,
-    /// Memory of the machine that tasks do not get.
+    /// Host memory withheld from tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reserved_memory_mib: Option<u32>,
-    /// Most processes and threads of a task; 0 sets none.
+    /// Maximum number of processes and threads per task. 0 means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) task_pids_max: Option<u32>,
-    /// Tasks may have the GPUs that are found here.
+    /// Whether GPUs detected on the host are offered to tasks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) gpu_support: bool,
-    /// TCP ports that tasks may not take; ECS's defaults if unset.
+    /// TCP ports that tasks cannot bind. Defaults to the ports that ECS reserves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reserved_ports: Option<Vec<u16>>,
-    /// UDP ports that tasks may not take.
+    /// UDP ports that tasks cannot bind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) reserved_ports_udp: Vec<u16>,
-    /// Ports that containers get who ask for any, as `FIRST-LAST`.
+    /// Range for dynamic host ports, as `FIRST-LAST`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) dynamic_ports: Option<String>,
-    /// Masters are told what containers use.
+    /// Whether container resource usage is reported to the masters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) metrics: Option<bool>,
-    /// When a registry is asked for an image.
+    /// Image pull policy.
     #[serde(default)]
     pub(crate) pull_behavior: PullChoice,
-    /// How many images are pulled at a time.
+    /// Maximum number of concurrent image pulls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pulls_max: Option<usize>,
-    /// How many containers are created or started at a time.
+    /// Maximum number of containers created or started concurrently.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) starts_max: Option<usize>,
-    /// How many finished tasks are kept at most.
+    /// Maximum number of stopped tasks retained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stopped_tasks_max: Option<usize>,
-    /// Form of `engine_auth_data`: `docker` or `dockercfg`.
+    /// Format of `engine_auth_data`: `docker` or `dockercfg`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) engine_auth_type: Option<String>,
-    /// Users of registries as Docker writes them.
+    /// Registry credentials in Docker's format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) engine_auth_data: Option<String>,
-    /// The way to registries, as `host:port`.
+    /// Proxy for registry requests, as `host:port`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) http_proxy: Option<String>,
-    /// The way to registries with TLS, if it is another one.
+    /// Proxy for TLS registry requests, if it differs from `http_proxy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) https_proxy: Option<String>,
-    /// What is reached directly.
+    /// Destinations that bypass the proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) no_proxy: Option<String>,
-    /// Stop the containers when the agent is told to stop. Otherwise they run on, and the next start finds them again.
+    /// Whether containers are stopped when the agent shuts down. Otherwise they keep running and the agent
+    /// adopts them on its next start.
     #[serde(default)]
     pub(crate) stop_tasks_on_exit: bool,
-    /// The instance group that the machine belongs to: what AWS calls an Auto Scaling group. A capacity provider names it.
+    /// Instance group of the host, the equivalent of an Auto Scaling group. Capacity providers refer to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) group: Option<String>,
-    /// With the runtime `sim`: so many instances in this one process, for load and faults without machines.
+    /// Number of simulated instances to run in this process, for load and fault testing. Requires the `sim`
+    /// runtime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) instances: Option<u32>,
-    /// GPUs that tasks may have, by their ids, with their device files: for those that are not found.
+    /// Device files of the GPUs offered to tasks, by GPU ID. Use this for GPUs that are not detected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) gpus: BTreeMap<String, PathBuf>,
-    /// Attributes of the instance beside the built-in ones. Custom ones count when it registers first; afterwards they are
-    /// changed with `barque instance attributes`.
+    /// Instance attributes in addition to the built-in ones. Custom attributes apply only at first
+    /// registration; change them later with `barque instance attributes`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) attributes: BTreeMap<String, String>,
-    /// Tags that the instance gets when it has none.
+    /// Tags applied to the instance if it has none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) instance_tags: BTreeMap<String, String>,
-    /// How long things may take.
+    /// Timeouts of container and image operations.
     #[serde(default)]
     pub(crate) timeouts: TimeoutTable,
-    /// What the agent clears away: what tasks left, images, and what to do about a full disk.
+    /// Task cleanup, image garbage collection and the low disk space threshold.
     #[serde(default)]
     pub(crate) cleanup: CleanupTable,
-    /// What tasks may ask of this machine: paths, rights, namespaces.
+    /// Host paths, privileges and namespaces that tasks may request.
     #[serde(default)]
     pub(crate) tasks: TaskPolicy,
-    /// What operators may do on this machine: commands, updates of the agent.
+    /// Operations that operators may perform on this host: commands and agent updates.
     #[serde(default)]
     pub(crate) operators: OperatorPolicy,
-    /// Secrets and files of environment that task definitions name.
+    /// Secrets and environment files that task definitions refer to.
     #[serde(default)]
     pub(crate) secrets: Secrets,
-    /// Registries of images that are unlike others, by `host[:port]`; those with a user also by a part of one, `host[:port]/path`.
+    /// Per-registry settings, keyed by `host[:port]`. Credentials can also be scoped to a path with
+    /// `host[:port]/path`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) registries: BTreeMap<String, RegistryTable>,
-    /// What tasks of a role sign with, by the role's ARN; `"*"` stands for every other role.
+    /// Task role credentials, keyed by role ARN. `"*"` matches all other roles.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
-    /// How CloudWatch Logs is called, for containers with the log driver `awslogs`.
+    /// CloudWatch Logs client settings for the `awslogs` log driver.
     #[serde(default)]
     pub(crate) awslogs: AwsLogs,
-    /// With the runtime `sim`: how the machines behave.
+    /// Behaviour of the simulated hosts. Requires the `sim` runtime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) simulation: Option<Simulation>,
 }
 
-/// What runs containers.
+/// Container runtime selection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RuntimeChoice {
-    /// `oci` where it works, else `docker`.
+    /// `oci` if the host supports it, otherwise `docker`.
     #[default]
     Auto,
-    /// Barque's own.
+    /// Barque's built-in runtime.
     Oci,
-    /// A Docker Engine.
+    /// Docker Engine.
     Docker,
-    /// Simulated.
+    /// The simulated runtime.
     Sim,
 }
 
-/// When a registry is asked for an image, in ECS's words.
+/// Image pull policy, with the values of `ECS_IMAGE_PULL_BEHAVIOR`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum PullChoice {
-    /// Always; without an answer the image that is here will do.
+    /// Always pulls, and falls back to the cached image if the pull fails.
     #[default]
     Default,
-    /// Always.
+    /// Always pulls.
     Always,
-    /// Once for each name.
+    /// Pulls each image reference once.
     Once,
-    /// Only for what is not here.
+    /// Pulls only images that are not cached.
     PreferCached,
 }
 
@@ -220,36 +226,39 @@ impl From<PullChoice> for PullBehavior {
 }
 
 impl AgentFile {
-    /// Looks at everything that is said.
+    /// Validates all settings.
     ///
     /// # Errors
-    /// A sentence that says which value cannot be.
+    ///
+    /// Returns a message that names the invalid value.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
-        self.agent()?;
-        self.pulls()?;
-        self.engine().map(drop)
+        self.agent_config()?;
+        self.pull_options()?;
+        self.docker_config().map(drop)
     }
 
-    /// How the `oci` runtime asks registries.
+    /// Returns the image pull options for the `oci` runtime.
     ///
     /// # Errors
-    /// As of [`Self::check`].
-    pub(super) fn pulls(&self) -> Result<PullOptions, ConfigError> {
+    ///
+    /// See [`Self::check`].
+    pub(super) fn pull_options(&self) -> Result<PullOptions, ConfigError> {
         let mut options = PullOptions::default();
-        self.timeouts.of_pulls(&mut options)?;
-        options.registries.special = registries::settings(&self.registries)?;
+        self.timeouts.apply_to_pulls(&mut options)?;
+        options.registries.overrides = registries::settings(&self.registries)?;
         options.registries.proxies = Proxies {
             http: self.http_proxy.clone(),
             https: self.https_proxy.clone(),
-            none_for: self.no_proxy.clone().unwrap_or_default(),
+            no_proxy: self.no_proxy.clone().unwrap_or_default(),
         };
         Ok(options)
     }
 
-    /// Ports for containers that ask for any; `None` for those of the kernel.
+    /// Returns the dynamic host port range, or `None` to use the kernel's ephemeral range.
     ///
     /// # Errors
-    /// As of [`Self::check`].
+    ///
+    /// See [`Self::check`].
     pub(super) fn dynamic_ports(&self) -> Result<Option<(u16, u16)>, ConfigError> {
         let Some(text) = &self.dynamic_ports else { return Ok(None) };
         let range = PortRange::parse(text).map(|range| (range.first, range.last));
@@ -260,18 +269,19 @@ impl AgentFile {
         })
     }
 
-    /// Whether tasks in network mode `awsvpc` are kept from the cloud's instance metadata service.
+    /// Returns whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
     pub(super) fn blocks_instance_metadata(&self) -> bool {
         self.block_instance_metadata || self.tasks.untrusted
     }
 
-    /// How a Docker Engine is used.
+    /// Returns the configuration of the Docker runtime.
     ///
     /// # Errors
-    /// As of [`Self::check`].
-    pub(crate) fn engine(&self) -> Result<DockerConfig, ConfigError> {
+    ///
+    /// See [`Self::check`].
+    pub(crate) fn docker_config(&self) -> Result<DockerConfig, ConfigError> {
         let mut config = DockerConfig {
-            // Agents that share an Engine must not take each other's containers for their own.
+            // Agents that share a Docker daemon must not adopt each other's containers.
             owner: self.data_dir.display().to_string(),
             log_dir: self.data_dir.join("docker-logs"),
             image_dir: self.data_dir.join("docker-images"),
@@ -279,7 +289,7 @@ impl AgentFile {
         };
         config.dynamic_ports = self.dynamic_ports()?;
         config.bridge.blocks_instance_metadata = self.blocks_instance_metadata();
-        self.timeouts.of_engine(&mut config.deadlines)?;
+        self.timeouts.apply_to_docker(&mut config.timeouts)?;
         if let Some(host) = &self.docker_host {
             let socket = host.strip_prefix("unix://").filter(|path| path.starts_with('/'));
             config.socket = socket
@@ -293,11 +303,12 @@ impl AgentFile {
         Ok(config)
     }
 
-    /// What the agent itself wants to know.
+    /// Returns the configuration of the agent itself.
     ///
     /// # Errors
-    /// A sentence that says which value cannot be.
-    pub(crate) fn agent(&self) -> Result<AgentConfig, ConfigError> {
+    ///
+    /// Returns a message that names the invalid value.
+    pub(crate) fn agent_config(&self) -> Result<AgentConfig, ConfigError> {
         if self.runtime != RuntimeChoice::Sim && (self.instances.is_some() || self.simulation.is_some()) {
             return Err(ConfigError::RequiresSimulation);
         }
@@ -312,15 +323,16 @@ impl AgentFile {
         config.tasks.clone_from(&self.tasks);
         config.operators.clone_from(&self.operators);
         config.cleanup = self.cleanup.settings()?;
-        self.timeouts.of_agent(&mut config)?;
-        self.bounds(&mut config);
+        self.timeouts.apply_to_agent(&mut config)?;
+        self.apply_limits(&mut config);
         config.secrets.clone_from(&self.secrets);
-        config.registry_users = registries::users(&self.registries, self.engine_auth())?;
+        config.registry_auth = registries::users(&self.registries, self.engine_auth())?;
         config.pull_behavior = self.pull_behavior.into();
         config.tasks.denied_paths.extend(self.images_dir.clone());
         config.tasks.denied_paths.push(RUN_DIR.into());
-        // An Engine that is no socket here cannot be mounted, and only who wants containers of it has to hear of that.
-        let socket = self.engine().ok().map(|engine| engine.socket);
+        // A remote Docker daemon has no socket to mount. An invalid `docker_host` is reported only if the
+        // Docker runtime is used.
+        let socket = self.docker_config().ok().map(|engine| engine.socket);
         config.tasks.denied_paths.extend(socket);
         config.address = self.address;
         config.introspection = self.introspection()?;
@@ -342,8 +354,8 @@ impl AgentFile {
             (None, None) => None,
             (Some(_), None) | (None, Some(_)) => return Err(ConfigError::PartialResources),
         };
-        let told = self.gpus.iter().map(|(id, path)| Gpu { id: id.clone(), path: path.clone() });
-        config.gpus = told.collect();
+        let configured = self.gpus.iter().map(|(id, path)| Gpu { id: id.clone(), path: path.clone() });
+        config.gpus = configured.collect();
         if self.gpu_support && config.gpus.is_empty() {
             config.gpus = find_gpus();
         }
@@ -369,7 +381,8 @@ impl AgentFile {
         Ok(config)
     }
 
-    /// Where introspection is served. Agents that share a machine and were told nothing share its port: the first one has it.
+    /// Returns the listen address of the introspection API. If several agents on a host use the default
+    /// address, only the first one binds it.
     fn introspection(&self) -> Result<Option<SocketAddr>, ConfigError> {
         let text = &self.introspection_addr;
         if text.is_empty() {
@@ -380,21 +393,21 @@ impl AgentFile {
             text: text.clone(),
             expected: "an address and port",
         })?;
-        let is_there = *text != default_introspection_addr() || TcpListener::bind(address).is_ok();
-        Ok(Some(address).filter(|_| is_there))
+        let is_available = *text != default_introspection_addr() || TcpListener::bind(address).is_ok();
+        Ok(Some(address).filter(|_| is_available))
     }
 
-    /// How much of everything there may be.
-    fn bounds(&self, to: &mut AgentConfig) {
-        to.reserved_memory_mib = self.reserved_memory_mib.unwrap_or(to.reserved_memory_mib);
-        to.task_pids_max = self.task_pids_max.unwrap_or(to.task_pids_max);
-        to.pulls_max = self.pulls_max.unwrap_or(to.pulls_max);
-        to.starts_max = self.starts_max.unwrap_or(to.starts_max);
-        to.stopped_tasks_max = self.stopped_tasks_max.unwrap_or(to.stopped_tasks_max);
-        to.tells_usage = self.metrics.unwrap_or(to.tells_usage);
+    /// Applies the configured limits and the metrics switch.
+    fn apply_limits(&self, config: &mut AgentConfig) {
+        config.reserved_memory_mib = self.reserved_memory_mib.unwrap_or(config.reserved_memory_mib);
+        config.task_pids_max = self.task_pids_max.unwrap_or(config.task_pids_max);
+        config.pulls_max = self.pulls_max.unwrap_or(config.pulls_max);
+        config.starts_max = self.starts_max.unwrap_or(config.starts_max);
+        config.stopped_tasks_max = self.stopped_tasks_max.unwrap_or(config.stopped_tasks_max);
+        config.reports_usage = self.metrics.unwrap_or(config.reports_usage);
     }
 
-    /// Users of registries in Docker's form, and which form that is.
+    /// Returns the format and the data of the Docker-style registry credentials.
     fn engine_auth(&self) -> Option<(&str, &str)> {
         Some((self.engine_auth_type.as_deref().unwrap_or_default(), self.engine_auth_data.as_deref()?))
     }
@@ -421,26 +434,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_in_deploy_is_a_configuration() {
+    fn deploy_example_is_valid() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/agent.toml");
         let file: AgentFile = crate::config::read(path.as_ref()).unwrap();
         assert_eq!(file.runtime, RuntimeChoice::Auto);
-        assert_eq!(file.agent().unwrap().masters.len(), 3);
+        assert_eq!(file.agent_config().unwrap().masters.len(), 3);
     }
 
     #[test]
-    fn a_simulation_goes_with_the_simulated_runtime() {
+    fn simulation_requires_sim_runtime() {
         let text =
             "zone = \"a\"\nmasters = []\ndata_dir = \"/d\"\ninstances = 3\n[simulation]\npull_ms = [5, 9]\n";
         let file: AgentFile = toml::from_str(text).unwrap();
-        assert!(file.agent().unwrap_err().to_string().contains("runtime = \"sim\""));
+        assert!(file.agent_config().unwrap_err().to_string().contains("runtime = \"sim\""));
         let file: AgentFile = toml::from_str(&format!("runtime = \"sim\"\n{text}")).unwrap();
         assert_eq!(file.simulation.as_ref().unwrap().config().pull_ms.max, 9);
-        file.agent().unwrap();
+        file.agent_config().unwrap();
     }
 
     #[test]
-    fn a_misspelt_key_is_an_error() {
+    fn rejects_unknown_key() {
         let text = "zone = \"a\"\nmasters = []\ndata_dir = \"/d\"\nmemory = 3\n";
         let error = toml::from_str::<AgentFile>(text).unwrap_err().to_string();
         assert!(error.contains("unknown field `memory`"), "{error}");

@@ -1,4 +1,4 @@
-//! Many simulated instances in one process: fleets for load and for faults, without machines.
+//! Runs many simulated instances in one process, for load and fault testing.
 
 use super::AgentFile;
 use crate::descriptors;
@@ -11,14 +11,15 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Zones that the instances of a fleet go round, as the last letter of the zone.
+/// Zone suffixes, assigned to the instances of a fleet round-robin.
 const ZONES: [char; 3] = ['a', 'b', 'c'];
 
-/// Agents that wait for their first welcome at a time: they join as fast as the masters take them, and overrun no listener's backlog.
-const JOINING_MAX: usize = 64;
+/// Maximum number of agents waiting for their first welcome message. Paces joins to the masters' speed so
+/// that no listen backlog overflows.
+const JOIN_CONCURRENCY: usize = 64;
 
-/// Agents that share a process also share its stalls. Heartbeats still show who is gone; pings as hasty as usual would take thousands
-/// of connections for dead whose answers only wait to be read.
+/// Returns relaxed timeouts, because agents in one process stall together. The default keepalive would drop
+/// thousands of connections whose responses are merely unread. Heartbeats still detect dead peers.
 fn timing() -> Timing {
     Timing {
         keepalive_interval: Duration::from_secs(20),
@@ -29,16 +30,16 @@ fn timing() -> Timing {
     }
 }
 
-/// Runs `count` agents, each with a simulated machine of its own. What they know lives in memory: a fleet that is started again
-/// is another one.
+/// Runs `count` agents, each on its own simulated host. Their state is held in memory, so a restarted fleet
+/// registers as new instances.
 pub(super) async fn run(file: &AgentFile, count: u32, stop: CancellationToken) -> Result<(), Error> {
     descriptors::raise_limit();
-    let base = AgentConfig { timing: timing(), ..file.agent()? };
+    let base = AgentConfig { timing: timing(), ..file.agent_config()? };
     let simulation = file.simulation.clone().unwrap_or_default();
     let mut agents = JoinSet::new();
     let mut joining: VecDeque<CancellationToken> = VecDeque::new();
     for number in 1..=count {
-        if joining.len() == JOINING_MAX
+        if joining.len() == JOIN_CONCURRENCY
             && let Some(first) = joining.pop_front()
         {
             first.cancelled().await;
@@ -49,38 +50,39 @@ pub(super) async fn run(file: &AgentFile, count: u32, stop: CancellationToken) -
         let config = AgentConfig {
             zone: zone(&base.zone, number),
             state: StateLocation::Memory(MemoryCheckpoint::default()),
-            // One process cannot serve one port for all of them.
+            // The instances cannot share one port.
             introspection: None,
             name: name.clone(),
             welcomed: welcomed.clone(),
             ..base.clone()
         };
-        let machine = SimConfig { instance: name, ..simulation.config() };
-        let runtime = Arc::new(SimRuntime::new(machine));
+        let sim_config = SimConfig { instance: name, ..simulation.config() };
+        let runtime = Arc::new(SimRuntime::new(sim_config));
         let agent = Box::pin(Agent::run(config, runtime, stop.clone()));
         agents.spawn(async move {
-            // One that has ended waits no more.
-            let _makes_room = welcomed.drop_guard();
+            // Releases the join slot if the agent exits before it is welcomed.
+            let _join_slot = welcomed.drop_guard();
             agent.await
         });
     }
-    tracing::info!(count, "simulated instances run");
+    tracing::info!(count, "started simulated instances");
     let mut outcome = Ok(());
-    while let Some(ended) = agents.join_next().await {
-        // Somebody may have deregistered it: the others are other machines.
-        if let Err(error) = ended? {
-            tracing::warn!(%error, left = agents.len(), "a simulated instance ended");
+    while let Some(result) = agents.join_next().await {
+        // The instance may have been deregistered. The others are independent and keep running.
+        if let Err(error) = result? {
+            tracing::warn!(%error, left = agents.len(), "simulated instance exited");
             outcome = Err(error.into());
         }
     }
     if stop.is_cancelled() { Ok(()) } else { outcome }
 }
 
-/// `us-east-1` goes round its zones; a zone stays what it is.
+/// Returns the zone of instance `number`. A region such as `us-east-1` is spread over its zones; a zone is
+/// returned unchanged.
 fn zone(zone: &str, number: u32) -> String {
     if zone.ends_with(|last: char| last.is_ascii_digit()) {
-        let at = usize::try_from(number).unwrap_or_default() % ZONES.len();
-        format!("{zone}{}", ZONES[at])
+        let index = usize::try_from(number).unwrap_or_default() % ZONES.len();
+        format!("{zone}{}", ZONES[index])
     } else {
         zone.to_owned()
     }
@@ -91,7 +93,7 @@ mod tests {
     use super::zone;
 
     #[test]
-    fn a_region_is_spread_over_its_zones() {
+    fn spreads_region_over_zones() {
         assert_eq!(
             [1, 2, 3, 4].map(|n| zone("us-east-1", n)).join(" "),
             "us-east-1b us-east-1c us-east-1a us-east-1b"

@@ -1,4 +1,4 @@
-//! The certificate of this agent: got once with a join token, renewed when half of its time is over.
+//! The agent's certificate: enrollment with a join token, and certificate rotation at half of its lifetime.
 
 use super::AgentFile;
 use crate::error::Error;
@@ -7,23 +7,25 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-/// How often to look whether it is time.
-const LOOK: Duration = Duration::from_secs(10 * 60);
-/// Pause between two rounds over masters of which none gives a certificate: they may be starting.
-const RETRY: Duration = Duration::from_secs(2);
+/// Interval between checks for whether renewal is due.
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// Retry backoff after no master issued a certificate. The masters may still be starting.
+const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 
-/// The file of the certificate.
+/// Returns the path of the certificate file.
 pub(crate) fn file(config: &AgentFile) -> PathBuf {
     config.data_dir.join("identity.pem")
 }
 
-/// How this agent connects. At its first start it joins, which waits for a master.
+/// Returns the agent's transport security. On first start, enrolls with the join token, retrying until a
+/// master responds.
 pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
     let file = file(config);
     match fs::read_to_string(&file) {
         Ok(text) => {
-            let own = Credentials::read(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-            return Ok(Security::of(&own)?);
+            let credentials =
+                Credentials::from_pem(&text).map_err(|error| format!("{}: {error}", file.display()))?;
+            return Ok(Security::from_credentials(&credentials)?);
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(format!("{}: {error}", file.display()).into()),
@@ -32,48 +34,49 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
         return match config.masters.iter().find(|master| !is_loopback(master)) {
             None => Ok(Security::plain()),
             Some(master) => Err(format!(
-                "{master} is another machine, and without a certificate nobody there would know who this agent is: set \
-                 `join_token` to what `barque authority token` prints"
+                "master {master} is not on loopback, so the agent needs a certificate: set \
+                 `join_token` to the output of `barque authority token`"
             )
             .into()),
         };
     };
-    let token = JoinToken::read(token)?;
+    let token = JoinToken::parse(token)?;
     fs::create_dir_all(&config.data_dir)?;
-    let own = loop {
+    let credentials = loop {
         match enrol(&config.masters, &token).await {
-            Ok(own) => break own,
-            Err(error) => tracing::warn!(%error, "trying again"),
+            Ok(credentials) => break credentials,
+            Err(error) => tracing::warn!(%error, "failed to enroll; retrying"),
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     };
-    own.write(&file)?;
-    tracing::info!(identity = %own.identity(), "joined");
-    Ok(Security::of(&own)?)
+    credentials.write(&file)?;
+    tracing::info!(identity = %credentials.identity(), "joined");
+    Ok(Security::from_credentials(&credentials)?)
 }
 
-/// Renews the certificate in time, for as long as the agent runs; at once if it has expired while the machine was off.
-pub(super) async fn keep(file: &Path, masters: &[String], security: &Security) {
+/// Renews the certificate whenever it is due, immediately if it expired while the host was down. Never
+/// returns.
+pub(super) async fn run_rotation(file: &Path, masters: &[String], security: &Security) {
     while security.is_tls() {
-        let pause = match renew_if_due(file, masters, security).await {
-            Ok(()) => LOOK,
+        let delay = match renew_if_due(file, masters, security).await {
+            Ok(()) => RENEWAL_CHECK_INTERVAL,
             Err(error) => {
-                tracing::warn!(%error, "the certificate is not renewed; trying again");
-                RETRY
+                tracing::warn!(%error, "failed to renew the certificate; retrying");
+                RETRY_BACKOFF
             }
         };
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(delay).await;
     }
     std::future::pending().await
 }
 
 async fn renew_if_due(file: &Path, masters: &[String], security: &Security) -> Result<(), IdentityError> {
-    let failed = |error| IdentityError::File { path: file.display().to_string(), error };
-    let own = Credentials::read(&fs::read_to_string(file).map_err(failed)?)?;
-    if own.fresh().contains(&SystemTime::now()) {
+    let file_error = |error| IdentityError::File { path: file.display().to_string(), error };
+    let credentials = Credentials::from_pem(&fs::read_to_string(file).map_err(file_error)?)?;
+    if credentials.fresh_period().contains(&SystemTime::now()) {
         return Ok(());
     }
-    let new = renew(masters, &own).await?;
-    new.write(file)?;
-    security.replace(&new)
+    let renewed = renew(masters, &credentials).await?;
+    renewed.write(file)?;
+    security.replace(&renewed)
 }

@@ -1,4 +1,4 @@
-//! Image archives that come over a stream, into the store of the runtime.
+//! Loads streamed image archives into the runtime's image store.
 
 use barque_agent::{ImageLoader, LoadedImage, ProviderError};
 use barque_image::ImageStore;
@@ -6,7 +6,7 @@ use barque_runtime_docker::DockerRuntime;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Into the content store of the `oci` runtime.
+/// Loads images into the content store of the `oci` runtime.
 #[derive(Debug)]
 pub(super) struct OciImages(pub(super) ImageStore);
 
@@ -14,7 +14,7 @@ pub(super) struct OciImages(pub(super) ImageStore);
 impl ImageLoader for OciImages {
     async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
         let (store, archive) = (self.0.clone(), archive.to_owned());
-        // Unpacking is work for the disk and for gzip: not on the threads of the agent.
+        // Unpacking blocks on disk I/O and gzip, so it must not run on the async worker threads.
         let loaded = tokio::task::spawn_blocking(move || store.load_archive(&archive, None)).await;
         let images = loaded??;
         let image = |image: barque_runtime::ImageInfo| LoadedImage {
@@ -25,7 +25,7 @@ impl ImageLoader for OciImages {
     }
 }
 
-/// Into a Docker Engine.
+/// Loads images into Docker Engine.
 pub(super) struct DockerImages(pub(super) Arc<DockerRuntime>);
 
 impl std::fmt::Debug for DockerImages {

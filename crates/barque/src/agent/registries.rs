@@ -1,7 +1,7 @@
-//! `[registries]` of an agent's file.
+//! The `[registries]` table of the agent configuration file.
 
 use super::error::ConfigError;
-use barque_agent::RegistryUsers;
+use barque_agent::RegistryAuth;
 use barque_image::RegistrySettings;
 use barque_runtime::RegistryCredentials;
 use rustls::pki_types::CertificateDer;
@@ -11,19 +11,19 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// What an agent knows of a registry.
+/// Settings for one registry.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct RegistryTable {
-    /// Whom it is asked as, where task definitions say nothing.
+    /// User name, used if the task definition specifies no credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     password: Option<String>,
-    /// It does not speak TLS.
+    /// Whether the registry uses plain HTTP instead of TLS.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     plain_http: bool,
-    /// File with the certificate of whoever vouches for it, in PEM.
+    /// PEM file with the registry's CA certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     certificate_authority: Option<PathBuf>,
 }
@@ -34,15 +34,18 @@ impl fmt::Debug for RegistryTable {
     }
 }
 
-/// Whom registries are asked as: by these tables, and by what Docker has written (its form, and the data), which counts more.
+/// Merges the credentials in `tables` with the Docker-style credentials (format, data), which take
+/// precedence.
 ///
 /// # Errors
-/// A sentence that names a registry of which only half is said, or what is wrong with the form.
+///
+/// Returns a message if a registry has only one of `user` and `password`, or if the Docker-style data is
+/// malformed.
 pub(super) fn users(
     tables: &BTreeMap<String, RegistryTable>,
-    of_docker: Option<(&str, &str)>,
-) -> Result<RegistryUsers, ConfigError> {
-    let mut users = RegistryUsers::default();
+    docker_auth: Option<(&str, &str)>,
+) -> Result<RegistryAuth, ConfigError> {
+    let mut users = RegistryAuth::default();
     for (registry, table) in tables {
         match (&table.user, &table.password) {
             (None, None) => {}
@@ -55,41 +58,44 @@ pub(super) fn users(
             }
         }
     }
-    if let Some((form, data)) = of_docker {
-        users.extend(RegistryUsers::read(form, data)?);
+    if let Some((auth_type, data)) = docker_auth {
+        users.extend(RegistryAuth::read(auth_type, data)?);
     }
     Ok(users)
 }
 
-/// How they are reached.
+/// Returns the non-default connection settings, by registry.
 ///
 /// # Errors
-/// A sentence that names a file without certificates.
+///
+/// Returns a message if a CA file cannot be read or has no certificates, or if connection settings are scoped
+/// to a path.
 pub(super) fn settings(
     tables: &BTreeMap<String, RegistryTable>,
 ) -> Result<BTreeMap<String, RegistrySettings>, ConfigError> {
-    let mut all = BTreeMap::new();
+    let mut by_registry = BTreeMap::new();
     for (registry, table) in tables {
         let authorities = table.certificate_authority.as_deref().map(certificates).transpose()?;
-        let settings =
-            RegistrySettings { plain_http: table.plain_http, authorities: authorities.unwrap_or_default() };
+        let settings = RegistrySettings {
+            plain_http: table.plain_http,
+            ca_certificates: authorities.unwrap_or_default(),
+        };
         if settings == RegistrySettings::default() {
             continue;
         }
         if registry.contains('/') {
             return Err(ConfigError::RepositorySettings(registry.clone()));
         }
-        all.insert(registry.clone(), settings);
+        by_registry.insert(registry.clone(), settings);
     }
-    Ok(all)
+    Ok(by_registry)
 }
 
 fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
-    let wrong = |source| ConfigError::Certificates { path: path.to_owned(), source };
-    let found = CertificateDer::pem_file_iter(path).map_err(wrong)?;
-    let found =
-        found.map(|certificate| certificate.map(|known| known.to_vec())).collect::<Result<Vec<_>, _>>();
-    let found = found.map_err(wrong)?;
+    let with_path = |source| ConfigError::Certificates { path: path.to_owned(), source };
+    let found = CertificateDer::pem_file_iter(path).map_err(with_path)?;
+    let found = found.map(|certificate| certificate.map(|der| der.to_vec())).collect::<Result<Vec<_>, _>>();
+    let found = found.map_err(with_path)?;
     if found.is_empty() { Err(ConfigError::NoCertificates(path.to_owned())) } else { Ok(found) }
 }
 
@@ -102,26 +108,27 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_wrote_counts_more() {
+    fn docker_credentials_take_precedence() {
         let registry = |name: &str| format!("[\"{name}\"]\nuser = \"file\"\npassword = \"p\"\n");
         let tables = tables(&[registry("a.example"), registry("b.example")].concat());
         let data = r#"{"a.example":{"username":"docker","password":"p"}}"#;
         let users = users(&tables, Some(("docker", data))).unwrap();
-        let of = |image: &str| users.of_image(image).map(|found| found.user.as_str());
+        let user_for = |image: &str| users.for_image(image).map(|found| found.user.as_str());
         assert_eq!(
-            (of("a.example/web"), of("b.example/web"), of("web")),
+            (user_for("a.example/web"), user_for("b.example/web"), user_for("web")),
             (Some("docker"), Some("file"), None)
         );
     }
 
     #[test]
-    fn what_cannot_be_is_said() {
-        let half = users(&tables("[\"r.example\"]\nuser = \"ann\"\n"), None).unwrap_err().to_string();
-        assert!(half.contains("must be set together"), "{half}");
-        let nonsense = users(&tables(""), Some(("docker", "nonsense"))).unwrap_err().to_string();
-        assert!(nonsense.contains("expected a JSON object"), "{nonsense}");
-        let part = settings(&tables("[\"r.example/team\"]\nplain_http = true\n")).unwrap_err().to_string();
-        assert!(part.contains("part of a registry"), "{part}");
+    fn rejects_invalid_registry_settings() {
+        let incomplete = users(&tables("[\"r.example\"]\nuser = \"ann\"\n"), None).unwrap_err().to_string();
+        assert!(incomplete.contains("must be set together"), "{incomplete}");
+        let malformed = users(&tables(""), Some(("docker", "nonsense"))).unwrap_err().to_string();
+        assert!(malformed.contains("expected a JSON object"), "{malformed}");
+        let path_scoped =
+            settings(&tables("[\"r.example/team\"]\nplain_http = true\n")).unwrap_err().to_string();
+        assert!(path_scoped.contains("scoped to a registry path"), "{path_scoped}");
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ca.pem");
         std::fs::write(&path, "nothing\n").unwrap();

@@ -1,4 +1,4 @@
-//! What can be told of this process to somebody who looks for a fault: its log, and what the doctor says.
+//! Collects diagnostics for this process: its log and the output of `barque doctor`.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -6,21 +6,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::process::Command;
 
-/// Of a longer log, the end.
+/// Maximum log size in a report. Longer logs are truncated to their tail.
 const LOG_BYTES_MAX: u64 = 8 * 1024 * 1024;
-/// Lines that the journal is asked for; those of an agent have a hundred bytes or two.
+/// Number of lines requested from the journal. An agent log line is 100 to 200 bytes.
 const JOURNAL_LINES: &str = "40000";
-/// How long a program that is asked may take.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
+/// Timeout for external commands.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The end of this process's log with those of its predecessors: from the file that it writes to, or from the journal.
+/// Returns the tail of the agent's log, including earlier runs, from its log file or the journal.
 pub(super) async fn log() -> Vec<u8> {
     let output = std::fs::read_link("/proc/self/fd/2").unwrap_or_default();
     if output.is_file() {
         return tail(&output).unwrap_or_else(|error| format!("{}: {error}\n", output.display()).into_bytes());
     }
-    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    match unit(&groups).filter(|_| std::env::var_os("JOURNAL_STREAM").is_some()) {
+    let cgroups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    match unit(&cgroups).filter(|_| std::env::var_os("JOURNAL_STREAM").is_some()) {
         Some(unit) => {
             let mut command = Command::new("journalctl");
             command.args([
@@ -32,28 +32,30 @@ pub(super) async fn log() -> Vec<u8> {
                 "--unit",
                 unit,
             ]);
-            said(command).await
+            capture_output(command).await
         }
-        None => format!("nobody keeps what this agent logs: it goes to {}\n", output.display()).into_bytes(),
+        None => {
+            format!("the agent log is not available: it is written to {}\n", output.display()).into_bytes()
+        }
     }
 }
 
-/// What `barque doctor` says of this machine.
+/// Returns the output of `barque doctor` on this host.
 pub(super) async fn doctor(config: Option<&Path>) -> Vec<u8> {
     let mut command = Command::new("/proc/self/exe");
     command.arg("doctor");
     if let Some(config) = config {
         command.arg("--config").arg(config);
     }
-    said(command).await
+    capture_output(command).await
 }
 
-async fn said(mut command: Command) -> Vec<u8> {
-    let run = tokio::time::timeout(ANSWER_TIME_MAX, command.kill_on_drop(true).output()).await;
+async fn capture_output(mut command: Command) -> Vec<u8> {
+    let run = tokio::time::timeout(COMMAND_TIMEOUT, command.kill_on_drop(true).output()).await;
     match run {
         Ok(Ok(output)) => [output.stdout, output.stderr].concat(),
         Ok(Err(error)) => format!("{command:?}: {error}\n").into_bytes(),
-        Err(_) => format!("{command:?} has not ended within {} s\n", ANSWER_TIME_MAX.as_secs()).into_bytes(),
+        Err(_) => format!("{command:?} timed out after {} s\n", COMMAND_TIMEOUT.as_secs()).into_bytes(),
     }
 }
 
@@ -66,9 +68,9 @@ fn tail(path: &PathBuf) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The service manager's name for this process, by its control group.
-fn unit(groups: &str) -> Option<&str> {
-    let mut parts = groups.lines().flat_map(|line| line.split('/'));
+/// Extracts the systemd unit name from the contents of `/proc/self/cgroup`.
+fn unit(cgroups: &str) -> Option<&str> {
+    let mut parts = cgroups.lines().flat_map(|line| line.split('/'));
     parts.find(|part| part.ends_with(".service"))
 }
 
@@ -77,13 +79,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_unit_is_read_from_the_control_group() {
+    fn parses_unit_from_cgroup() {
         assert_eq!(unit("0::/system.slice/barque-agent.service\n"), Some("barque-agent.service"));
         assert_eq!(unit("4:cpu:/\n0::/user.slice\n"), None);
     }
 
     #[test]
-    fn of_a_long_log_the_end_is_given() {
+    fn truncates_long_log_to_tail() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let size = usize::try_from(LOG_BYTES_MAX).unwrap();

@@ -1,44 +1,44 @@
-//! How simulated machines behave.
+//! Settings for simulated hosts.
 
-use barque_runtime_sim::{SimConfig, Span};
+use barque_runtime_sim::{LatencyRange, SimConfig};
 use serde::{Deserialize, Serialize};
 
-/// The part `[simulation]` of an agent's file. Everything is drawn from the seed: the same seed, the same fleet.
+/// The `[simulation]` table of the agent configuration file. The fleet's behaviour is determined by the seed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Simulation {
-    /// Where all draws come from.
+    /// RNG seed.
     seed: u64,
-    /// How long a pull takes: the least and the most.
+    /// Minimum and maximum duration of an image pull.
     pull_ms: Option<[u64; 2]>,
-    /// How long a start takes: the least and the most.
+    /// Minimum and maximum duration of a container start.
     start_ms: Option<[u64; 2]>,
-    /// How long a stop takes: the least and the most.
+    /// Minimum and maximum duration of a container stop.
     stop_ms: Option<[u64; 2]>,
-    /// Pulls that fail, of a thousand.
+    /// Failed pulls per thousand.
     pull_failure_permille: u32,
-    /// Starts that fail, of a thousand.
+    /// Failed starts per thousand.
     start_failure_permille: u32,
-    /// Containers that end right after their start, of a thousand.
+    /// Containers per thousand that exit immediately after starting.
     start_exit_permille: u32,
 }
 
 impl Simulation {
-    /// As the runtime wants it.
+    /// Converts the table to the simulated runtime's configuration.
     pub(super) fn config(&self) -> SimConfig {
-        let usual = SimConfig::default();
-        let span = |given: Option<[u64; 2]>, usual: Span| {
-            given.map_or(usual, |[least, most]| Span { min: least, max: most.max(least) })
+        let defaults = SimConfig::default();
+        let span = |range: Option<[u64; 2]>, defaults: LatencyRange| {
+            range.map_or(defaults, |[min_ms, max_ms]| LatencyRange { min: min_ms, max: max_ms.max(min_ms) })
         };
         SimConfig {
             seed: self.seed,
-            pull_ms: span(self.pull_ms, usual.pull_ms),
-            start_ms: span(self.start_ms, usual.start_ms),
-            stop_ms: span(self.stop_ms, usual.stop_ms),
+            pull_ms: span(self.pull_ms, defaults.pull_ms),
+            start_ms: span(self.start_ms, defaults.start_ms),
+            stop_ms: span(self.stop_ms, defaults.stop_ms),
             pull_failure_permille: self.pull_failure_permille,
             start_failure_permille: self.start_failure_permille,
             start_exit_permille: self.start_exit_permille,
-            instance: usual.instance,
+            instance: defaults.instance,
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Times in an agent's file.
+//! Durations in the agent configuration file.
 
 use super::error::ConfigError;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A time, written as `1h30m`.
+/// A duration, written like `1h30m`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Span(Duration);
@@ -24,19 +24,20 @@ impl From<Span> for String {
     }
 }
 
-/// The time that was set, or else the usual one.
+/// Returns the configured duration, or the default if none is set.
 ///
 /// # Errors
-/// If it is shorter than `min_s`.
+///
+/// Returns a message if the duration is shorter than `min_s` seconds.
 pub(super) fn at_least(
     min_s: u64,
     key: &'static str,
-    set: Option<Span>,
-    usual: Duration,
+    configured: Option<Span>,
+    default: Duration,
 ) -> Result<Duration, ConfigError> {
-    match set {
+    match configured {
         Some(Span(span)) if span < Duration::from_secs(min_s) => Err(ConfigError::TooShort { key, min_s }),
         Some(Span(span)) => Ok(span),
-        None => Ok(usual),
+        None => Ok(default),
     }
 }

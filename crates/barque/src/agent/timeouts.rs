@@ -1,62 +1,64 @@
-//! `[timeouts]` of an agent's file.
+//! The `[timeouts]` table of the agent configuration file.
 
 use super::error::ConfigError;
 use super::span::{Span, at_least};
 use barque_agent::AgentConfig;
 use barque_image::PullOptions;
-use barque_runtime_docker::Deadlines;
+use barque_runtime_docker::Timeouts;
 use serde::{Deserialize, Serialize};
 
-/// How long things may take that others do: containers, registries. What is not set is as with ECS's agent.
+/// Timeouts for container and registry operations. Defaults match the ECS agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct TimeoutTable {
-    /// Between the polite signal and the other one, for containers that say nothing themselves.
+    /// Time between the stop signal and `SIGKILL`, unless the container definition sets one.
     #[serde(skip_serializing_if = "Option::is_none")]
     stop: Option<Span>,
-    /// Creating a container.
+    /// Timeout for creating a container.
     #[serde(skip_serializing_if = "Option::is_none")]
     create: Option<Span>,
-    /// Starting a container.
+    /// Timeout for starting a container.
     #[serde(skip_serializing_if = "Option::is_none")]
     start: Option<Span>,
-    /// Pulling an image.
+    /// Timeout for pulling an image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pull: Option<Span>,
-    /// A pull during which nothing comes.
+    /// Timeout for a pull that receives no data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pull_inactivity: Option<Span>,
-    /// Asking a registry what an image consists of.
+    /// Timeout for fetching an image manifest.
     #[serde(skip_serializing_if = "Option::is_none")]
     manifest: Option<Span>,
 }
 
 impl TimeoutTable {
-    /// What the agent itself waits for.
+    /// Applies the timeouts that the agent itself enforces.
     ///
     /// # Errors
-    /// A sentence that says which time cannot be, as with all of them.
-    pub(super) fn of_agent(&self, to: &mut AgentConfig) -> Result<(), ConfigError> {
-        to.stop_timeout = at_least(1, "timeouts.stop", self.stop, to.stop_timeout)?;
-        to.create_timeout = at_least(1, "timeouts.create", self.create, to.create_timeout)?;
-        to.start_timeout = at_least(1, "timeouts.start", self.start, to.start_timeout)?;
-        to.pull_timeout = at_least(1, "timeouts.pull", self.pull, to.pull_timeout)?;
+    ///
+    /// Returns a message if a timeout is shorter than 1 s, as do the other methods of this type.
+    pub(super) fn apply_to_agent(&self, config: &mut AgentConfig) -> Result<(), ConfigError> {
+        config.stop_timeout = at_least(1, "timeouts.stop", self.stop, config.stop_timeout)?;
+        config.create_timeout = at_least(1, "timeouts.create", self.create, config.create_timeout)?;
+        config.start_timeout = at_least(1, "timeouts.start", self.start, config.start_timeout)?;
+        config.pull_timeout = at_least(1, "timeouts.pull", self.pull, config.pull_timeout)?;
         Ok(())
     }
 
-    pub(super) fn of_pulls(&self, to: &mut PullOptions) -> Result<(), ConfigError> {
-        to.deadline = at_least(1, "timeouts.pull", self.pull, to.deadline)?;
-        to.inactivity = at_least(1, "timeouts.pull_inactivity", self.pull_inactivity, to.inactivity)?;
-        to.manifest_deadline = at_least(1, "timeouts.manifest", self.manifest, to.manifest_deadline)?;
+    pub(super) fn apply_to_pulls(&self, options: &mut PullOptions) -> Result<(), ConfigError> {
+        options.timeout = at_least(1, "timeouts.pull", self.pull, options.timeout)?;
+        options.inactivity_timeout =
+            at_least(1, "timeouts.pull_inactivity", self.pull_inactivity, options.inactivity_timeout)?;
+        options.manifest_timeout = at_least(1, "timeouts.manifest", self.manifest, options.manifest_timeout)?;
         Ok(())
     }
 
-    pub(super) fn of_engine(&self, to: &mut Deadlines) -> Result<(), ConfigError> {
-        to.create = at_least(1, "timeouts.create", self.create, to.create)?;
-        to.start = at_least(1, "timeouts.start", self.start, to.start)?;
-        to.pull = at_least(1, "timeouts.pull", self.pull, to.pull)?;
-        to.pull_inactivity =
-            at_least(1, "timeouts.pull_inactivity", self.pull_inactivity, to.pull_inactivity)?;
+    pub(super) fn apply_to_docker(&self, deadlines: &mut Timeouts) -> Result<(), ConfigError> {
+        deadlines.create = at_least(1, "timeouts.create", self.create, deadlines.create)?;
+        deadlines.start = at_least(1, "timeouts.start", self.start, deadlines.start)?;
+        deadlines.pull = at_least(1, "timeouts.pull", self.pull, deadlines.pull)?;
+        deadlines.pull_inactivity =
+            at_least(1, "timeouts.pull_inactivity", self.pull_inactivity, deadlines.pull_inactivity)?;
         Ok(())
     }
 }

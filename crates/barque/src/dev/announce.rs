@@ -1,16 +1,16 @@
-//! What `barque dev` says.
+//! Console output of `barque dev`.
 
 use super::demo::Demo;
 use super::layout::Layout;
 use crate::error::Error;
 
-/// Before anything is ready.
+/// Prints the startup message.
 pub(super) fn starting(layout: &Layout, reason: &str) {
     println!("Starting {} masters and {} agents.", layout.masters.len(), layout.agents.len());
     println!("Containers: {} ({reason}).", layout.runtime.as_str());
 }
 
-/// When everything is.
+/// Prints the addresses and usage hints once the installation is ready.
 pub(super) fn ready(layout: &Layout) {
     let aws = layout.aws();
     println!("\nBarque is ready.\n");
@@ -27,7 +27,7 @@ pub(super) fn ready(layout: &Layout) {
     }
     println!("\n  data, logs, dev.json   {}\n", layout.data_dir.display());
     println!("Try, in another terminal:");
-    // All of them: whoever kills one goes on with the next.
+    // Lists all endpoints, so that the CLI fails over if a master is killed.
     println!("  export BARQUE_ENDPOINT={}", layout.grpc().join(","));
     if let Some(tls) = &layout.tls {
         println!("  export BARQUE_IDENTITY={}", tls.operator.display());
@@ -38,34 +38,35 @@ pub(super) fn ready(layout: &Layout) {
     println!("  export AWS_ACCESS_KEY_ID={}", layout.access.access_key_id);
     println!("  export AWS_SECRET_ACCESS_KEY={}", layout.access.secret_access_key);
     println!("  aws ecs list-container-instances");
-    println!("\nCtrl-C stops everything, containers too. The same command goes on where it was.");
+    println!("\nCtrl-C stops everything, including containers. Run the same command again to resume.");
 }
 
-/// When the demo service runs, or why it does not. The rest of the installation is as good as without it.
+/// Prints the demo service's addresses, or why it failed. A failed demo does not affect the rest of the
+/// installation.
 pub(super) fn demo(demo: &Result<Demo, Error>) {
     let demo = match demo {
         Ok(demo) => demo,
-        Err(error) => return println!("\nThe demo does not run: {error}"),
+        Err(error) => return println!("\nFailed to deploy the demo: {error}"),
     };
     if demo.is_simulated {
         return println!(
-            "\nThe demo service `{}` is simulated, as all containers are: nothing answers there.",
+            "\nThe demo service `{}` uses simulated containers, so it does not serve requests.",
             demo.service
         );
     }
-    println!("\nThe demo service `{}` runs:", demo.service);
+    println!("\nThe demo service `{}` is running:", demo.service);
     for address in &demo.addresses {
         println!("  curl {address}");
     }
 }
 
-/// When a process has died.
-pub(super) fn died(name: &str, how: &str, restarts: bool) {
-    let then = if restarts { "starting it again" } else { "leaving it dead (--no-restart)" };
-    println!("{name} has died ({how}): {then}.");
+/// Prints that a process has exited.
+pub(super) fn exited(name: &str, status: &str, restarts: bool) {
+    let action = if restarts { "restarting it" } else { "not restarting it (--no-restart)" };
+    println!("{name} exited ({status}): {action}.");
 }
 
-/// When everything is being stopped.
+/// Prints the shutdown message.
 pub(super) fn stopping() {
-    println!("\nStopping everything. Data stays.");
+    println!("\nStopping all processes. Data is retained.");
 }

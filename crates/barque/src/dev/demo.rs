@@ -1,4 +1,5 @@
-//! `--demo`: a small web service of three tasks, from an image made of this very program. Downloads nothing.
+//! `--demo`: deploys a web service of three tasks from an image built from this binary. Nothing is
+//! downloaded.
 
 use super::layout::Layout;
 use super::options::RuntimeName;
@@ -17,18 +18,19 @@ use bytes::Bytes;
 use std::time::Duration;
 use tonic::transport::Channel;
 
-/// Name of the service, its family and its cluster's.
+/// Name of the service and of its task definition family.
 const SERVICE: &str = "demo";
-/// Port of the web server in its container.
+/// Container port of the web server.
 const PORT: u32 = 8080;
-/// Tasks of the service: one per zone.
-const COUNT: u32 = 3;
-/// Pieces in which an image is sent.
+/// Desired task count, one per zone.
+const DESIRED_COUNT: u32 = 3;
+/// Chunk size for uploading the image.
 const CHUNK_BYTES: usize = 256 * 1024;
-/// How long the image may take to one agent, and the tasks to run: a machine that has just compiled is still busy.
+/// Timeout for uploading the image to one agent, and for the tasks to start. Generous, because the host may
+/// still be busy after a build.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The demo as it runs.
+/// The deployed demo service.
 #[derive(Debug)]
 pub(super) struct Demo {
     pub(super) service: &'static str,
@@ -36,18 +38,22 @@ pub(super) struct Demo {
     pub(super) is_simulated: bool,
 }
 
-/// Loads the image, registers the definition, creates or updates the service and waits until its tasks run.
+/// Loads the image, registers the task definition, creates or updates the service and waits until its tasks
+/// are running.
 pub(super) async fn deploy(layout: &Layout) -> Result<Demo, Error> {
-    let channel = ready::channels(layout, TIMEOUT)?.into_iter().next().ok_or("there is no master")?;
+    let channel = ready::channels(layout, TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
     if layout.runtime != RuntimeName::Sim {
         load_image(channel.clone()).await?;
     }
     let definition = RegisterTaskDefinitionRequest { spec: Some(definition()) };
-    TaskDefinitionsClient::new(channel.clone()).register_task_definition(definition).await.map_err(said)?;
-    create_or_update(channel.clone()).await?;
-    let addresses = tokio::time::timeout(TIMEOUT, running(channel))
+    TaskDefinitionsClient::new(channel.clone())
+        .register_task_definition(definition)
         .await
-        .map_err(|_| "the demo's tasks do not run: `barque service show demo` says why")??;
+        .map_err(status_error)?;
+    create_or_update(channel.clone()).await?;
+    let addresses = tokio::time::timeout(TIMEOUT, wait_until_running(channel))
+        .await
+        .map_err(|_| "the demo tasks did not start: run `barque service show demo` for details")??;
     Ok(Demo { service: SERVICE, addresses, is_simulated: layout.runtime == RuntimeName::Sim })
 }
 
@@ -77,26 +83,30 @@ async fn load_image(channel: Channel) -> Result<(), Error> {
     let archive = tokio::task::spawn_blocking(|| demo_image::archive(PORT)).await??;
     let archive = Bytes::from(archive);
     let mut client = InstancesClient::new(channel);
-    let listed = client.list_instances(ListInstancesRequest::default()).await.map_err(said)?.into_inner();
+    let listed =
+        client.list_instances(ListInstancesRequest::default()).await.map_err(status_error)?.into_inner();
     for view in listed.instances {
         let instance = view.instance.unwrap_or_default().id;
-        let first = LoadImageRequest { cluster: String::new(), instance, chunk: Bytes::new() };
-        let pieces: Vec<LoadImageRequest> = (0..archive.len())
+        let header = LoadImageRequest { cluster: String::new(), instance, chunk: Bytes::new() };
+        let chunks: Vec<LoadImageRequest> = (0..archive.len())
             .step_by(CHUNK_BYTES)
-            .map(|from| archive.slice(from..(from + CHUNK_BYTES).min(archive.len())))
+            .map(|offset| archive.slice(offset..(offset + CHUNK_BYTES).min(archive.len())))
             .map(|chunk| LoadImageRequest { chunk, ..LoadImageRequest::default() })
             .collect();
-        client.load_image(tokio_stream::iter(std::iter::once(first).chain(pieces))).await.map_err(said)?;
+        client
+            .load_image(tokio_stream::iter(std::iter::once(header).chain(chunks)))
+            .await
+            .map_err(status_error)?;
     }
     Ok(())
 }
 
 async fn create_or_update(channel: Channel) -> Result<(), Error> {
     let mut client = ServicesClient::new(channel);
-    let wanted = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
-    let exists = match client.get_service(wanted).await {
-        Ok(found) => {
-            found.into_inner().service.and_then(|view| view.service).is_some_and(|s| s.status == "ACTIVE")
+    let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
+    let exists = match client.get_service(request).await {
+        Ok(response) => {
+            response.into_inner().service.and_then(|view| view.service).is_some_and(|s| s.status == "ACTIVE")
         }
         Err(_) => false,
     };
@@ -104,33 +114,40 @@ async fn create_or_update(channel: Channel) -> Result<(), Error> {
         let update = UpdateServiceRequest {
             service: SERVICE.into(),
             task_definition: Some(SERVICE.into()),
-            desired_count: Some(COUNT),
+            desired_count: Some(DESIRED_COUNT),
             ..UpdateServiceRequest::default()
         };
-        client.update_service(update).await.map_err(said)?;
+        client.update_service(update).await.map_err(status_error)?;
     } else {
         let create = CreateServiceRequest {
             name: SERVICE.into(),
             task_definition: SERVICE.into(),
-            desired_count: COUNT,
+            desired_count: DESIRED_COUNT,
             ..CreateServiceRequest::default()
         };
-        client.create_service(create).await.map_err(said)?;
+        client.create_service(create).await.map_err(status_error)?;
     }
     Ok(())
 }
 
-/// The addresses of the newest tasks once all of them run.
-async fn running(channel: Channel) -> Result<Vec<String>, Error> {
+/// Waits until all tasks of the latest deployment are running and returns their URLs.
+async fn wait_until_running(channel: Channel) -> Result<Vec<String>, Error> {
     let mut services = ServicesClient::new(channel.clone());
     let mut tasks = TasksClient::new(channel);
     loop {
-        let wanted = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
-        let view = services.get_service(wanted).await.map_err(said)?.into_inner().service.unwrap_or_default();
-        let settled = view.running_count == COUNT && view.service.is_some_and(|s| s.deployments.len() == 1);
+        let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
+        let view = services
+            .get_service(request)
+            .await
+            .map_err(status_error)?
+            .into_inner()
+            .service
+            .unwrap_or_default();
+        let settled =
+            view.running_count == DESIRED_COUNT && view.service.is_some_and(|s| s.deployments.len() == 1);
         if settled {
-            let wanted = ListTasksRequest { service: SERVICE.into(), ..ListTasksRequest::default() };
-            let listed = tasks.list_tasks(wanted).await.map_err(said)?.into_inner();
+            let request = ListTasksRequest { service: SERVICE.into(), ..ListTasksRequest::default() };
+            let listed = tasks.list_tasks(request).await.map_err(status_error)?.into_inner();
             let bindings =
                 listed.tasks.into_iter().filter_map(|view| view.task).flat_map(|task| task.containers);
             let ports =
@@ -141,6 +158,6 @@ async fn running(channel: Channel) -> Result<Vec<String>, Error> {
     }
 }
 
-fn said(status: tonic::Status) -> Error {
+fn status_error(status: tonic::Status) -> Error {
     status.message().to_owned().into()
 }

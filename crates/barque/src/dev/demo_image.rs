@@ -1,4 +1,5 @@
-//! The image of the demo: this program with the libraries it runs with, as an archive that every runtime can load.
+//! Builds the demo image from this binary and its shared libraries, as an archive that every runtime can
+//! load.
 
 use crate::error::Error;
 use flate2::Compression;
@@ -11,10 +12,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tar::{Builder, EntryType, Header};
 
-/// Name of the image.
+/// Image reference.
 pub(super) const NAME: &str = "barque/demo:latest";
 
-/// The archive, in the form of `docker save`.
+/// Builds the archive in `docker save` format.
 pub(super) fn archive(port: u32) -> Result<Vec<u8>, Error> {
     let layer = layer()?;
     let diff_id = format!("sha256:{}", hex::encode(Sha256::digest(&layer)));
@@ -42,27 +43,28 @@ pub(super) fn archive(port: u32) -> Result<Vec<u8>, Error> {
     Ok(archive.into_inner()?.finish()?)
 }
 
-/// The only layer: the program, and the libraries that this process has mapped, each where the loader looks for it.
+/// Builds the only layer: this binary and the libraries that it has mapped, at the paths where the loader
+/// expects them.
 fn layer() -> Result<Vec<u8>, Error> {
     let mut layer = Builder::new(Vec::new());
     append(&mut layer, Path::new("barque"), &fs::read("/proc/self/exe")?, 0o755)?;
     let mut directories = BTreeSet::new();
     for library in libraries()? {
-        let inside = library.strip_prefix("/")?;
-        for parent in inside.ancestors().skip(1).collect::<Vec<_>>().into_iter().rev() {
+        let relative = library.strip_prefix("/")?;
+        for parent in relative.ancestors().skip(1).collect::<Vec<_>>().into_iter().rev() {
             if !parent.as_os_str().is_empty() && directories.insert(parent.to_owned()) {
                 let mut header = header(0o755, 0);
                 header.set_entry_type(EntryType::Directory);
                 layer.append_data(&mut header, parent, std::io::empty())?;
             }
         }
-        append(&mut layer, inside, &fs::read(&library)?, 0o755)?;
+        append(&mut layer, relative, &fs::read(&library)?, 0o755)?;
     }
     Ok(layer.into_inner()?)
 }
 
-/// Libraries and the loader of this process. The loader is named by its path in the program, which may be a link to the mapped
-/// file: both paths go into the image.
+/// Returns the shared libraries and the loader of this process. The loader path in the binary may be a
+/// symlink to the mapped file, so both paths are included.
 fn libraries() -> Result<BTreeSet<PathBuf>, Error> {
     let maps = Process::myself()?.maps()?;
     let mapped = maps
@@ -85,7 +87,8 @@ fn append<W: std::io::Write>(
     Ok(archive.append_data(&mut header, path, contents)?)
 }
 
-/// A header of root's, of a fixed time: what is left out of one reads as no number.
+/// Returns a header with owner root and a fixed mtime. The fields must be set, because unset fields do not
+/// parse as numbers.
 fn header(mode: u32, size_bytes: u64) -> Header {
     let mut header = Header::new_gnu();
     header.set_mode(mode);

@@ -1,4 +1,4 @@
-//! What is where: names, ports, directories and the configuration files of the processes.
+//! Names, ports, directories and configuration files of the `barque dev` processes.
 
 use super::options::{DevOptions, RuntimeName};
 use super::tls::Tls;
@@ -17,16 +17,16 @@ use std::net::IpAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// Ports of one kind that are kept free for masters: the most that can be asked for, and some air.
+/// Number of ports reserved for each kind of master listener: the maximum master count plus headroom.
 const PORTS_PER_KIND: u16 = 10;
 
-/// A planned installation.
+/// Layout of a development installation.
 #[derive(Debug, Clone)]
 pub(super) struct Layout {
     pub(super) data_dir: PathBuf,
     pub(super) runtime: RuntimeName,
     pub(super) region: String,
-    /// Where the masters listen, if not where they say.
+    /// Bind address of the masters, if it differs from their advertised address.
     pub(super) listen: Option<IpAddr>,
     pub(super) access: AccessKey,
     pub(super) tls: Option<Tls>,
@@ -34,7 +34,7 @@ pub(super) struct Layout {
     pub(super) agents: Vec<Agent>,
 }
 
-/// The key that AWS clients sign with, drawn once per data directory.
+/// Access key for AWS clients, generated once per data directory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct AccessKey {
     pub(super) access_key_id: String,
@@ -42,7 +42,7 @@ pub(super) struct AccessKey {
 }
 
 impl AccessKey {
-    /// Tasks of every role sign with the same key, for there is no other.
+    /// Returns this key as role credentials. It is the only key, so all task roles use it.
     fn role(&self) -> RoleCredentials {
         RoleCredentials {
             access_key_id: self.access_key_id.clone(),
@@ -52,7 +52,7 @@ impl AccessKey {
     }
 }
 
-/// A master to run.
+/// Configuration and paths of one master.
 #[derive(Debug, Clone)]
 pub(super) struct Master {
     pub(super) config: MasterConfig,
@@ -60,7 +60,7 @@ pub(super) struct Master {
     pub(super) file: PathBuf,
 }
 
-/// An agent to run.
+/// Configuration and paths of one agent.
 #[derive(Debug, Clone)]
 pub(super) struct Agent {
     pub(super) name: String,
@@ -71,7 +71,7 @@ pub(super) struct Agent {
 }
 
 impl Layout {
-    /// Plans the installation and makes its directories.
+    /// Computes the layout and creates its directories.
     pub(super) fn prepare(options: &DevOptions, runtime: RuntimeName) -> Result<Self, Error> {
         let data_dir = match &options.data_dir {
             Some(dir) => std::path::absolute(dir)?,
@@ -90,82 +90,88 @@ impl Layout {
         Ok(Self { data_dir, runtime, region, listen, access, tls, masters, agents })
     }
 
-    /// Where AWS clients go.
+    /// Returns the endpoint URL for AWS clients.
     pub(super) fn aws(&self) -> String {
         self.masters.first().map(|master| self.url(&master.config.aws_addr)).unwrap_or_default()
     }
 
-    /// Where gRPC clients go.
+    /// Returns the endpoint URLs for gRPC clients.
     pub(super) fn grpc(&self) -> Vec<String> {
         self.masters.iter().map(|master| self.url(&master.config.control_addr)).collect()
     }
 
-    /// The address of a master as its clients write it.
+    /// Returns the client URL for a master address.
     pub(super) fn url(&self, address: &str) -> String {
         format!("{}://{address}", if self.tls.is_some() { "https" } else { "http" })
     }
 
-    /// Secrets for tasks: `secrets.toml` in the data directory, if somebody has written one.
+    /// Reads task secrets from `secrets.toml` in the data directory, if it exists.
     fn secrets(&self) -> Result<Secrets, Error> {
         let file = self.data_dir.join("secrets.toml");
         if file.exists() { Ok(config::read(&file)?) } else { Ok(Secrets::default()) }
     }
 
-    /// Masters remember who founded their cluster and where each is reached: on data that is there already, both must stay.
-    fn check_founders(&self, founders: &[MasterConfig], options: &DevOptions) -> Result<(), Error> {
+    /// Checks that the options match the existing data, because the masters persist the initial membership
+    /// and its addresses.
+    fn check_matches_existing(
+        &self,
+        initial_masters: &[MasterConfig],
+        options: &DevOptions,
+    ) -> Result<(), Error> {
         let Some(first) = self.masters.first().filter(|master| master.data_dir.exists()) else {
             return Ok(());
         };
-        let Ok(before) = config::read::<ServerConfig>(&first.file) else { return Ok(()) };
-        let had_tls = before.authority.is_some();
-        if before.masters == founders
-            && before.account == options.account
-            && before.region == options.region
+        let Ok(existing) = config::read::<ServerConfig>(&first.file) else { return Ok(()) };
+        let had_tls = existing.authority.is_some();
+        if existing.masters == initial_masters
+            && existing.account == options.account
+            && existing.region == options.region
             && had_tls == options.tls
         {
             return Ok(());
         }
-        let ports_from = before.control_addr.rsplit(':').next().unwrap_or_default();
+        let ports_from = existing.control_addr.rsplit(':').next().unwrap_or_default();
         Err(format!(
-            "{} was begun with --masters {} --ports-from {ports_from} --region {} --account {}{}: say the same again, or \
-             --data-dir DIR to begin another one",
+            "{} was created with --masters {} --ports-from {ports_from} --region {} --account {}{}: \
+             use the same options, or pass --data-dir DIR to create another installation",
             self.data_dir.display(),
-            before.masters.len(),
-            before.region,
-            before.account,
+            existing.masters.len(),
+            existing.region,
+            existing.account,
             if had_tls { " --tls" } else { ", and without --tls" }
         )
         .into())
     }
 
-    /// Writes the configuration of each process.
+    /// Writes the configuration file of each process.
     pub(super) fn write_files(&self, options: &DevOptions) -> Result<(), Error> {
-        let founders: Vec<MasterConfig> = self.masters.iter().map(|master| master.config.clone()).collect();
-        self.check_founders(&founders, options)?;
-        // Capacity providers with managed scaling get their machines as more agents here.
+        let initial_masters: Vec<MasterConfig> =
+            self.masters.iter().map(|master| master.config.clone()).collect();
+        self.check_matches_existing(&initial_masters, options)?;
+        // Capacity providers with managed scaling launch their machines as additional local agents.
         let groups = self.data_dir.join("groups");
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&groups)?;
         let template = groups.join("agent.toml");
         let machines =
             MachinesConfig::Process { agent: template.clone(), dir: groups.clone(), zones: self.zones() };
-        self.write_masters(options, &founders, &machines)?;
+        self.write_masters(options, &initial_masters, &machines)?;
         self.write_agents(options, (&template, &agent(options, &groups, 0)))
     }
 
     fn write_masters(
         &self,
         options: &DevOptions,
-        founders: &[MasterConfig],
+        initial_masters: &[MasterConfig],
         machines: &MachinesConfig,
     ) -> Result<(), Error> {
         for master in &self.masters {
-            let own = master.config.clone();
+            let master_config = master.config.clone();
             let config = ServerConfig {
-                name: own.name,
-                zone: own.zone,
-                raft_addr: own.raft_addr,
-                control_addr: own.control_addr,
-                aws_addr: own.aws_addr,
+                name: master_config.name,
+                zone: master_config.zone,
+                raft_addr: master_config.raft_addr,
+                control_addr: master_config.control_addr,
+                aws_addr: master_config.aws_addr,
                 listen: self.listen,
                 data_dir: master.data_dir.clone(),
                 authority: self.tls.as_ref().map(|tls| tls.authority.clone()),
@@ -179,9 +185,9 @@ impl Layout {
                 cluster_id: None,
                 timing: TimingName::default(),
                 lost_after_ms: options.lost_after_ms,
-                // People try things here, and do not want to wait.
+                // No delay, for fast feedback during development.
                 healthy_after_s: 0,
-                // As on AWS: whoever would be throttled there learns it here.
+                // Same limits as AWS, so that throttling shows up during development.
                 api_rate_users: 1,
                 api_rate_administrators: 1000,
                 disk_free_percent_min: 10,
@@ -199,25 +205,30 @@ impl Layout {
                 join: Vec::new(),
                 non_voter: false,
                 machines: Some(machines.clone()),
-                masters: founders.to_vec(),
+                masters: initial_masters.to_vec(),
             };
             write_secret(&master.file, &toml::to_string(&config)?)?;
         }
         Ok(())
     }
 
-    /// Writes the configuration of each agent, and that of the machines that will come (`template`).
-    fn write_agents(&self, options: &DevOptions, (template, coming): (&Path, &Agent)) -> Result<(), Error> {
+    /// Writes the configuration file of each agent, and the template for machines that capacity providers
+    /// launch.
+    fn write_agents(
+        &self,
+        options: &DevOptions,
+        (template, template_agent): (&Path, &Agent),
+    ) -> Result<(), Error> {
         let masters: Vec<String> =
             self.masters.iter().map(|master| master.config.control_addr.clone()).collect();
-        let machine = Machine::read();
-        // One agent must not let tasks at what the others and the masters keep.
+        let host = HostResources::read();
+        // Tasks must not access the data of the masters or of other agents.
         let tasks = TaskPolicy {
             denied_paths: vec![self.data_dir.clone()],
             allowed_paths: options.allowed_paths.clone(),
             ..TaskPolicy::default()
         };
-        // People try things here: what they put into these files is there for the next task.
+        // Configured secrets are available to the tasks of every agent.
         let secrets = self.secrets()?;
         let config = |agent: &Agent| AgentFile {
             cluster: "default".into(),
@@ -226,34 +237,34 @@ impl Layout {
             masters: masters.clone(),
             join_token: self.tls.as_ref().map(|tls| tls.join_token.clone()),
             data_dir: agent.data_dir.clone(),
-            // Instances of one machine share its images.
+            // Agents on one host share the image store.
             images_dir: Some(self.data_dir.join("images")),
             runtime: self.runtime.into(),
             introspection_addr: agent.introspection_addr.clone(),
-            // And its cores: each may use all of them, and its part of the memory.
-            cpu_units: Some(machine.cpu_units),
-            memory_mib: Some(machine.memory_mib / u32::from(options.agents.max(1))),
-            // Ctrl-C stops everything that was started, containers among it.
+            // Each agent offers all cores and an equal share of the memory.
+            cpu_units: Some(host.cpu_units),
+            memory_mib: Some(host.memory_mib / u32::from(options.agents.max(1))),
+            // Ctrl-C must also stop the containers.
             stop_tasks_on_exit: true,
             tasks: tasks.clone(),
-            // It is the machine of who tries things here.
+            // The operator is the developer who owns this host.
             operators: OperatorPolicy { commands: true, updates: true },
             secrets: secrets.clone(),
-            // It is one person's machine: his tasks may do what he may, without policies for their roles.
+            // On a single-user host, tasks get the user's permissions, so roles need no policies.
             roles: BTreeMap::from([("*".to_owned(), self.access.role())]),
-            // Whoever runs something that speaks CloudWatch Logs names it in the option `awslogs-endpoint`.
+            // A CloudWatch Logs compatible endpoint can be set with the `awslogs-endpoint` log option.
             awslogs: AwsLogs { endpoint: None, credentials: Some(self.access.role()) },
             ..AgentFile::default()
         };
         for agent in &self.agents {
             write_secret(&agent.file, &toml::to_string(&config(agent))?)?;
         }
-        write_secret(template, &toml::to_string(&config(coming))?)
+        write_secret(template, &toml::to_string(&config(template_agent))?)
     }
 }
 
 impl Layout {
-    /// The zones that have agents, in order.
+    /// Returns the sorted zones that have agents.
     fn zones(&self) -> Vec<String> {
         let mut zones: Vec<String> = self.agents.iter().map(|agent| agent.zone.clone()).collect();
         zones.sort_unstable();
@@ -262,12 +273,12 @@ impl Layout {
     }
 }
 
-struct Machine {
+struct HostResources {
     cpu_units: u32,
     memory_mib: u32,
 }
 
-impl Machine {
+impl HostResources {
     fn read() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let memory_kib = fs::read_to_string("/proc/meminfo").ok().and_then(|text| {
@@ -284,7 +295,7 @@ impl Machine {
 }
 
 fn zone(region: &str, number: u16) -> String {
-    // Zones are named by letters; more processes than zones go round.
+    // Processes are assigned to zones a, b and c round-robin.
     let letter = char::from(b'a' + u8::try_from(number % 3).unwrap_or_default());
     format!("{region}{letter}")
 }
@@ -319,22 +330,22 @@ fn agent(options: &DevOptions, data_dir: &Path, number: u16) -> Agent {
 fn home() -> Result<PathBuf, Error> {
     std::env::home_dir()
         .filter(|home| !home.as_os_str().is_empty())
-        .ok_or_else(|| "there is no home directory: say --data-dir DIR".into())
+        .ok_or_else(|| "no home directory found: pass --data-dir DIR".into())
 }
 
 fn access_key(file: &Path) -> Result<AccessKey, Error> {
     if let Ok(text) = fs::read_to_string(file) {
         return serde_json::from_str(&text).map_err(|error| format!("{}: {error}", file.display()).into());
     }
-    let draw = |alphabet: &[u8], count: usize| -> String {
+    let random_string = |alphabet: &[u8], count: usize| -> String {
         let mut rng = rand::rng();
         (0..count).map(|_| char::from(alphabet[rng.random_range(0..alphabet.len())])).collect()
     };
-    let capitals = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-    let letters = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    let base32 = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+    let alphanumeric = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let key = AccessKey {
-        access_key_id: format!("AKIA{}", draw(capitals, 16)),
-        secret_access_key: draw(letters, 40),
+        access_key_id: format!("AKIA{}", random_string(base32, 16)),
+        secret_access_key: random_string(alphanumeric, 40),
     };
     write_secret(file, &serde_json::to_string_pretty(&key)?)?;
     Ok(key)

@@ -1,5 +1,5 @@
-//! Addresses for tasks in network mode `awsvpc`. Several installations may run on one machine and share its kernel, so each
-//! has a range of its own.
+//! Chooses the address range for `awsvpc` tasks. Installations on one host share its kernel, so each needs
+//! its own range.
 
 use super::layout::Layout;
 use super::ready;
@@ -11,31 +11,31 @@ use sha2::{Digest, Sha256};
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-/// Bits that the addresses of a range share: 251 tasks in each of 16 zones.
+/// Prefix length of a range, which allows 251 tasks in each of 16 zones.
 const PREFIX: u32 = 20;
-/// Ranges are taken from `10.128.0.0/9`, of which there are so many.
+/// Number of available ranges in `10.128.0.0/9`.
 const RANGES: u32 = 1 << (PREFIX - 9);
-/// Of those, the ones that other bridges of Barque take: `10.176.0.0` to `10.179.255.255`.
-const TAKEN: std::ops::Range<u32> = 48 << 4..52 << 4;
+/// Indices of the ranges reserved for Barque's other bridges: `10.176.0.0` to `10.179.255.255`.
+const RESERVED: std::ops::Range<u32> = 48 << 4..52 << 4;
 
-/// Sees to it that the installation has a range of its own, unless somebody has chosen one already.
-pub(super) async fn settle(layout: &Layout) -> Result<(), Error> {
+/// Assigns the installation its own range, unless the default range has already been changed.
+pub(super) async fn assign_range(layout: &Layout) -> Result<(), Error> {
     let channel =
-        ready::channels(layout, ready::CALL_TIME_MAX)?.into_iter().next().ok_or("there is no master")?;
+        ready::channels(layout, ready::CALL_TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
     let mut client = NetworksClient::new(channel);
-    let known = client.get_network(GetNetworkRequest::default()).await?.into_inner().network;
-    if known.is_some_and(|network| network.range == Network::default().range().to_string()) {
+    let current = client.get_network(GetNetworkRequest::default()).await?.into_inner().network;
+    if current.is_some_and(|network| network.range == Network::default().range().to_string()) {
         let request = SetNetworkRangeRequest { range: range(&layout.data_dir) };
         client.set_network_range(request).await?;
     }
     Ok(())
 }
 
-/// The range of a data directory: always the same.
+/// Derives a range deterministically from the data directory path.
 fn range(data_dir: &Path) -> String {
     let digest = Sha256::digest(data_dir.as_os_str().as_encoded_bytes());
-    let drawn = digest.iter().take(4).fold(0, |number, byte| number << 8 | u32::from(*byte)) % RANGES;
-    let number = if TAKEN.contains(&drawn) { drawn - TAKEN.start } else { drawn };
+    let candidate = digest.iter().take(4).fold(0, |number, byte| number << 8 | u32::from(*byte)) % RANGES;
+    let number = if RESERVED.contains(&candidate) { candidate - RESERVED.start } else { candidate };
     let first = Ipv4Addr::new(10, 128, 0, 0).to_bits() + (number << (32 - PREFIX));
     format!("{}/{PREFIX}", Ipv4Addr::from_bits(first))
 }
@@ -46,7 +46,7 @@ mod tests {
     use barque_model::network::AddressRange;
 
     #[test]
-    fn installations_have_ranges_of_their_own() {
+    fn derives_distinct_unreserved_ranges() {
         let (one, other) = (range(Path::new("/one")), range(Path::new("/other")));
         assert_ne!(one, other);
         for number in 0..2000 {

@@ -1,4 +1,4 @@
-//! When everything works: a leader, all agents connected, the cluster `default`.
+//! Waits for readiness: a leader is elected, all agents are connected and the `default` cluster exists.
 
 use super::layout::Layout;
 use crate::error::Error;
@@ -8,22 +8,22 @@ use barque_proto::control::v1::{CreateClusterRequest, GetStatusRequest, GetStatu
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// How long everything may take. A first start takes about a second; a machine that is busy compiling takes its time.
+/// Readiness timeout. A first start takes about a second, but much longer on a host that is busy compiling.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// How long one call may take.
-pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(5);
-/// How often to look.
-const LOOK: Duration = Duration::from_millis(50);
+/// Timeout of one RPC.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between readiness checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Waits until the installation is ready, creating the cluster on the way.
+/// Creates the `default` cluster and waits until the installation is ready.
 pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
     let ready = async {
-        let channels = channels(layout, CALL_TIME_MAX)?;
-        until(async || all_follow_one_leader(&channels).await).await;
-        let first = channels.first().ok_or("there is no master")?.clone();
-        until(async || create_cluster(first.clone()).await).await;
+        let channels = channels(layout, CALL_TIMEOUT)?;
+        poll_until(async || all_follow_one_leader(&channels).await).await;
+        let first = channels.first().ok_or("no master is configured")?.clone();
+        poll_until(async || create_cluster(first.clone()).await).await;
         let agents = u32::try_from(layout.agents.len()).unwrap_or(u32::MAX);
-        until(async || {
+        poll_until(async || {
             status(first.clone()).await.is_some_and(|status| status.connected_instance_count >= agents)
         })
         .await;
@@ -32,7 +32,7 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
     match tokio::time::timeout(TIMEOUT, ready).await {
         Ok(ready) => ready,
         Err(_) => Err(format!(
-            "not everything was ready within {} seconds: see {}",
+            "the installation was not ready within {} seconds: see {}",
             TIMEOUT.as_secs(),
             layout.data_dir.join("logs").display()
         )
@@ -40,26 +40,26 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
     }
 }
 
-/// Connections to all masters, on which no call may take longer than this.
-pub(super) fn channels(layout: &Layout, call_time_max: Duration) -> Result<Vec<Channel>, Error> {
+/// Returns a channel to each master, with the given RPC timeout.
+pub(super) fn channels(layout: &Layout, call_timeout: Duration) -> Result<Vec<Channel>, Error> {
     let security = layout.tls.as_ref().map(|tls| tls.security.clone()).unwrap_or_default();
     let connect = |address: &str| -> Result<Channel, Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
-        let endpoint = endpoint.connect_timeout(Duration::from_millis(500)).timeout(call_time_max);
+        let endpoint = endpoint.connect_timeout(Duration::from_millis(500)).timeout(call_timeout);
         Ok(security.connect_lazy(&endpoint))
     };
     layout.masters.iter().map(|master| connect(&master.config.control_addr)).collect()
 }
 
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    while !holds().await {
-        tokio::time::sleep(LOOK).await;
+async fn poll_until(mut condition: impl AsyncFnMut() -> bool) {
+    while !condition().await {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn status(channel: Channel) -> Option<GetStatusResponse> {
-    let answer = MastersClient::new(channel).get_status(GetStatusRequest { stale: true }).await;
-    answer.ok().map(tonic::Response::into_inner)
+    let response = MastersClient::new(channel).get_status(GetStatusRequest { stale: true }).await;
+    response.ok().map(tonic::Response::into_inner)
 }
 
 async fn all_follow_one_leader(channels: &[Channel]) -> bool {

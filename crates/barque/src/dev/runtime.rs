@@ -1,52 +1,51 @@
-//! Which runtime works here.
+//! Detects which container runtime is available on this host.
 
 use super::options::RuntimeName;
 use crate::error::Error;
 use barque_runtime_docker::{DockerConfig, DockerRuntime};
 use barque_runtime_oci::Support;
 
-/// Chooses a runtime; answers with the reason in words.
-pub(super) async fn choose(wanted: RuntimeName) -> Result<(RuntimeName, String), Error> {
-    match wanted {
-        RuntimeName::Sim => {
-            Ok((RuntimeName::Sim, "asked for: containers are simulated, none really runs".into()))
-        }
+/// Selects a runtime and returns it with a human-readable reason.
+pub(super) async fn choose(requested: RuntimeName) -> Result<(RuntimeName, String), Error> {
+    match requested {
+        RuntimeName::Sim => Ok((RuntimeName::Sim, "as requested: containers are simulated".into())),
         RuntimeName::Oci => match barque_runtime_oci::probe() {
-            Ok(support) => Ok((RuntimeName::Oci, format!("asked for: {}", said(&support)))),
-            Err(why) => Err(format!("the oci runtime does not work here: {why}").into()),
+            Ok(support) => Ok((RuntimeName::Oci, format!("as requested: {}", describe_support(&support)))),
+            Err(reason) => Err(format!("the oci runtime is unavailable on this host: {reason}").into()),
         },
         RuntimeName::Docker => match engine().await {
-            Ok(engine) => Ok((RuntimeName::Docker, format!("asked for: {engine}"))),
-            Err(why) => Err(format!("the docker runtime does not work here: {why}").into()),
+            Ok(engine) => Ok((RuntimeName::Docker, format!("as requested: {engine}"))),
+            Err(reason) => Err(format!("the docker runtime is unavailable on this host: {reason}").into()),
         },
-        RuntimeName::Auto => Ok(best().await),
+        RuntimeName::Auto => Ok(detect().await),
     }
 }
 
-async fn best() -> (RuntimeName, String) {
-    let no_oci = match barque_runtime_oci::probe() {
-        Ok(support) => return (RuntimeName::Oci, format!("it needs no daemon: {}", said(&support))),
-        Err(why) => why,
+async fn detect() -> (RuntimeName, String) {
+    let oci_error = match barque_runtime_oci::probe() {
+        Ok(support) => return (RuntimeName::Oci, format!("needs no daemon: {}", describe_support(&support))),
+        Err(reason) => reason,
     };
     match engine().await {
-        Ok(engine) => (RuntimeName::Docker, format!("{engine}; oci does not work here: {no_oci}")),
-        Err(no_docker) => (
+        Ok(engine) => (RuntimeName::Docker, format!("{engine}; oci is unavailable: {oci_error}")),
+        Err(docker_error) => (
             RuntimeName::Sim,
             format!(
-                "containers are SIMULATED, because oci does not work here ({no_oci}) and neither does docker ({no_docker})"
+                "containers are SIMULATED, because both oci ({oci_error}) and docker ({docker_error}) \
+                 are unavailable"
             ),
         ),
     }
 }
 
-/// What it is built on here, and what it does without.
-fn said(support: &Support) -> String {
+/// Formats the `oci` runtime's summary and warnings.
+fn describe_support(support: &Support) -> String {
     let parts: Vec<&str> =
         [support.summary.as_str()].into_iter().chain(support.warnings.iter().map(String::as_str)).collect();
     parts.join(";\n  ")
 }
 
 async fn engine() -> Result<String, Error> {
-    let probe = DockerRuntime::probe(&DockerConfig::of_environment()?).await?;
-    Ok(format!("Docker Engine {} answers", probe.engine_version))
+    let probe = DockerRuntime::probe(&DockerConfig::from_env()?).await?;
+    Ok(format!("Docker Engine {} is available", probe.engine_version))
 }

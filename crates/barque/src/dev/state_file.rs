@@ -1,4 +1,4 @@
-//! `dev.json`: what runs where, for scripts and for the next start.
+//! `dev.json`: lists the running processes and their addresses, for scripts and for the next start.
 
 use super::layout::Layout;
 use crate::error::Error;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::PathBuf;
 
-/// The file.
+/// Contents of `dev.json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StateFile {
     aws: String,
@@ -17,15 +17,15 @@ pub(super) struct StateFile {
     secret_access_key: String,
     region: String,
     runtime: String,
-    /// With `--tls`: the certificate that AWS clients trust.
+    /// CA certificate for AWS clients. Set only with `--tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ca: Option<PathBuf>,
-    /// With `--tls`: what gRPC clients show.
+    /// Client credentials for gRPC. Set only with `--tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     identity: Option<PathBuf>,
 }
 
-/// A master that runs.
+/// A running master.
 #[derive(Debug, Serialize, Deserialize)]
 struct MasterEntry {
     name: String,
@@ -37,7 +37,7 @@ struct MasterEntry {
     data_dir: PathBuf,
 }
 
-/// An agent that runs.
+/// A running agent.
 #[derive(Debug, Serialize, Deserialize)]
 struct AgentEntry {
     name: String,
@@ -51,7 +51,7 @@ fn path(layout: &Layout) -> PathBuf {
     layout.data_dir.join("dev.json")
 }
 
-/// Writes the file as a whole: a reader sees the old one or the new one.
+/// Writes the file atomically.
 pub(super) fn write(layout: &Layout, pid_of: impl Fn(&str) -> u32) -> Result<(), Error> {
     let file = StateFile {
         aws: layout.aws(),
@@ -87,12 +87,12 @@ pub(super) fn write(layout: &Layout, pid_of: impl Fn(&str) -> u32) -> Result<(),
         ca: layout.tls.as_ref().map(|tls| tls.certificate.clone()),
         identity: layout.tls.as_ref().map(|tls| tls.operator.clone()),
     };
-    let draft = layout.data_dir.join("dev.json.tmp");
-    fs::write(&draft, serde_json::to_vec_pretty(&file)?)?;
-    Ok(fs::rename(draft, path(layout))?)
+    let temp_path = layout.data_dir.join("dev.json.tmp");
+    fs::write(&temp_path, serde_json::to_vec_pretty(&file)?)?;
+    Ok(fs::rename(temp_path, path(layout))?)
 }
 
-/// Removes the file: nothing runs any more.
+/// Removes the file to indicate that nothing is running.
 pub(super) fn remove(layout: &Layout) {
     let _ = fs::remove_file(path(layout));
 }

@@ -1,10 +1,10 @@
-//! Starts the processes, starts again those that die, stops them all.
+//! Starts, restarts and stops the master and agent processes.
 
 use super::layout::Layout;
 use super::{announce, state_file};
 use crate::agent;
 use crate::error::Error;
-use crate::program::link_into;
+use crate::self_update::link_into;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -16,27 +16,28 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Pause before a process that died is started again: long enough to be seen, short enough not to matter.
-const RESTART_PAUSE: Duration = Duration::from_secs(1);
-/// How long a process may take to stop before it is killed.
+/// Delay before an exited process is restarted. Long enough for the outage to be observable.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// Time that processes have to stop before they are killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// A process to run.
+/// Specification of a child process.
 #[derive(Debug, Clone)]
 struct Job {
     name: String,
     role: &'static str,
-    program: PathBuf,
+    binary: PathBuf,
     config: PathBuf,
     log: PathBuf,
 }
 
-/// The running processes. Each waits in a task of its own; dropping the supervisor kills them.
+/// Supervises the child processes, awaiting each in its own task. Dropping the supervisor kills them.
 pub(super) struct Supervisor {
     jobs: BTreeMap<String, Job>,
     pids: BTreeMap<String, u32>,
     waits: JoinSet<(String, std::io::Result<ExitStatus>)>,
-    /// Held open as long as this process lives; the others stop when theirs ends.
+    /// Standard input of each child, held open for the life of this process. A child stops when its input
+    /// closes.
     inputs: BTreeMap<String, tokio::process::ChildStdin>,
     restarts: bool,
 }
@@ -53,16 +54,16 @@ impl Supervisor {
         };
         let mut jobs = Vec::new();
         for master in &layout.masters {
-            // Each has a program of its own, so that one can change it and the others not.
-            let program = link_into(&layout.data_dir.join("programs").join(&master.config.name))?;
-            jobs.push((&master.config.name, "server", program, &master.file));
+            // Each master has its own binary, so that masters can be updated individually.
+            let binary = link_into(&layout.data_dir.join("programs").join(&master.config.name))?;
+            jobs.push((&master.config.name, "server", binary, &master.file));
         }
         for agent in &layout.agents {
             jobs.push((&agent.name, "agent", link_into(&agent.data_dir)?, &agent.file));
         }
-        for (name, role, program, config) in jobs {
+        for (name, role, binary, config) in jobs {
             let log = layout.data_dir.join("logs").join(format!("{name}.log"));
-            let job = Job { name: name.clone(), role, program, config: config.clone(), log };
+            let job = Job { name: name.clone(), role, binary, config: config.clone(), log };
             supervisor.spawn(&job)?;
             supervisor.jobs.insert(name.clone(), job);
         }
@@ -83,31 +84,32 @@ impl Supervisor {
         state_file::write(layout, |name| self.pids.get(name).copied().unwrap_or_default())
     }
 
-    /// A process that dies before everything is ready will hardly do better the next time: its last words are the error.
-    pub(super) async fn first_death(&mut self) -> Error {
+    /// Waits for a process to exit and returns the tail of its log as an error. Used during startup, when a
+    /// restart is unlikely to help.
+    pub(super) async fn first_exit(&mut self) -> Error {
         match self.waits.join_next().await {
             Some(Ok((name, status))) => {
                 let log = self.jobs.get(&name).map(|job| last_lines(&job.log)).unwrap_or_default();
-                format!("{name} ended at once ({}):\n{log}", describe(&status)).into()
+                format!("{name} exited during startup ({}):\n{log}", describe(&status)).into()
             }
             Some(Err(error)) => error.into(),
-            None => "nothing was started".into(),
+            None => "no process was started".into(),
         }
     }
 
-    /// Starts again what dies, until `stop`.
+    /// Restarts processes that exit, until `stop` is cancelled.
     pub(super) async fn watch(&mut self, layout: &Layout, stop: &CancellationToken) -> Result<(), Error> {
         loop {
             let (name, status) = tokio::select! {
                 () = stop.cancelled() => return Ok(()),
-                Some(ended) = self.waits.join_next() => ended?,
+                Some(exit) = self.waits.join_next() => exit?,
             };
-            announce::died(&name, &describe(&status), self.restarts);
+            announce::exited(&name, &describe(&status), self.restarts);
             self.pids.insert(name.clone(), 0);
             if self.restarts {
                 tokio::select! {
                     () = stop.cancelled() => return Ok(()),
-                    () = tokio::time::sleep(RESTART_PAUSE) => {}
+                    () = tokio::time::sleep(RESTART_DELAY) => {}
                 }
                 if let Some(job) = self.jobs.get(&name).cloned() {
                     self.spawn(&job)?;
@@ -117,14 +119,15 @@ impl Supervisor {
         }
     }
 
-    /// Stops all processes: agents first, so that masters hear their last reports. What hangs is killed.
+    /// Stops all processes, agents first so that the masters receive their final reports. Kills processes
+    /// that do not stop in time.
     pub(super) async fn stop(&mut self) {
         let stop = async {
             for role in ["agent", "server"] {
                 self.signal(role, Signal::SIGTERM);
-                while self.pids.iter().any(|(name, pid)| *pid != 0 && self.is(name, role)) {
-                    let Some(ended) = self.waits.join_next().await else { return };
-                    if let Ok((name, _)) = ended {
+                while self.pids.iter().any(|(name, pid)| *pid != 0 && self.has_role(name, role)) {
+                    let Some(exit) = self.waits.join_next().await else { return };
+                    if let Ok((name, _)) = exit {
                         self.pids.insert(name, 0);
                     }
                 }
@@ -138,28 +141,29 @@ impl Supervisor {
         }
     }
 
-    fn is(&self, name: &str, role: &str) -> bool {
+    fn has_role(&self, name: &str, role: &str) -> bool {
         self.jobs.get(name).is_some_and(|job| job.role == role)
     }
 
     fn signal(&self, role: &str, signal: Signal) {
         for (name, pid) in &self.pids {
             if *pid != 0
-                && self.is(name, role)
+                && self.has_role(name, role)
                 && let Ok(pid) = i32::try_from(*pid)
             {
-                // It may have ended this moment; then there is nothing to do.
+                // The process may have just exited.
                 let _ = kill(Pid::from_raw(pid), signal);
             }
         }
     }
 }
 
-/// A process of its own group: Ctrl-C in the terminal reaches this process alone, which stops the others in order.
+/// Spawns a process in its own process group, so that Ctrl-C reaches only the supervisor, which stops its
+/// children in order.
 fn spawn(job: &Job) -> Result<Child, Error> {
     let log = OpenOptions::new().create(true).append(true).open(&job.log)?;
-    let mut command = Command::new(&job.program);
-    agent::by_its_file(command.as_std_mut());
+    let mut command = Command::new(&job.binary);
+    agent::ignore_host_settings(command.as_std_mut());
     command
         .arg(job.role)
         .arg("--config")
@@ -171,7 +175,7 @@ fn spawn(job: &Job) -> Result<Child, Error> {
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
-        .map_err(|error| format!("cannot start {}: {error}", job.name).into())
+        .map_err(|error| format!("failed to start {}: {error}", job.name).into())
 }
 
 fn describe(status: &std::io::Result<ExitStatus>) -> String {

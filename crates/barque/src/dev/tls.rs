@@ -1,44 +1,50 @@
-//! `--tls`: an authority of the installation's own, and what its clients need.
+//! `--tls`: creates the installation's CA and client credentials.
 
 use super::layout::write_secret;
 use crate::authority;
 use crate::error::Error;
-use barque_identity::{Authority, Credentials, Identity, JoinToken, Role, Security};
+use barque_identity::{CertificateAuthority, Credentials, Identity, JoinToken, Role, Security};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Longer than anybody keeps an installation on one machine.
-const LASTS: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+/// Validity period, longer than the life of any development installation.
+const VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
-/// The keys of an installation on this machine.
+/// TLS files and credentials of a development installation.
 #[derive(Debug, Clone)]
 pub(super) struct Tls {
-    /// The authority, for masters.
+    /// CA file for the masters.
     pub(super) authority: PathBuf,
-    /// Its certificate, for AWS clients.
+    /// CA certificate for AWS clients.
     pub(super) certificate: PathBuf,
-    /// An operator, for `barque` and other gRPC clients.
+    /// Operator credentials for `barque` and other gRPC clients.
     pub(super) operator: PathBuf,
-    /// For agents.
+    /// Join token for the agents.
     pub(super) join_token: String,
-    /// How `dev` itself connects.
+    /// Transport security of `barque dev` itself.
     pub(super) security: Security,
 }
 
 impl Tls {
-    /// The keys in this directory, made if they are missing.
+    /// Loads the CA from `data_dir`, creating it if necessary, and issues the credentials.
     pub(super) fn prepare(data_dir: &Path) -> Result<Self, Error> {
         let file = |name: &str| data_dir.join(name);
         let (authority, certificate, operator) =
             (file("authority.pem"), file("ca.pem"), file("operator.pem"));
         if !authority.exists() {
-            write_secret(&authority, &Authority::generate()?.to_pem())?;
+            write_secret(&authority, &CertificateAuthority::generate()?.to_pem())?;
         }
         let issuer = authority::read(&authority)?;
         write_secret(&certificate, &issuer.certificate_pem())?;
-        let credentials: Credentials = issuer.identify(&Identity::new(Role::Operator, "dev")?, &[], LASTS)?;
+        let credentials: Credentials = issuer.issue(&Identity::new(Role::Operator, "dev")?, &[], VALIDITY)?;
         credentials.write(&operator)?;
-        let join_token = JoinToken::new(&issuer, LASTS).to_string();
-        Ok(Self { authority, certificate, operator, join_token, security: Security::of(&credentials)? })
+        let join_token = JoinToken::new(&issuer, VALIDITY).to_string();
+        Ok(Self {
+            authority,
+            certificate,
+            operator,
+            join_token,
+            security: Security::from_credentials(&credentials)?,
+        })
     }
 }

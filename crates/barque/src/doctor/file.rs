@@ -1,4 +1,4 @@
-//! Files with secrets, and keys that expire.
+//! Checks the permissions of secret files and the expiry of credentials.
 
 use super::finding::Finding;
 use std::fs;
@@ -8,30 +8,30 @@ use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A complaint about a file with secrets that everybody on this machine can read.
-pub(super) fn secrecy(about: &'static str, file: &Path) -> Option<Finding> {
+/// Returns a warning if a secret file is world-readable.
+pub(super) fn check_permissions(about: &'static str, file: &Path) -> Option<Finding> {
     let mode = fs::metadata(file).ok()?.permissions().mode();
     let name = file.display();
     (mode & 0o004 != 0).then(|| {
-        let found = format!("{name} has secrets, and everybody on this machine can read it");
+        let found = format!("{name} contains secrets and is world-readable");
         Finding::warning(about, found, format!("chmod o-rwx {name}"))
     })
 }
 
-/// Until when something is good. `soon` is when that is worth a warning.
-pub(super) fn expiry(
+/// Checks an expiry time. Warns if less than `warn_within` remains.
+pub(super) fn check_expiry(
     about: &'static str,
-    what: &str,
+    subject: &str,
     expires_at: SystemTime,
-    soon: Duration,
+    warn_within: Duration,
     advice: &str,
 ) -> Finding {
     match expires_at.duration_since(SystemTime::now()) {
-        Err(_) => Finding::failure(about, format!("{what} has expired"), advice.into()),
-        Ok(left) => {
-            let days = left.as_secs() / DAY.as_secs();
-            let found = format!("{what} is good for {days} more days");
-            if left < soon {
+        Err(_) => Finding::failure(about, format!("{subject} has expired"), advice.into()),
+        Ok(remaining) => {
+            let days = remaining.as_secs() / DAY.as_secs();
+            let found = format!("{subject} expires in {days} days");
+            if remaining < warn_within {
                 Finding::warning(about, found, advice.into())
             } else {
                 Finding::ok(about, found)
@@ -42,26 +42,26 @@ pub(super) fn expiry(
 
 #[cfg(test)]
 mod tests {
-    use super::super::finding::Verdict;
+    use super::super::finding::Severity;
     use super::*;
 
     #[test]
-    fn only_a_file_that_everybody_can_read_is_complained_of() {
+    fn warns_only_about_world_readable_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let with = |mode| {
+        let check_mode = |mode| {
             fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).unwrap();
-            secrecy("configuration", file.path())
+            check_permissions("configuration", file.path())
         };
-        assert_eq!(with(0o640), None);
-        assert!(with(0o644).unwrap().advice.starts_with("chmod o-rwx /"));
+        assert_eq!(check_mode(0o640), None);
+        assert!(check_mode(0o644).unwrap().advice.starts_with("chmod o-rwx /"));
     }
 
     #[test]
-    fn what_expires_is_said_in_time() {
-        let verdict = |at| expiry("certificate", "it", at, 10 * DAY, "renew").verdict;
+    fn warns_before_expiry() {
+        let verdict = |at| check_expiry("certificate", "it", at, 10 * DAY, "renew").verdict;
         let now = SystemTime::now();
-        assert_eq!(verdict(now + 30 * DAY), Verdict::Ok);
-        assert_eq!(verdict(now + 3 * DAY), Verdict::Warning);
-        assert_eq!(verdict(now - DAY), Verdict::Failure);
+        assert_eq!(verdict(now + 30 * DAY), Severity::Ok);
+        assert_eq!(verdict(now + 3 * DAY), Severity::Warning);
+        assert_eq!(verdict(now - DAY), Severity::Failure);
     }
 }

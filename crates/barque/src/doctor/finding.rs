@@ -1,58 +1,58 @@
-//! What was found, in words for people and as JSON.
+//! Check results, formatted as text or JSON.
 
 use serde::Serialize;
 
-/// How something is.
+/// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Verdict {
-    /// As it should be.
+pub(super) enum Severity {
+    /// The check passed.
     Ok,
-    /// It works, with less than there could be, or not for long.
+    /// Barque works, but is degraded or will fail soon.
     Warning,
-    /// It is in the way.
+    /// The problem prevents Barque from working.
     Failure,
 }
 
-/// What was found about one thing.
+/// Result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
-    pub(super) verdict: Verdict,
-    /// What it is about, in a word or two.
+    pub(super) verdict: Severity,
+    /// Short name of the check.
     pub(super) about: &'static str,
     pub(super) found: String,
-    /// What to do; empty where nothing is to be done.
+    /// Suggested remedy, or empty if none is needed.
     pub(super) advice: String,
 }
 
 impl Finding {
     pub(super) fn ok(about: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Ok, about, found: found.into(), advice: String::new() }
+        Self { verdict: Severity::Ok, about, found: found.into(), advice: String::new() }
     }
 
     pub(super) fn warning(about: &'static str, found: impl Into<String>, advice: String) -> Self {
-        Self { verdict: Verdict::Warning, about, found: found.into(), advice }
+        Self { verdict: Severity::Warning, about, found: found.into(), advice }
     }
 
     pub(super) fn failure(about: &'static str, found: impl Into<String>, advice: String) -> Self {
-        Self { verdict: Verdict::Failure, about, found: found.into(), advice }
+        Self { verdict: Severity::Failure, about, found: found.into(), advice }
     }
 }
 
-/// Whether anything is in the way.
+/// Returns whether any check failed.
 pub(super) fn has_failure(findings: &[Finding]) -> bool {
-    findings.iter().any(|finding| finding.verdict == Verdict::Failure)
+    findings.iter().any(|finding| finding.verdict == Severity::Failure)
 }
 
-/// A line for each, and another one with what to do.
-pub(super) fn lines(findings: &[Finding]) -> String {
+/// Formats one line per finding, followed by a line with its advice, if any.
+pub(super) fn to_text(findings: &[Finding]) -> String {
     let width = findings.iter().map(|finding| finding.about.len()).max().unwrap_or_default();
     let mut text = String::new();
     for Finding { verdict, about, found, advice } in findings {
         let verdict = match verdict {
-            Verdict::Ok => "ok",
-            Verdict::Warning => "warning",
-            Verdict::Failure => "failure",
+            Severity::Ok => "ok",
+            Severity::Warning => "warning",
+            Severity::Failure => "failure",
         };
         text += &format!("{verdict:7}  {about:width$}  {found}\n");
         if !advice.is_empty() {
@@ -62,9 +62,9 @@ pub(super) fn lines(findings: &[Finding]) -> String {
     text
 }
 
-/// A list of objects with `verdict`, `about`, `found` and `advice`.
-pub(super) fn json(findings: &[Finding]) -> String {
-    serde_json::to_string_pretty(findings).expect("texts and words are always JSON")
+/// Formats a JSON array of objects with the keys `verdict`, `about`, `found` and `advice`.
+pub(super) fn to_json(findings: &[Finding]) -> String {
+    serde_json::to_string_pretty(findings).expect("findings should serialize to JSON")
 }
 
 #[cfg(test)]
@@ -72,15 +72,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_to_do_stands_below_what_is_wrong() {
+    fn prints_advice_below_finding() {
         let findings = [
             Finding::ok("kernel", "Linux 6.1"),
             Finding::warning("nftables", "there is none", "install it".into()),
         ];
         let text = "ok       kernel    Linux 6.1\nwarning  nftables  there is none\n                   -> install it\n";
-        assert_eq!(lines(&findings), text);
+        assert_eq!(to_text(&findings), text);
         assert!(!has_failure(&findings));
-        let value: serde_json::Value = serde_json::from_str(&json(&findings)).unwrap();
+        let value: serde_json::Value = serde_json::from_str(&to_json(&findings)).unwrap();
         assert_eq!(value[1]["verdict"], "warning");
         assert_eq!(value[1]["advice"], "install it");
     }

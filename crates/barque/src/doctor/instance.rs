@@ -1,30 +1,33 @@
-//! What an instance needs: a kernel with containers, ports, room, and masters that it reaches.
+//! Checks the requirements of an instance: kernel support for containers, ports, disk space and reachable
+//! masters.
 
-use super::finding::{Finding, Verdict};
+use super::finding::{Finding, Severity};
 use super::host::Host;
-use super::runtime::{self, Chosen};
+use super::runtime::{self, Selection};
 use super::{disk, file, peer, port};
 use crate::agent::{AgentFile, identity_file};
 use barque_identity::{Credentials, JoinToken, Security, is_loopback};
 use std::path::Path;
 use std::time::Duration;
 
-/// What a machine is taken for that has no configuration yet.
+/// Configuration assumed for a host that has none yet.
 const UNCONFIGURED: &str = "zone = \"\"\nmasters = []\ndata_dir = \"/var/lib/barque/agent\"\n";
-/// An agent renews its certificate twice a day. One that is so near its end has not reached a master for weeks.
-const CERTIFICATE_ENDS_SOON: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// Warning threshold. An agent renews its certificate twice a day, so one this close to expiry has not
+/// reached a master for weeks.
+const CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Examines this machine as an instance, by its configuration if it has one.
-pub(super) async fn examine(host: &Host, configured: Option<(&Path, &AgentFile)>) -> Vec<Finding> {
-    let unconfigured: AgentFile = toml::from_str(UNCONFIGURED).expect("a test reads it");
+/// Checks this host as an instance, using its configuration if it has one.
+pub(super) async fn check(host: &Host, configured: Option<(&Path, &AgentFile)>) -> Vec<Finding> {
+    let unconfigured: AgentFile =
+        toml::from_str(UNCONFIGURED).expect("the fallback configuration should be valid");
     let config = configured.map_or(&unconfigured, |(_, config)| config);
     let mut findings = vec![configuration(configured)];
-    findings.extend(configured.and_then(|(path, _)| file::secrecy("configuration", path)));
-    findings.extend(machine(host, config).await);
+    findings.extend(configured.and_then(|(path, _)| file::check_permissions("configuration", path)));
+    findings.extend(check_host(host, config).await);
     let introspection = Some(&config.introspection_addr).filter(|address| !address.is_empty());
-    findings.extend(introspection.map(|at| port::tcp(host, "introspection_addr", at, "agent")));
-    findings.push(host.time_keeper());
-    if config.agent().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent)) {
+    findings.extend(introspection.map(|address| port::tcp(host, "introspection_addr", address, "agent")));
+    findings.push(host.time_sync());
+    if config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent)) {
         let found = format!("{} is a copy of another agent's directory", config.data_dir.display());
         let advice = "see \"Copied agents and lost directories\" in the runbook".to_owned();
         findings.push(Finding::failure("data_dir", found, advice));
@@ -34,7 +37,7 @@ pub(super) async fn examine(host: &Host, configured: Option<(&Path, &AgentFile)>
         findings.push(found);
         if let Some(security) = security {
             let masters: Vec<&str> = config.masters.iter().map(String::as_str).collect();
-            findings.extend(peer::examine(&masters, &security, "masters", 1).await.0);
+            findings.extend(peer::check(&masters, &security, "masters", 1).await.0);
         }
     }
     findings
@@ -43,55 +46,53 @@ pub(super) async fn examine(host: &Host, configured: Option<(&Path, &AgentFile)>
 fn configuration(configured: Option<(&Path, &AgentFile)>) -> Finding {
     let about = "configuration";
     let Some((path, config)) = configured else {
-        let advice = "write /etc/barque/agent.toml after deploy/agent.toml, and ask again".into();
-        return Finding::warning(
-            about,
-            "there is none yet: masters and certificates are not looked at",
-            advice,
-        );
+        let advice = "create /etc/barque/agent.toml from deploy/agent.toml and run the check again".into();
+        return Finding::warning(about, "not found: masters and certificates are not checked", advice);
     };
     let name = path.display();
-    match config.agent() {
+    match config.agent_config() {
         Ok(_) if config.masters.is_empty() => {
             let advice = "set `masters` to the control_addr of each master".into();
-            Finding::failure(about, format!("{name} names no master"), advice)
+            Finding::failure(about, format!("{name} lists no masters"), advice)
         }
         Ok(_) => Finding::ok(about, format!("{name}: an agent of cluster {}", config.cluster)),
-        Err(why) => Finding::failure(about, format!("{name}: {why}"), format!("correct it in {name}")),
+        Err(reason) => Finding::failure(about, format!("{name}: {reason}"), format!("correct it in {name}")),
     }
 }
 
-/// What its containers need of the machine itself.
-async fn machine(host: &Host, config: &AgentFile) -> Vec<Finding> {
+/// Checks the host features that containers require.
+async fn check_host(host: &Host, config: &AgentFile) -> Vec<Finding> {
     let chosen = runtime::choose(config).await;
     let mut findings = Vec::new();
-    if !matches!(chosen, Chosen::Sim) {
-        findings.extend([host.kernel(), host.control_groups()]);
-        // With a Docker Engine, too, the interfaces of tasks are the agent's work.
+    if !matches!(chosen, Selection::Sim) {
+        findings.extend([host.kernel(), host.cgroups()]);
+        // The agent sets up task network interfaces even with Docker Engine.
         if nix::unistd::geteuid().is_root() {
             findings.extend([runtime::nftables(), runtime::security_groups(), port::task_network()]);
         }
     }
-    let is_explained = findings.iter().any(|finding| finding.verdict != Verdict::Ok);
+    let is_explained = findings.iter().any(|finding| finding.verdict != Severity::Ok);
     findings.extend(runtime::containers(&chosen, is_explained));
-    if matches!(chosen, Chosen::Oci(_)) {
-        findings.extend(disk::layers(&config.data_dir));
+    if matches!(chosen, Selection::Oci(_)) {
+        findings.extend(disk::check_file_system(&config.data_dir));
         findings.extend(orphans(config));
     }
-    if !matches!(chosen, Chosen::Sim) {
-        // A configuration that cannot be is told of already.
-        let cleanup = config.agent().map(|agent| agent.cleanup).unwrap_or_default();
+    if !matches!(chosen, Selection::Sim) {
+        // An invalid configuration has already been reported.
+        let cleanup = config.agent_config().map(|agent| agent.cleanup).unwrap_or_default();
         let dirs = std::iter::once(&config.data_dir).chain(&config.images_dir);
-        findings.extend(dirs.map(|dir| disk::room(dir, |total_bytes| cleanup.free_bytes_min(total_bytes))));
+        findings.extend(
+            dirs.map(|dir| disk::check_free_space(dir, |total_bytes| cleanup.free_bytes_min(total_bytes))),
+        );
     }
     findings
 }
 
-/// Containers that outlived the deletion of the data directory.
+/// Reports containers that outlived the deletion of the data directory.
 fn orphans(config: &AgentFile) -> Option<Finding> {
     let tasks = barque_runtime_oci::orphaned_tasks(&config.data_dir.join("oci"));
     let found = format!(
-        "tasks still run whose directory in {} is gone: {}",
+        "tasks are still running although their directory in {} was deleted: {}",
         config.data_dir.display(),
         tasks.join(", ")
     );
@@ -99,40 +100,56 @@ fn orphans(config: &AgentFile) -> Option<Finding> {
     (!tasks.is_empty()).then(|| Finding::warning("orphans", found, advice))
 }
 
-/// As whom the agent will connect, and whether masters will let it in.
+/// Checks the agent's certificate or join token, and returns the transport security that the agent would use.
 fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
     let about = "certificate";
-    let joins = "set join_token to what `barque authority token` prints on a machine with the authority";
+    let join_advice =
+        "set join_token to the output of `barque authority token`, run on a host that has the CA file";
     let path = identity_file(config);
     if path.exists() {
         let read = std::fs::read_to_string(&path).map_err(|error| error.to_string());
-        let own = read.and_then(|text| Credentials::read(&text).map_err(|error| error.to_string()));
-        return match own {
-            Ok(own) => {
-                let advice = "see to it that the agent runs and reaches a master: it renews it by itself";
-                let what = format!("that of {}, or one that it gets for it,", own.identity());
-                let found = file::expiry(about, &what, own.renewable_until(), CERTIFICATE_ENDS_SOON, advice);
-                (found, Security::of(&own).ok())
+        let credentials =
+            read.and_then(|text| Credentials::from_pem(&text).map_err(|error| error.to_string()));
+        return match credentials {
+            Ok(credentials) => {
+                let advice = "make sure that the agent is running and can reach a master; it renews the \
+                 certificate automatically";
+                let subject = format!("the renewal period of the certificate for {}", credentials.identity());
+                let finding = file::check_expiry(
+                    about,
+                    &subject,
+                    credentials.renewable_until(),
+                    CERTIFICATE_EXPIRY_WARNING,
+                    advice,
+                );
+                (finding, Security::from_credentials(&credentials).ok())
             }
-            Err(why) => {
-                let advice = format!("ask as root; if that does not help, remove the file and {joins}");
-                (Finding::failure(about, format!("{}: {why}", path.display()), advice), None)
+            Err(reason) => {
+                let advice =
+                    format!("run the check as root; if it still fails, remove the file and {join_advice}");
+                (Finding::failure(about, format!("{}: {reason}", path.display()), advice), None)
             }
         };
     }
-    match config.join_token.as_deref().map(JoinToken::read) {
+    match config.join_token.as_deref().map(JoinToken::parse) {
         Some(Ok(token)) => {
-            let found =
-                file::expiry(about, "none yet; the join token", token.expires_at(), Duration::ZERO, joins);
-            (found, Security::joining(&token).ok())
+            let finding = file::check_expiry(
+                about,
+                "none yet; the join token",
+                token.expires_at(),
+                Duration::ZERO,
+                join_advice,
+            );
+            (finding, Security::from_join_token(&token).ok())
         }
-        Some(Err(error)) => (Finding::failure(about, error.to_string(), joins.into()), None),
+        Some(Err(error)) => (Finding::failure(about, error.to_string(), join_advice.into()), None),
         None if config.masters.iter().all(|master| is_loopback(master)) => {
-            (Finding::ok(about, "none is needed: the masters are on this machine"), Some(Security::plain()))
+            (Finding::ok(about, "not required: the masters are on this host"), Some(Security::plain()))
         }
-        None => {
-            (Finding::failure(about, "there is neither a certificate nor a join token", joins.into()), None)
-        }
+        None => (
+            Finding::failure(about, "neither a certificate nor a join token is present", join_advice.into()),
+            None,
+        ),
     }
 }
 
@@ -140,26 +157,26 @@ fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
 mod tests {
     use super::*;
 
-    fn config(more: &str) -> AgentFile {
-        toml::from_str(&format!("zone = \"z\"\ndata_dir = \"/does/not/exist\"\n{more}")).unwrap()
+    fn config(extra: &str) -> AgentFile {
+        toml::from_str(&format!("zone = \"z\"\ndata_dir = \"/does/not/exist\"\n{extra}")).unwrap()
     }
 
     #[test]
-    fn a_machine_without_configuration_is_taken_for_an_instance_to_be() {
+    fn checks_unconfigured_host_as_instance() {
         let unconfigured: AgentFile = toml::from_str(UNCONFIGURED).unwrap();
-        assert!(unconfigured.agent().is_ok());
-        assert_eq!(configuration(None).verdict, Verdict::Warning);
+        assert!(unconfigured.agent_config().is_ok());
+        assert_eq!(configuration(None).verdict, Severity::Warning);
     }
 
     #[test]
-    fn who_has_no_certificate_is_told_how_to_get_one() {
+    fn advises_join_token_when_certificate_is_missing() {
         let remote = "masters = [\"10.0.1.10:7010\"]\n";
-        let (found, security) = identity(&config(remote));
-        assert_eq!(found.verdict, Verdict::Failure);
-        assert!(found.advice.contains("barque authority token") && security.is_none());
-        let (found, _) = identity(&config(&format!("{remote}join_token = \"barque-join-cut\"\n")));
-        assert!(found.found.contains("copy all of it"), "{found:?}");
-        let (found, security) = identity(&config("masters = [\"127.0.0.1:7010\"]\n"));
-        assert!(found.verdict == Verdict::Ok && security.is_some_and(|security| !security.is_tls()));
+        let (finding, security) = identity(&config(remote));
+        assert_eq!(finding.verdict, Severity::Failure);
+        assert!(finding.advice.contains("barque authority token") && security.is_none());
+        let (finding, _) = identity(&config(&format!("{remote}join_token = \"barque-join-cut\"\n")));
+        assert!(finding.found.contains("copy all of it"), "{finding:?}");
+        let (finding, security) = identity(&config("masters = [\"127.0.0.1:7010\"]\n"));
+        assert!(finding.verdict == Severity::Ok && security.is_some_and(|security| !security.is_tls()));
     }
 }

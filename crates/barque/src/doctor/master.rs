@@ -1,4 +1,4 @@
-//! What a master needs: its ports, a fast disk with room, keys that last, and the other masters.
+//! Checks the requirements of a master: ports, disk speed and space, certificate expiry and reachable peers.
 
 use super::finding::Finding;
 use super::host::Host;
@@ -11,45 +11,46 @@ use barque_replica::free_bytes_min;
 use std::path::Path;
 use std::time::Duration;
 
-/// Another root takes some days to take its place, and people have to begin that.
-const AUTHORITY_ENDS_SOON: Duration = Duration::from_secs(90 * 24 * 60 * 60);
-/// Those who renew certificates by themselves do it earlier.
-const AWS_CERTIFICATE_ENDS_SOON: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+/// Warning threshold for CA expiry. A rotation is started manually and takes several days.
+const CA_EXPIRY_WARNING: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+/// Warning threshold for the AWS endpoint's certificate. Automated renewal normally happens earlier.
+const AWS_CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
-/// Examines this machine as a master.
-pub(super) async fn examine(host: &Host, path: &Path, config: &ServerConfig) -> Vec<Finding> {
+/// Checks this host as a master.
+pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Vec<Finding> {
     let mut findings = vec![configuration(path, config)];
-    findings.extend(file::secrecy("configuration", path));
+    findings.extend(file::check_permissions("configuration", path));
     let settings = ["raft_addr", "control_addr", "aws_addr"];
     let ports = settings.into_iter().zip(config.bound_addresses());
     findings.extend(ports.map(|(key, address)| port::tcp(host, key, &address, "server")));
     let timing = Timing::from(config.timing);
     let percent = u64::from(config.disk_free_percent_min);
-    findings.push(disk::room(&config.data_dir, |total_bytes| free_bytes_min(total_bytes, percent)));
-    findings.push(disk::speed(&config.data_dir, timing.heartbeat()));
-    findings.push(host.time_keeper());
-    findings.extend(config.aws_certificate.iter().flat_map(|file| shown_to_aws(file, config)));
+    findings
+        .push(disk::check_free_space(&config.data_dir, |total_bytes| free_bytes_min(total_bytes, percent)));
+    findings.push(disk::check_sync_latency(&config.data_dir, timing.heartbeat()));
+    findings.push(host.time_sync());
+    findings.extend(config.aws_certificate.iter().flat_map(|file| check_aws_certificate(file, config)));
     match security_of(config) {
         Err(_)
             if config.join_token.is_some()
                 && config.authority.as_ref().is_some_and(|file| !file.exists()) =>
         {
-            let found = "not here yet: this master gets it for its join token when it starts";
+            let found = "not present yet: this master fetches it with its join token at startup";
             findings.push(Finding::ok("authority", found));
         }
         Err(error) => {
-            let advice = "the same file belongs on all masters, readable by the user of barque-server".into();
+            let advice = "copy the same CA file to all masters, readable by the barque-server user".into();
             findings.push(Finding::failure("authority", error.to_string(), advice));
         }
         Ok((security, _)) => {
-            findings.extend(config.authority.iter().flat_map(|file| keys(file)));
+            findings.extend(config.authority.iter().flat_map(|file| check_ca(file)));
             let others = config.masters.iter().filter(|master| master.name != config.name);
             let others: Vec<&str> = others.map(|master| master.control_addr.as_str()).collect();
-            // This master makes the majority with them.
-            let (found, answers) =
-                peer::examine(&others, &security, "masters", config.masters.len() / 2).await;
+            // This master counts toward the quorum.
+            let (found, probes) = peer::check(&others, &security, "masters", config.masters.len() / 2).await;
             findings.extend(found);
-            findings.extend(distance(config.timing, answers.iter().map(|answer| answer.took).max()));
+            findings
+                .extend(check_round_trip(config.timing, probes.iter().map(|probe| probe.round_trip).max()));
         }
     }
     findings
@@ -58,70 +59,82 @@ pub(super) async fn examine(host: &Host, path: &Path, config: &ServerConfig) -> 
 fn configuration(path: &Path, config: &ServerConfig) -> Finding {
     let about = "configuration";
     let name = path.display();
-    let wrong = |why: String, advice: &str| Finding::failure(about, format!("{name}: {why}"), advice.into());
-    let advice = "set access_key_id, and secret_access_key to what `openssl rand -base64 30` prints, the same on all masters";
+    let invalid =
+        |reason: String, advice: &str| Finding::failure(about, format!("{name}: {reason}"), advice.into());
+    let advice = "set access_key_id, and set secret_access_key to the output of `openssl rand -base64 30`; use the \
+     same values on all masters";
     match (&config.access_key_id, &config.secret_access_key) {
         (Some(id), Some(secret)) => {
             if let Err(error) = StaticKey::new(id, secret, &config.account) {
-                return wrong(error.to_string(), advice);
+                return invalid(error.to_string(), advice);
             }
         }
-        // With an authority, the first administrator's key is made.
+        // With a CA, a key is generated for the first administrator.
         (None, None) if config.authority.is_some() => {}
-        _ => return wrong("no key for clients of AWS".into(), advice),
+        _ => return invalid("no access key for AWS clients".into(), advice),
     }
-    if let Some(Err(why)) = config.machines.as_ref().map(MachinesConfig::driver) {
-        return wrong(why.to_string(), "correct [machines]");
+    if let Some(Err(reason)) = config.machines.as_ref().map(MachinesConfig::driver) {
+        return invalid(reason.to_string(), "correct [machines]");
     }
     if config.masters.is_empty() {
         return Finding::ok(about, format!("{name}: master {}, which joins later", config.name));
     }
     if !config.masters.contains(&config.master()) {
-        let why = format!("none of [[masters]] is {} with the addresses above", config.name);
-        return wrong(why, "make the entry of this master in [[masters]] say what the first keys say");
+        let reason = format!("no [[masters]] entry matches the name and addresses of {}", config.name);
+        return invalid(reason, "make this master's [[masters]] entry match the top-level keys");
     }
     if config.masters.len().is_multiple_of(2) {
-        let found =
-            format!("{name}: {} masters survive no more failures than one less", config.masters.len());
-        return Finding::warning(about, found, "have 1, 3, 5 or 7 of them".into());
+        let found = format!(
+            "{name}: {} masters tolerate no more failures than the odd number below",
+            config.masters.len()
+        );
+        return Finding::warning(about, found, "run 1, 3, 5 or 7 masters".into());
     }
     Finding::ok(about, format!("{name}: master {} of {}", config.name, config.masters.len()))
 }
 
-/// The authority's file and how long it is good.
-fn keys(path: &Path) -> Vec<Finding> {
+/// Checks the CA file's expiry and permissions.
+fn check_ca(path: &Path) -> Vec<Finding> {
     let about = "authority";
-    let advice = "let another root take its place in time, with `barque authority rotate`; once it has expired, make a new authority \
-                  with `barque authority create`, and join all machines again";
+    let advice = "rotate the root before it expires with `barque authority rotate`; if it has expired, create a \
+     new CA with `barque authority create` and join all hosts again";
     let expires_at = authority::read(path).and_then(|authority| Ok(authority.expires_at()?));
     let expiry = match expires_at {
-        Ok(at) => file::expiry(about, &path.display().to_string(), at, AUTHORITY_ENDS_SOON, advice),
+        Ok(expiry_time) => {
+            file::check_expiry(about, &path.display().to_string(), expiry_time, CA_EXPIRY_WARNING, advice)
+        }
         Err(error) => Finding::failure(about, error.to_string(), advice.into()),
     };
-    std::iter::once(expiry).chain(file::secrecy(about, path)).collect()
+    std::iter::once(expiry).chain(file::check_permissions(about, path)).collect()
 }
 
-/// The certificate that AWS clients see, and how long it is good.
-fn shown_to_aws(path: &Path, config: &ServerConfig) -> Vec<Finding> {
+/// Checks the expiry of the AWS endpoint's certificate and the permissions of its key.
+fn check_aws_certificate(path: &Path, config: &ServerConfig) -> Vec<Finding> {
     let about = "certificate";
-    let advice = "renew it where it comes from; this master reads the file again by itself";
-    let expires_at = aws_certificate(config).and_then(|shown| {
-        let shown = shown.ok_or("no certificate for AWS clients is configured")?;
-        Ok(shown.expires_at()?)
+    let advice = "renew it with its issuer; this master reloads the file automatically";
+    let expires_at = aws_certificate(config).and_then(|certificate| {
+        let certificate = certificate.ok_or("no certificate for AWS clients is configured")?;
+        Ok(certificate.expires_at()?)
     });
     let expiry = match expires_at {
-        Ok(at) => file::expiry(about, &path.display().to_string(), at, AWS_CERTIFICATE_ENDS_SOON, advice),
+        Ok(expiry_time) => file::check_expiry(
+            about,
+            &path.display().to_string(),
+            expiry_time,
+            AWS_CERTIFICATE_EXPIRY_WARNING,
+            advice,
+        ),
         Err(error) => Finding::failure(about, error.to_string(), "correct aws_certificate".into()),
     };
     let key = config.aws_certificate_key.as_deref().unwrap_or(path);
-    std::iter::once(expiry).chain(file::secrecy(about, key)).collect()
+    std::iter::once(expiry).chain(file::check_permissions(about, key)).collect()
 }
 
-/// A complaint about masters that are too far apart for how fast they should notice a dead leader.
-fn distance(timing: TimingName, farthest: Option<Duration>) -> Option<Finding> {
+/// Returns a warning if the round trip between masters is too long for the configured timing profile.
+fn check_round_trip(timing: TimingName, farthest: Option<Duration>) -> Option<Finding> {
     let farthest = farthest?;
     (farthest > Timing::from(timing).round_trip_max()).then(|| {
-        let found = format!("a master answers only after {} ms", farthest.as_millis());
+        let found = format!("the round trip to the farthest master is {} ms", farthest.as_millis());
         let advice = if farthest <= Timing::Regional.round_trip_max() {
             "set timing = \"regional\" on all masters"
         } else if farthest <= Timing::Wan.round_trip_max() {
@@ -135,7 +148,7 @@ fn distance(timing: TimingName, farthest: Option<Duration>) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::finding::Verdict;
+    use super::super::finding::Severity;
     use super::*;
 
     fn example() -> ServerConfig {
@@ -143,8 +156,8 @@ mod tests {
             .unwrap()
     }
 
-    /// What is said of the example's configuration after a change to it.
-    fn check(change: impl FnOnce(&mut ServerConfig)) -> (Verdict, String) {
+    /// Returns the finding for the example configuration after applying `change`.
+    fn check_example(change: impl FnOnce(&mut ServerConfig)) -> (Severity, String) {
         let (access_key_id, secret_access_key) = (Some("A".repeat(20)), Some("s".repeat(40)));
         let mut config = ServerConfig { access_key_id, secret_access_key, ..example() };
         change(&mut config);
@@ -153,21 +166,28 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_configuration_is_named() {
-        assert_eq!(check(|_| {}), (Verdict::Ok, "f: master master-1 of 3".into()));
-        assert_eq!(check(|config| config.secret_access_key = Some("short".into())).0, Verdict::Failure);
-        assert_eq!(check(|config| drop(config.masters.pop())).0, Verdict::Warning);
-        let (verdict, found) = check(|config| config.control_addr = "10.0.9.9:7010".into());
-        assert!(verdict == Verdict::Failure && found.contains("none of [[masters]] is master-1"), "{found}");
+    fn reports_configuration_errors() {
+        assert_eq!(check_example(|_| {}), (Severity::Ok, "f: master master-1 of 3".into()));
+        assert_eq!(
+            check_example(|config| config.secret_access_key = Some("short".into())).0,
+            Severity::Failure
+        );
+        assert_eq!(check_example(|config| drop(config.masters.pop())).0, Severity::Warning);
+        let (verdict, found) = check_example(|config| config.control_addr = "10.0.9.9:7010".into());
+        assert!(
+            verdict == Severity::Failure
+                && found.contains("no [[masters]] entry matches the name and addresses of master-1"),
+            "{found}"
+        );
     }
 
     #[test]
-    fn masters_far_apart_want_another_timing() {
+    fn advises_timing_for_long_round_trip() {
         let ms = Duration::from_millis;
-        assert_eq!(distance(TimingName::Lan, None), None);
-        assert_eq!(distance(TimingName::default(), Some(ms(150))), None);
-        assert!(distance(TimingName::Lan, Some(ms(80))).unwrap().advice.contains("regional"));
-        let far = distance(TimingName::default(), Some(ms(200))).unwrap();
+        assert_eq!(check_round_trip(TimingName::Lan, None), None);
+        assert_eq!(check_round_trip(TimingName::default(), Some(ms(150))), None);
+        assert!(check_round_trip(TimingName::Lan, Some(ms(80))).unwrap().advice.contains("regional"));
+        let far = check_round_trip(TimingName::default(), Some(ms(200))).unwrap();
         assert!(far.advice.contains("timing = \"wan\""), "{far:?}");
     }
 }

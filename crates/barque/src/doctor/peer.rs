@@ -1,4 +1,4 @@
-//! Whether masters can be reached, and what their clocks say.
+//! Checks the reachability and the clocks of masters.
 
 use super::clock;
 use super::finding::Finding;
@@ -23,59 +23,61 @@ enum ProbeError {
     Timeout,
 }
 
-/// How long a connected master may take for all its answers.
+/// Timeout for all health checks of one master, once connected.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often it is asked.
-const ASKED: u32 = 5;
+/// Number of health checks per master.
+const PROBE_COUNT: u32 = 5;
 
-/// What a master answered.
+/// Result of probing a master.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answer {
-    /// It knows a leader, so that it can serve.
-    pub(super) is_led: bool,
-    /// How long the fastest answer took: how far away it is, and not how busy.
-    pub(super) took: Duration,
-    /// How far its clock is ahead of this one, in seconds.
+pub(super) struct Probe {
+    /// Whether the master knows a leader and can therefore serve requests.
+    pub(super) has_leader: bool,
+    /// Shortest round trip, which reflects network distance rather than load.
+    pub(super) round_trip: Duration,
+    /// Seconds by which the master's clock is ahead of the local one.
     pub(super) clock_ahead_s: Option<i64>,
 }
 
-/// Asks masters at these addresses (`host:port`), all at once, and says of each how it is. If fewer than `needed` answer, that is
-/// in the way.
-pub(super) async fn examine(
+/// Probes the masters at `addresses` (`host:port`) concurrently and returns a finding for each. Unreachable
+/// masters are failures if fewer than `needed` respond, and warnings otherwise.
+pub(super) async fn check(
     addresses: &[&str],
     security: &Security,
     key: &str,
     needed: usize,
-) -> (Vec<Finding>, Vec<Answer>) {
-    let answers = join_all(addresses.iter().map(|address| ask(address, security))).await;
-    let is_enough = answers.iter().filter(|answer| answer.is_ok()).count() >= needed;
+) -> (Vec<Finding>, Vec<Probe>) {
+    let results = join_all(addresses.iter().map(|address| probe_master(address, security))).await;
+    let has_enough = results.iter().filter(|result| result.is_ok()).count() >= needed;
     let mut findings: Vec<Finding> = addresses
         .iter()
-        .zip(&answers)
-        .map(|(address, answer)| told(address, answer, key, is_enough))
+        .zip(&results)
+        .map(|(address, result)| to_finding(address, result, key, has_enough))
         .collect();
-    let answered =
-        addresses.iter().zip(answers).filter_map(|(address, answer)| Some((*address, answer.ok()?)));
-    let answered: Vec<(&str, Answer)> = answered.collect();
-    let clocks = answered.iter().filter_map(|(at, answer)| Some(((*at).to_owned(), answer.clock_ahead_s?)));
-    findings.extend(clock::beside(&clocks.collect::<Vec<_>>()));
-    (findings, answered.into_iter().map(|(_, answer)| answer).collect())
+    let reachable =
+        addresses.iter().zip(results).filter_map(|(address, result)| Some((*address, result.ok()?)));
+    let reachable: Vec<(&str, Probe)> = reachable.collect();
+    let clocks =
+        reachable.iter().filter_map(|(address, result)| Some(((*address).to_owned(), result.clock_ahead_s?)));
+    findings.extend(clock::check_skew(&clocks.collect::<Vec<_>>()));
+    (findings, reachable.into_iter().map(|(_, result)| result).collect())
 }
 
-fn told(address: &str, answer: &Result<Answer, ProbeError>, key: &str, is_enough: bool) -> Finding {
+fn to_finding(address: &str, result: &Result<Probe, ProbeError>, key: &str, has_enough: bool) -> Finding {
     let about = "master";
-    match answer {
-        Ok(Answer { is_led: true, took, .. }) => {
-            Finding::ok(about, format!("{address} answers after {:.1} ms", took.as_secs_f64() * 1000.0))
+    match result {
+        Ok(Probe { has_leader: true, round_trip, .. }) => {
+            Finding::ok(about, format!("{address} responds in {:.1} ms", round_trip.as_secs_f64() * 1000.0))
         }
-        Ok(Answer { is_led: false, .. }) => {
-            let advice = "see to it that a majority of the masters runs and reaches each other".into();
-            Finding::warning(about, format!("{address} answers, but knows no leader"), advice)
+        Ok(Probe { has_leader: false, .. }) => {
+            let advice =
+                "make sure that a quorum of masters is running and that they can reach each other".into();
+            Finding::warning(about, format!("{address} responds but has no leader"), advice)
         }
-        Err(why) => {
-            let (found, advice) = (format!("{address}: {why}"), advice(address, &why.to_string(), key));
-            if is_enough {
+        Err(reason) => {
+            let (found, advice) = (format!("{address}: {reason}"), advice(address, &reason.to_string(), key));
+            if has_enough {
                 Finding::warning(about, found, advice)
             } else {
                 Finding::failure(about, found, advice)
@@ -84,48 +86,48 @@ fn told(address: &str, answer: &Result<Answer, ProbeError>, key: &str, is_enough
     }
 }
 
-fn advice(address: &str, why: &str, key: &str) -> String {
+fn advice(address: &str, reason: &str, key: &str) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
-    let why = why.to_ascii_lowercase();
-    if why.contains("refused") {
+    let reason = reason.to_ascii_lowercase();
+    if reason.contains("refused") {
         format!("start the master there (systemctl start barque-server), or correct {key}")
-    } else if why.contains("resolve") || why.contains("lookup") {
-        format!("correct {key}, or the DNS of this machine")
-    } else if why.contains("certificate") || why.contains("tls") {
-        "this machine and that master have keys of different authorities: see `barque authority`".into()
+    } else if reason.contains("resolve") || reason.contains("lookup") {
+        format!("correct {key} or this host's DNS configuration")
+    } else if reason.contains("certificate") || reason.contains("tls") {
+        "this host and the master use different certificate authorities: see `barque authority`".into()
     } else {
-        format!("let TCP port {port} through the firewalls between this machine and that one")
+        format!("allow TCP port {port} through the firewalls between this host and the master")
     }
 }
 
-async fn ask(address: &str, security: &Security) -> Result<Answer, ProbeError> {
+async fn probe_master(address: &str, security: &Security) -> Result<Probe, ProbeError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(ProbeError::Address)?;
     let channel = security.connect(&endpoint).await.map_err(ProbeError::Connect)?;
-    let asked = async {
+    let probe = async {
         let mut client = HealthClient::new(channel);
 
-        let mut took = Duration::MAX;
-        for _ in 1..ASKED {
-            let begun = Instant::now();
+        let mut round_trip = Duration::MAX;
+        for _ in 1..PROBE_COUNT {
+            let started = Instant::now();
             client.check(HealthCheckRequest::default()).await?;
-            took = took.min(begun.elapsed());
+            round_trip = round_trip.min(started.elapsed());
         }
-        let answer = client.check(HealthCheckRequest::default()).await?;
-        let date = answer.metadata().get("date").and_then(|date| date.to_str().ok());
-        Ok(Answer {
-            is_led: answer.get_ref().status() == ServingStatus::Serving,
-            took,
+        let response = client.check(HealthCheckRequest::default()).await?;
+        let date = response.metadata().get("date").and_then(|date| date.to_str().ok());
+        Ok(Probe {
+            has_leader: response.get_ref().status() == ServingStatus::Serving,
+            round_trip,
             clock_ahead_s: date.and_then(ahead_s),
         })
     };
-    tokio::time::timeout(TIMEOUT, asked).await.unwrap_or(Err(ProbeError::Timeout))
+    tokio::time::timeout(TIMEOUT, probe).await.unwrap_or(Err(ProbeError::Timeout))
 }
 
-/// How far a date of HTTP is ahead of this clock.
+/// Returns the seconds by which an HTTP date is ahead of the local clock.
 fn ahead_s(date: &str) -> Option<i64> {
-    let there = jiff::fmt::rfc2822::parse(date).ok()?.timestamp().as_second();
-    let here = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
-    Some(there - i64::try_from(here).ok()?)
+    let remote_s = jiff::fmt::rfc2822::parse(date).ok()?.timestamp().as_second();
+    let local_s = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
+    Some(remote_s - i64::try_from(local_s).ok()?)
 }
 
 #[cfg(test)]
@@ -133,20 +135,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_advice_follows_the_reason() {
-        for (why, expected) in [
+    fn advice_matches_error() {
+        for (reason, expected) in [
             ("Connection refused (os error 111)", "start the master there"),
             ("failed to lookup address information: Name or service not known", "correct masters"),
-            ("invalid peer certificate: UnknownIssuer", "different authorities"),
-            ("the health check timed out", "let TCP port 7010 through"),
+            ("invalid peer certificate: UnknownIssuer", "different certificate authorities"),
+            ("the health check timed out", "allow TCP port 7010 through"),
         ] {
-            let advice = advice("10.0.1.10:7010", why, "masters");
-            assert!(advice.contains(expected), "{why}: {advice}");
+            let advice = advice("10.0.1.10:7010", reason, "masters");
+            assert!(advice.contains(expected), "{reason}: {advice}");
         }
     }
 
     #[test]
-    fn a_date_of_http_is_compared_with_this_clock() {
+    fn compares_http_date_with_local_clock() {
         let ahead_s = ahead_s("Thu, 01 Jan 1970 00:01:00 GMT").unwrap();
         assert!(ahead_s < -1_000_000_000, "{ahead_s}");
         assert_eq!(super::ahead_s("yesterday"), None);

@@ -1,4 +1,4 @@
-//! Ports that an agent or a master needs.
+//! Checks the ports that an agent or a master needs.
 
 use super::finding::Finding;
 use super::host::Host;
@@ -6,79 +6,87 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::{TcpListener, ToSocketAddrs, UdpSocket};
 
-/// The port over which tasks of different machines talk (VXLAN).
-const TASK_NETWORK: u16 = 4789;
+/// VXLAN port for traffic between tasks on different hosts.
+const VXLAN_PORT: u16 = 4789;
 
-/// Whether this process could listen on the address in the key `key`, or one in this `role` does already.
+/// Checks that `address`, the value of setting `key`, can be bound or is already bound by `barque` running as
+/// `role`.
 pub(super) fn tcp(host: &Host, key: &str, address: &str, role: &str) -> Finding {
     let about = "port";
     let Err(error) = TcpListener::bind(address) else {
         return Finding::ok(about, format!("{address} is free for {key}"));
     };
-    let port = address.to_socket_addrs().ok().and_then(|mut all| all.next()).map(|address| address.port());
-    match (error.kind(), port.and_then(|port| host.holder(port))) {
-        (ErrorKind::AddrInUse, Some(holder)) if holder.is(role) => Finding::ok(
+    let port = address
+        .to_socket_addrs()
+        .ok()
+        .and_then(|mut addresses| addresses.next())
+        .map(|address| address.port());
+    match (error.kind(), port.and_then(|port| host.port_owner(port))) {
+        (ErrorKind::AddrInUse, Some(owner)) if owner.is_barque(role) => Finding::ok(
             about,
-            format!("{address} is held by barque {role}, which runs (process {})", holder.pid),
+            format!("{address} is bound by the running barque {role} (process {})", owner.pid),
         ),
-        (ErrorKind::AddrInUse, Some(holder)) => {
-            let found = format!("{address} is taken by process {}: {}", holder.pid, holder.command.join(" "));
-            Finding::failure(about, found, format!("stop that process, or give {key} another port"))
+        (ErrorKind::AddrInUse, Some(owner)) => {
+            let found = format!("{address} is in use by process {}: {}", owner.pid, owner.command.join(" "));
+            Finding::failure(about, found, format!("stop that process, or set {key} to another port"))
         }
         (ErrorKind::AddrInUse, None) => {
-            let advice = format!("ask as root who has it, stop that, or give {key} another port");
-            Finding::failure(about, format!("{address} is taken"), advice)
+            let advice = format!(
+                "run the check as root to identify the process, then stop it or set {key} to another port"
+            );
+            Finding::failure(about, format!("{address} is in use"), advice)
         }
         (ErrorKind::AddrNotAvailable, _) => {
-            let or =
-                if role == "server" { ", or `listen` to one if others reach it by this one" } else { "" };
-            let advice = format!("set {key} to an address that `ip address` shows{or}");
-            Finding::failure(about, format!("{address} is no address of this machine"), advice)
+            let listen_hint = if role == "server" {
+                ", or set `listen` to one if this is the advertised address"
+            } else {
+                ""
+            };
+            let advice = format!("set {key} to an address that `ip address` shows{listen_hint}");
+            Finding::failure(about, format!("{address} is not an address of this host"), advice)
         }
         (_, _) => {
-            let advice = format!("correct {key}: host and port, such as 10.0.1.10:7010");
-            Finding::failure(about, format!("cannot listen on {address}: {error}"), advice)
+            let advice = format!("set {key} to a host and port, such as 10.0.1.10:7010");
+            Finding::failure(about, format!("failed to listen on {address}: {error}"), advice)
         }
     }
 }
 
-/// Whether tasks in network mode `awsvpc` can reach those of other machines.
+/// Checks that the VXLAN port is available to `awsvpc` tasks.
 pub(super) fn task_network() -> Finding {
     let about = "port";
     let interfaces = fs::read_dir("/sys/class/net").into_iter().flatten().flatten();
-    // That is how the `oci` runtime names its own.
+    // The `oci` runtime's VXLAN interfaces have this prefix.
     let is_ours =
         interfaces.into_iter().any(|entry| entry.file_name().as_encoded_bytes().starts_with(b"bqx"));
-    if is_ours || UdpSocket::bind(("0.0.0.0", TASK_NETWORK)).is_ok() {
-        return Finding::ok(about, format!("UDP {TASK_NETWORK} is there for tasks in network mode awsvpc"));
+    if is_ours || UdpSocket::bind(("0.0.0.0", VXLAN_PORT)).is_ok() {
+        return Finding::ok(about, format!("UDP {VXLAN_PORT} is available for awsvpc tasks"));
     }
     Finding::warning(
         about,
-        format!(
-            "UDP {TASK_NETWORK} is taken: tasks in network mode awsvpc cannot reach those of other machines"
-        ),
-        "remove the other overlay network: docker swarm leave, or that of flannel or the like".into(),
+        format!("UDP {VXLAN_PORT} is in use: awsvpc tasks cannot reach tasks on other hosts"),
+        "remove the other overlay network, such as Docker Swarm (docker swarm leave) or flannel".into(),
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::finding::Verdict;
+    use super::super::finding::Severity;
     use super::*;
 
     #[test]
-    fn a_port_is_free_or_its_holder_is_named() {
+    fn reports_free_port_or_its_owner() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let taken = tcp(&Host::this(), "control_addr", &address, "server");
-        assert_eq!(taken.verdict, Verdict::Failure);
-        let named = format!("{address} is taken by process {}: ", std::process::id());
-        assert!(taken.found.starts_with(&named), "{taken:?}");
+        let taken = tcp(&Host::local(), "control_addr", &address, "server");
+        assert_eq!(taken.verdict, Severity::Failure);
+        let expected = format!("{address} is in use by process {}: ", std::process::id());
+        assert!(taken.found.starts_with(&expected), "{taken:?}");
         drop(listener);
-        assert_eq!(tcp(&Host::this(), "control_addr", &address, "server").verdict, Verdict::Ok);
-        // Of a network for documents, which nobody has.
-        let foreign = tcp(&Host::this(), "aws_addr", "192.0.2.1:7030", "server");
+        assert_eq!(tcp(&Host::local(), "control_addr", &address, "server").verdict, Severity::Ok);
+        // An address from a documentation range (TEST-NET-1), which no host has.
+        let foreign = tcp(&Host::local(), "aws_addr", "192.0.2.1:7030", "server");
         assert!(foreign.advice.contains("set aws_addr to an address"), "{foreign:?}");
-        assert_eq!(tcp(&Host::this(), "aws_addr", "nonsense", "server").verdict, Verdict::Failure);
+        assert_eq!(tcp(&Host::local(), "aws_addr", "nonsense", "server").verdict, Severity::Failure);
     }
 }

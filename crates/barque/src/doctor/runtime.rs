@@ -1,4 +1,4 @@
-//! What would run containers here.
+//! Checks which container runtime is available.
 
 use super::finding::Finding;
 use crate::agent::{AgentFile, RuntimeChoice};
@@ -8,57 +8,63 @@ use barque_runtime_oci::Support;
 use std::collections::BTreeSet;
 use std::io;
 
-/// What the agent would take, by the same trials.
-pub(super) enum Chosen {
-    /// Its own.
+/// The runtime that the agent would select, determined by the same probes.
+pub(super) enum Selection {
+    /// The built-in runtime.
     Oci(Support),
-    /// A Docker Engine, for this reason.
+    /// Docker Engine, with a description that includes the reason.
     Docker(String),
-    /// Simulated containers.
+    /// The simulated runtime.
     Sim,
-    /// Nothing works: why not.
+    /// No runtime is available, with the reason.
     None(String),
 }
 
-/// Tries what the configuration asks for.
-pub(super) async fn choose(config: &AgentFile) -> Chosen {
-    let no_oci = match config.runtime {
-        RuntimeChoice::Sim => return Chosen::Sim,
+/// Probes the runtime that the configuration requests.
+pub(super) async fn choose(config: &AgentFile) -> Selection {
+    let oci_error = match config.runtime {
+        RuntimeChoice::Sim => return Selection::Sim,
         RuntimeChoice::Docker => None,
         RuntimeChoice::Oci | RuntimeChoice::Auto => match barque_runtime_oci::probe() {
-            Ok(support) => return Chosen::Oci(support),
-            Err(why) if config.runtime == RuntimeChoice::Oci => return Chosen::None(format!("oci: {why}")),
-            Err(why) => Some(format!("oci does not work here: {why}")),
+            Ok(support) => return Selection::Oci(support),
+            Err(reason) if config.runtime == RuntimeChoice::Oci => {
+                return Selection::None(format!("oci: {reason}"));
+            }
+            Err(reason) => Some(format!("oci is unavailable: {reason}")),
         },
     };
-    let engine = match config.engine() {
+    let engine = match config.docker_config() {
         Ok(engine) => DockerRuntime::probe(&engine).await.map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    match (engine, no_oci) {
-        (Ok(engine), None) => Chosen::Docker(format!("Docker Engine {}", engine.engine_version)),
-        (Ok(engine), Some(why)) => Chosen::Docker(format!("Docker Engine {}; {why}", engine.engine_version)),
-        (Err(error), None) => Chosen::None(format!("docker: {error}")),
-        (Err(error), Some(why)) => Chosen::None(format!("{why}; nor does docker: {error}")),
+    match (engine, oci_error) {
+        (Ok(engine), None) => Selection::Docker(format!("Docker Engine {}", engine.engine_version)),
+        (Ok(engine), Some(reason)) => {
+            Selection::Docker(format!("Docker Engine {}; {reason}", engine.engine_version))
+        }
+        (Err(error), None) => Selection::None(format!("docker: {error}")),
+        (Err(error), Some(reason)) => Selection::None(format!("{reason}; docker is unavailable: {error}")),
     }
 }
 
-/// The choice, and what it does without. `is_explained`: what bounds containers has been found wanting already.
-pub(super) fn containers(chosen: &Chosen, is_explained: bool) -> Vec<Finding> {
+/// Reports the selected runtime and its limitations. `is_explained` is true if an earlier host check has
+/// already reported a problem.
+pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Finding> {
     let about = "containers";
-    match chosen {
-        Chosen::Sim => vec![Finding::ok(about, "simulated, as the configuration says")],
-        Chosen::Docker(why) => vec![Finding::ok(about, why)],
-        Chosen::None(why) => {
-            let advice = "run the agent as root, or install an Engine: apt-get install docker.io".into();
-            vec![Finding::failure(about, why, advice)]
+    match selection {
+        Selection::Sim => vec![Finding::ok(about, "simulated, as configured")],
+        Selection::Docker(reason) => vec![Finding::ok(about, reason)],
+        Selection::None(reason) => {
+            let advice = "run the agent as root, or install Docker Engine: apt-get install docker.io".into();
+            vec![Finding::failure(about, reason, advice)]
         }
-        Chosen::Oci(support) => {
+        Selection::Oci(support) => {
             let is_root = nix::unistd::geteuid().is_root();
             let advice = if is_root {
-                "let the agent write to /sys/fs/cgroup: if it is in a container itself, that needs --privileged"
+                "give the agent write access to /sys/fs/cgroup; an agent that runs in a container \
+                 needs --privileged"
             } else {
-                "run the agent as root, if its tasks need that"
+                "run the agent as root if its tasks need this"
             };
             let warnings = support.warnings.iter().filter(|_| !(is_root && is_explained));
             let warnings = warnings.map(|warning| Finding::warning(about, warning, advice.into()));
@@ -67,14 +73,15 @@ pub(super) fn containers(chosen: &Chosen, is_explained: bool) -> Vec<Finding> {
     }
 }
 
-/// Whether the kernel supports the rules that containers need, and whether the host's firewall has them. Changes nothing.
+/// Checks that the kernel supports the nftables rules that containers need and that they are installed.
+/// Changes nothing.
 pub(super) fn nftables() -> Finding {
     let about = "nftables";
-    match network::masquerades() {
+    match network::probe_masquerade() {
         Ok(()) => firewall(network::check_firewall(&network::BridgeConfig::default())),
-        Err(why) => {
-            let found = format!("{why}: containers cannot reach the world beyond this machine");
-            let advice = "load what is missing: modprobe -a nf_tables nft_chain_nat nft_masq";
+        Err(reason) => {
+            let found = format!("{reason}: containers cannot reach external networks");
+            let advice = "load the missing modules: modprobe -a nf_tables nft_chain_nat nft_masq";
             Finding::warning(about, found, advice.into())
         }
     }
@@ -100,15 +107,15 @@ fn firewall(status: io::Result<FirewallStatus>) -> Finding {
     }
 }
 
-/// Whether security groups can guard tasks: without that, none with an interface of its own comes here. Tries it in a network of its
-/// own.
+/// Checks, in a separate network namespace, that security groups can be enforced. Otherwise no `awsvpc` task
+/// is placed on this host.
 pub(super) fn security_groups() -> Finding {
     let about = "security groups";
     match network::guards() {
-        Ok(()) => Finding::ok(about, "the kernel takes their rules"),
-        Err(why) => {
-            let found = format!("{why}: no task in network mode awsvpc is placed here");
-            let advice = "load what is missing: modprobe -a br_netfilter nf_tables nft_ct nft_reject";
+        Ok(()) => Finding::ok(about, "supported by the kernel"),
+        Err(reason) => {
+            let found = format!("{reason}: awsvpc tasks will not be placed on this host");
+            let advice = "load the missing modules: modprobe -a br_netfilter nf_tables nft_ct nft_reject";
             Finding::warning(about, found, advice.into())
         }
     }
@@ -116,27 +123,28 @@ pub(super) fn security_groups() -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use super::super::finding::Verdict;
+    use super::super::finding::Severity;
     use super::*;
 
     #[test]
-    fn missing_firewall_rules_are_named_in_a_warning() {
+    fn warns_about_missing_firewall_rules() {
         let status = |missing: &[&str]| FirewallStatus {
             installed: ["rule a".to_owned()].into(),
             missing: missing.iter().map(|rule| (*rule).to_owned()).collect(),
         };
-        assert_eq!(firewall(Ok(status(&[]))).verdict, Verdict::Ok);
+        assert_eq!(firewall(Ok(status(&[]))).verdict, Severity::Ok);
         let finding = firewall(Ok(status(&["rule b"])));
-        assert_eq!(finding.verdict, Verdict::Warning);
+        assert_eq!(finding.verdict, Severity::Warning);
         assert_eq!(finding.found, "missing from the host's firewall: rule b");
     }
 
     #[tokio::test]
-    async fn the_engine_that_is_asked_is_the_agents() {
-        let elsewhere = "zone = \"z\"\nruntime = \"docker\"\ndocker_host = \"unix:///does/not/exist.sock\"\n";
-        let Chosen::None(why) = choose(&toml::from_str(elsewhere).unwrap()).await else {
-            panic!("no engine is there")
+    async fn probes_configured_docker_host() {
+        let config_text =
+            "zone = \"z\"\nruntime = \"docker\"\ndocker_host = \"unix:///does/not/exist.sock\"\n";
+        let Selection::None(reason) = choose(&toml::from_str(config_text).unwrap()).await else {
+            panic!("expected no runtime to be available")
         };
-        assert!(why.contains("/does/not/exist.sock"), "{why}");
+        assert!(reason.contains("/does/not/exist.sock"), "{reason}");
     }
 }

@@ -1,10 +1,10 @@
-//! Where a master puts backups, and when it makes them.
+//! Backup location and schedule of a master.
 
 use super::ServerConfig;
 use crate::error::Error;
 use crate::secret;
-use barque_backup::{Backups, Keeper, Origin, Plan, S3, Store};
-use barque_identity::Authority;
+use barque_backup::{BackupPolicy, BackupScheduler, Backups, Origin, S3, Store};
+use barque_identity::CertificateAuthority;
 use barque_replica::Replica;
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
@@ -14,91 +14,93 @@ use std::time::Duration;
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// `[backup]` in a master's configuration.
+/// The `[backup]` table of the master configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BackupConfig {
-    /// A directory that all masters share, or `s3://BUCKET/PREFIX`.
+    /// Destination: a directory shared by all masters, or `s3://BUCKET/PREFIX`.
     to: String,
-    /// A file with the passphrase or key that they are encrypted with. Whoever restores one needs it.
+    /// File with the passphrase or key that encrypts backups. Required for restoring them.
     pub(crate) key_file: PathBuf,
-    /// How far apart they are; 0 makes them only when somebody asks.
+    /// Interval between backups. 0 creates backups only on request.
     #[serde(default = "default_every_s")]
     every_s: u64,
-    /// How many are kept.
+    /// Number of backups retained.
     #[serde(default = "default_keep")]
     keep: usize,
-    /// How many days they are kept.
+    /// Number of days that backups are retained.
     #[serde(default = "default_keep_days")]
     keep_days: u32,
-    /// Address of what speaks S3, if it is not Amazon's.
+    /// Endpoint of an S3-compatible store. Defaults to Amazon S3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     endpoint: Option<String>,
     /// Region of the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     region: Option<String>,
-    /// Key that signs calls of S3; without it those of the environment and of the machine's role are looked for.
+    /// Access key for S3. Defaults to credentials from the environment or the instance role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access_key_id: Option<String>,
-    /// Its secret.
+    /// Secret of the access key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     secret_access_key: Option<String>,
 }
 
 impl BackupConfig {
-    /// The place.
+    /// Opens the backup store.
     ///
     /// # Errors
-    /// If it cannot be reached so.
+    ///
+    /// Returns an error if the destination or the S3 settings are invalid.
     pub(crate) fn store(&self) -> Result<Store, Error> {
         let access_key = self.access_key_id.clone().zip(self.secret_access_key.clone());
         let s3 = S3 { endpoint: self.endpoint.clone(), region: self.region.clone(), access_key };
         Ok(Store::open(&self.to, &s3)?)
     }
 
-    /// What opens them.
+    /// Reads the backup passphrase or key.
     ///
     /// # Errors
-    /// If the file cannot be read.
+    ///
+    /// Returns an error if `key_file` cannot be read or is empty.
     pub(crate) fn secret(&self) -> Result<Vec<u8>, Error> {
-        secret::of_file(&self.key_file)
+        secret::read_file(&self.key_file)
             .map_err(|error| format!("[backup] key_file {}: {error}", self.key_file.display()).into())
     }
 
-    fn plan(&self) -> Result<Plan, Error> {
-        Ok(Plan {
-            every: Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero()),
+    fn plan(&self) -> Result<BackupPolicy, Error> {
+        Ok(BackupPolicy {
+            interval: Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero()),
             count_max: self.keep,
-            kept: Duration::from_secs(u64::from(self.keep_days) * DAY_S),
+            retention: Duration::from_secs(u64::from(self.keep_days) * DAY_S),
             secret: self.secret()?,
         })
     }
 }
 
-/// What makes this master's backups, if it is told where to put them.
+/// Creates the backup handle and scheduler, if backups are configured.
 pub(super) fn prepare(
     config: &ServerConfig,
     replica: &Replica,
     cluster_id: &str,
-    authority: Option<&Arc<Authority>>,
-) -> Result<(Option<Backups>, Option<Keeper>), Error> {
+    authority: Option<&Arc<CertificateAuthority>>,
+) -> Result<(Option<Backups>, Option<BackupScheduler>), Error> {
     let Some(backup) = &config.backup else { return Ok((None, None)) };
     let origin = Origin {
         cluster_id: cluster_id.to_owned(),
         name: config.name.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        authority_pem: authority.cloned().map(|authority| -> Arc<dyn Fn() -> String + Send + Sync> {
+        ca_pem: authority.cloned().map(|authority| -> Arc<dyn Fn() -> String + Send + Sync> {
             Arc::new(move || authority.to_pem())
         }),
     };
-    let (backups, keeper) = Backups::new(replica.clone(), backup.store()?, backup.plan()?, origin);
-    Ok((Some(backups), Some(keeper)))
+    let (backups, scheduler) = Backups::new(replica.clone(), backup.store()?, backup.plan()?, origin);
+    Ok((Some(backups), Some(scheduler)))
 }
 
-/// Makes them, for as long as it is polled.
-pub(super) async fn keep(keeper: Option<Keeper>) -> Infallible {
-    match keeper {
-        Some(keeper) => keeper.run().await,
+/// Runs the backup scheduler, if there is one. Never returns.
+pub(super) async fn run_scheduler(scheduler: Option<BackupScheduler>) -> Infallible {
+    match scheduler {
+        Some(scheduler) => scheduler.run().await,
         None => std::future::pending().await,
     }
 }

@@ -1,4 +1,4 @@
-//! What a master is told.
+//! The master configuration file.
 
 use super::backup::BackupConfig;
 use super::encryption::EncryptionConfig;
@@ -15,129 +15,134 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The file of a master (`deploy/server.toml`).
+/// The master configuration file (see `deploy/server.toml`).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ServerConfig {
-    /// Its name among the masters.
+    /// Name of this master, unique in the installation.
     pub(crate) name: String,
-    /// Its availability zone.
+    /// Availability zone.
     pub(crate) zone: String,
-    /// Where the other masters reach it.
+    /// Advertised address for other masters.
     pub(crate) raft_addr: String,
-    /// Where gRPC clients and agents reach it.
+    /// Advertised address for gRPC clients and agents.
     pub(crate) control_addr: String,
-    /// Where AWS clients reach it.
+    /// Advertised address for AWS clients.
     pub(crate) aws_addr: String,
-    /// The address of this machine that the three ports are bound to, where others reach it by another one: behind NAT, or with a
-    /// proxy between.
+    /// Local address to bind the three ports to, if it differs from the advertised one, as behind NAT or a
+    /// proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) listen: Option<IpAddr>,
-    /// Where it keeps its log and snapshots.
+    /// Directory for the Raft log and snapshots.
     pub(crate) data_dir: PathBuf,
-    /// The authority of the installation (`barque authority create`), the same on all masters: with it every port speaks TLS.
-    /// Without it all addresses must be on loopback.
+    /// CA file from `barque authority create`, identical on all masters. If set, all ports use TLS. If unset,
+    /// all addresses must be on loopback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) authority: Option<PathBuf>,
-    /// What `barque authority token --master` prints: a new master gets the authority for it from those that it joins, and writes it
-    /// to the file that `authority` names.
+    /// Token from `barque authority token --master`. A joining master exchanges it for the CA, which it
+    /// writes to the `authority` path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) join_token: Option<String>,
-    /// The certificate that AWS clients are shown, if they know another authority than ours: this master's, and after it those
-    /// between it and that authority. Read again when it changes.
+    /// Certificate chain for AWS clients that trust a different CA: this master's certificate followed by any
+    /// intermediates. Reloaded when it changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) aws_certificate: Option<PathBuf>,
-    /// Its private key, if that is not in the same file.
+    /// Private key of `aws_certificate`, if it is not in the same file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) aws_certificate_key: Option<PathBuf>,
-    /// Region, for ARNs and signatures.
+    /// Region used in ARNs and request signatures.
     #[serde(default = "default_region")]
     pub(crate) region: String,
-    /// Account, for ARNs.
+    /// Account ID used in ARNs.
     #[serde(default = "default_account")]
     pub(crate) account: String,
-    /// A key of the account itself, which may do everything and which no policy binds. Without one, a new installation gets a
-    /// user for its administrator.
+    /// Root access key of the account, which has all permissions and is not subject to policies. If unset, a
+    /// new installation creates an administrator user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access_key_id: Option<String>,
-    /// The secret of that key: 40 characters.
+    /// Secret of the root access key, 40 characters long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret_access_key: Option<String>,
-    /// Names the Raft cluster. Needed by a master that joins later; the founders derive it from their list.
+    /// Raft cluster ID. Required for a master that joins later; the initial masters derive it from `masters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster_id: Option<String>,
-    /// `lan`, `regional` or `wan`: the tolerated round trip between masters, and with it the failover time. The default is not
-    /// written, because earlier releases do not know its name.
+    /// `lan`, `regional` or `wan`: the tolerated round trip between masters, which determines the failover
+    /// time. The default is not serialized, because earlier releases do not know its name.
     #[serde(default, skip_serializing_if = "TimingName::is_default")]
     pub(crate) timing: TimingName,
-    /// Silence after which an agent counts as lost. It sends a heartbeat eight times in so long.
+    /// The heartbeat timeout, after which an agent is considered lost. Agents send eight heartbeats per
+    /// timeout.
     #[serde(default = "default_lost_after_ms")]
     pub(crate) lost_after_ms: u64,
-    /// How long a task without a health check must have run to count as healthy, in services that do not say it. 0 means at
-    /// once, unless a circuit breaker is on.
+    /// How long a task without a health check must run to count as healthy, unless its service overrides
+    /// this. 0 means immediately, unless a circuit breaker is enabled.
     #[serde(default = "default_healthy_after_s")]
     pub(crate) healthy_after_s: u32,
-    /// How often one user, operator or role may call the API, in multiples of ECS's own rates. 0 is without limit.
+    /// API rate limit per user, operator or role, as a multiple of the ECS limits. 0 means no limit.
     #[serde(default = "default_api_rate_users")]
     pub(crate) api_rate_users: u32,
-    /// The same for whoever may do everything.
+    /// API rate limit for administrators, in the same unit.
     #[serde(default = "default_api_rate_administrators")]
     pub(crate) api_rate_administrators: u32,
-    /// Nothing new is taken while less than this part of the disk is free (and less than 4 GiB).
+    /// The master accepts no new data while free disk space is below both this percentage and 4 GiB.
     #[serde(default = "default_disk_free_percent_min")]
     pub(crate) disk_free_percent_min: u32,
-    /// How long tasks that have stopped can be described over ECS's API, before only the archive has them. The leader's counts.
+    /// How long stopped tasks remain visible in the ECS API; afterwards they exist only in the archive. The
+    /// leader's value applies.
     #[serde(default = "default_stopped_tasks_kept_s")]
     pub(crate) stopped_tasks_kept_s: u32,
-    /// How many of them at most, however young.
+    /// Maximum number of stopped tasks in the state, regardless of age.
     #[serde(default = "default_stopped_tasks_max")]
     pub(crate) stopped_tasks_max: usize,
-    /// How many days this master keeps tasks that have stopped and what happened, for those who look later.
+    /// Number of days that this master archives stopped tasks and events.
     #[serde(default = "default_archive_days")]
     pub(crate) archive_days: u32,
-    /// How many of them it keeps at most. A task takes about a kilobyte.
+    /// Maximum number of archived tasks, about 1 KiB each.
     #[serde(default = "default_archive_tasks_max")]
     pub(crate) archive_tasks_max: usize,
-    /// How many past events it keeps at most (`barque events`). An event takes about 300 bytes.
+    /// Maximum number of archived events (`barque events`), about 300 bytes each.
     #[serde(default = "default_archive_events_max")]
     pub(crate) archive_events_max: usize,
-    /// How many calls of the audit trail it keeps at most (`barque audit`). A call takes about 300 bytes.
+    /// Maximum number of audit trail records (`barque audit`), about 300 bytes each.
     #[serde(default = "default_archive_calls_max")]
     pub(crate) archive_calls_max: usize,
-    /// Silence after which an instance is deregistered by force; never if unset. Far above any restart of a machine.
+    /// Time without heartbeats after which an instance is forcibly deregistered; never if unset. Set it far
+    /// above the duration of a reboot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) deregister_after_s: Option<u64>,
-    /// Where the secret is that opens the data directory.
+    /// Source of the secret that decrypts the data directory.
     #[serde(default)]
     pub(crate) encryption: EncryptionConfig,
-    /// Where backups of the state go, and when they are made.
+    /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<BackupConfig>,
-    /// How long a master may be silent before a spare one of its zone gets its vote. 0 is for ever.
+    /// How long a master can be unreachable before a spare in its zone replaces it as a voter. 0 disables
+    /// replacement.
     #[serde(default = "default_replace_masters_after_s")]
     pub(crate) replace_masters_after_s: u64,
-    /// What operators may do with this master itself.
+    /// Operations that operators may perform on this master.
     #[serde(default)]
     pub(crate) operators: OperatorsConfig,
-    /// gRPC addresses of masters that one without data asks to be a member. Empty for the founders.
+    /// gRPC addresses of the masters that this one asks to join if it has no data. Empty for the initial
+    /// masters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) join: Vec<String>,
-    /// It joins to be read from, and never votes.
+    /// Whether this master joins as a read-only member that never votes.
     #[serde(default)]
     pub(crate) non_voter: bool,
-    /// Who starts and stops machines for capacity providers with managed scaling.
+    /// Driver that launches and terminates machines for capacity providers with managed scaling.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) machines: Option<MachinesConfig>,
-    /// The masters that found the cluster, this one among them. Empty for one that joins later.
+    /// Initial members of the cluster, including this master. Empty for a master that joins later.
     #[serde(default)]
     pub(crate) masters: Vec<MasterConfig>,
 }
 
-/// `[operators]` of a master's configuration.
+/// The `[operators]` table of the master configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct OperatorsConfig {
-    /// Put another program in its place (`barque upgrade`).
+    /// Whether operators may replace the binary (`barque upgrade`).
     pub(crate) updates: bool,
 }
 
@@ -145,19 +150,19 @@ pub(crate) struct OperatorsConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MasterConfig {
-    /// Its name among the masters.
+    /// Name of the master, unique in the installation.
     pub(crate) name: String,
-    /// Its availability zone.
+    /// Availability zone.
     pub(crate) zone: String,
-    /// Where the other masters reach it.
+    /// Advertised address for other masters.
     pub(crate) raft_addr: String,
-    /// Where gRPC clients and agents reach it.
+    /// Advertised address for gRPC clients and agents.
     pub(crate) control_addr: String,
-    /// Where AWS clients reach it.
+    /// Advertised address for AWS clients.
     pub(crate) aws_addr: String,
 }
 
-/// How far apart the masters are.
+/// Raft timing profile, chosen by the round trip between masters.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum TimingName {
@@ -187,9 +192,9 @@ impl From<TimingName> for Timing {
 }
 
 impl MasterConfig {
-    /// Its Raft id. Names are never used twice, so an id made of the name is not either.
+    /// Returns the Raft node ID, derived from the name. Names are never reused, so neither are IDs.
     pub(crate) fn id(&self) -> u64 {
-        barque_operations::master::id_of(&self.name)
+        barque_operations::master::node_id_for(&self.name)
     }
 
     pub(crate) fn node(&self) -> Node {
@@ -204,24 +209,24 @@ impl MasterConfig {
     }
 }
 
-/// What is bound so that others reach `address`: the same port, on the address `listen` of this machine if there is one.
+/// Returns the bind address for the advertised `address`: the same port on `listen`, if that is set.
 pub(crate) fn bound_address(address: &str, listen: Option<IpAddr>) -> String {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     match (listen, port) {
         (Some(ip), Some(port)) => SocketAddr::new(ip, port).to_string(),
-        // An address without a port is refused by who binds it, in words.
+        // An address without a port produces a descriptive error when it is bound.
         _ => address.to_owned(),
     }
 }
 
 impl ServerConfig {
-    /// What this master binds: for Raft, for gRPC and for AWS.
+    /// Returns the bind addresses for Raft, gRPC and AWS, in that order.
     pub(crate) fn bound_addresses(&self) -> [String; 3] {
         [&self.raft_addr, &self.control_addr, &self.aws_addr]
             .map(|address| bound_address(address, self.listen))
     }
 
-    /// This master.
+    /// Returns this master's name and addresses.
     pub(crate) fn master(&self) -> MasterConfig {
         MasterConfig {
             name: self.name.clone(),
@@ -232,37 +237,42 @@ impl ServerConfig {
         }
     }
 
-    /// How much of what was all masters keep in their state.
+    /// Returns the retention of stopped tasks in the replicated state.
     pub(crate) fn retention(&self) -> Retention {
-        Retention { kept_ms: u64::from(self.stopped_tasks_kept_s) * 1000, count_max: self.stopped_tasks_max }
+        Retention {
+            duration_ms: u64::from(self.stopped_tasks_kept_s) * 1000,
+            count_max: self.stopped_tasks_max,
+        }
     }
 
-    /// How long a master may be silent before another one gets its vote.
+    /// Returns how long a voter can be unreachable before it is replaced, or `None` if replacement is
+    /// disabled.
     pub(crate) fn replace_masters_after(&self) -> Option<Duration> {
         Some(Duration::from_secs(self.replace_masters_after_s)).filter(|after| !after.is_zero())
     }
 
-    /// How much this master keeps of what was.
+    /// Returns the limits of this master's archive.
     pub(crate) fn archive(&self) -> ArchiveLimits {
         ArchiveLimits {
-            kept: Duration::from_secs(u64::from(self.archive_days) * 24 * 60 * 60),
+            retention: Duration::from_secs(u64::from(self.archive_days) * 24 * 60 * 60),
             tasks_max: self.archive_tasks_max,
             events_max: self.archive_events_max,
             calls_max: self.archive_calls_max,
         }
     }
 
-    /// How often whom may call.
+    /// Returns the API rate limits.
     pub(crate) const fn rate_limits(&self) -> RateLimits {
         RateLimits { users: self.api_rate_users, administrators: self.api_rate_administrators }
     }
 
-    /// The founders, by id.
-    pub(crate) fn founders(&self) -> BTreeMap<u64, Node> {
+    /// Returns the initial members by node ID.
+    pub(crate) fn initial_members(&self) -> BTreeMap<u64, Node> {
         self.masters.iter().map(|master| (master.id(), master.node())).collect()
     }
 
-    /// The same for all founders without anything to agree on: a digest of their list.
+    /// Returns the configured cluster ID, or else a digest of the initial members, on which they agree
+    /// without coordination.
     pub(crate) fn cluster_id(&self) -> String {
         if let Some(id) = &self.cluster_id {
             return id.clone();
@@ -335,11 +345,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_in_deploy_is_a_configuration() {
+    fn deploy_example_is_valid() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/server.toml");
         let config: ServerConfig = crate::config::read(path.as_ref()).unwrap();
-        assert_eq!(config.founders().len(), 3);
-        assert!(config.founders().contains_key(&config.master().id()));
+        assert_eq!(config.initial_members().len(), 3);
+        assert!(config.initial_members().contains_key(&config.master().id()));
     }
 
     /// serde lists the keys of a table when it rejects an unknown one.
@@ -365,9 +375,9 @@ mod tests {
         }
     }
 
-    /// Somebody else's file, or one that a program has written badly: an error, or a configuration that can be asked.
+    /// A malformed file must produce either an error or a configuration whose accessors do not panic.
     #[test]
-    fn no_file_is_too_strange_to_be_read() {
+    fn malformed_files_never_panic() {
         const VALUES: [&str; 12] = [
             "",
             "\"\"",
@@ -384,27 +394,28 @@ mod tests {
         ];
         let text = include_str!("../../../../deploy/server.toml");
         let lines: Vec<&str> = text.lines().collect();
-        let mut read = 0;
+        let mut parsed = 0;
         let mut check = |text: &str| {
             if let Ok(config) = toml::from_str::<ServerConfig>(text) {
-                let _ = (config.founders(), config.cluster_id(), config.archive(), config.rate_limits());
-                read += 1;
+                let _ =
+                    (config.initial_members(), config.cluster_id(), config.archive(), config.rate_limits());
+                parsed += 1;
             }
         };
-        for (place, line) in lines.iter().enumerate() {
+        for (index, line) in lines.iter().enumerate() {
             let Some((key, _)) = line.trim_start_matches("# ").split_once(" = ") else { continue };
             for value in VALUES {
-                let other = format!("{key} = {value}");
-                check(&[&lines[..place], &[&other], &lines[place + 1..]].concat().join("\n"));
+                let mutated = format!("{key} = {value}");
+                check(&[&lines[..index], &[&mutated], &lines[index + 1..]].concat().join("\n"));
             }
-            check(&[&lines[..=place], &lines[place..]].concat().join("\n"));
-            check(&lines[..place].join("\n"));
+            check(&[&lines[..=index], &lines[index..]].concat().join("\n"));
+            check(&lines[..index].join("\n"));
         }
-        assert!(read > 50, "{read}");
+        assert!(parsed > 50, "{parsed}");
     }
 
     #[test]
-    fn a_master_binds_what_others_reach_it_by_unless_it_is_told_better() {
+    fn binds_advertised_address_unless_listen_is_set() {
         assert_eq!(bound_address("10.0.1.10:7020", None), "10.0.1.10:7020");
         assert_eq!(bound_address("master-1.example:7020", "0.0.0.0".parse().ok()), "0.0.0.0:7020");
         assert_eq!(bound_address("10.0.1.10:7020", "::".parse().ok()), "[::]:7020");
@@ -412,13 +423,13 @@ mod tests {
     }
 
     #[test]
-    fn founders_agree_on_the_cluster_whatever_the_order_of_their_lists() {
+    fn cluster_id_ignores_member_order() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/server.toml");
-        let one: ServerConfig = crate::config::read(path.as_ref()).unwrap();
-        let mut other = one.clone();
+        let config: ServerConfig = crate::config::read(path.as_ref()).unwrap();
+        let mut other = config.clone();
         other.masters.reverse();
-        assert_eq!(one.cluster_id(), other.cluster_id());
+        assert_eq!(config.cluster_id(), other.cluster_id());
         other.masters.pop();
-        assert_ne!(one.cluster_id(), other.cluster_id());
+        assert_ne!(config.cluster_id(), other.cluster_id());
     }
 }

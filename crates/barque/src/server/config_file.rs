@@ -5,10 +5,10 @@ use crate::config::{FileError, read};
 use clap::Args;
 use std::path::PathBuf;
 
-/// Which master a command is about that is given on its machine.
+/// Selects the master for a command that runs on the master's host.
 #[derive(Debug, Args)]
 pub(crate) struct OfMaster {
-    /// Configuration of the master
+    /// Configuration file of the master
     #[arg(
         long = "config",
         value_name = "FILE",
@@ -19,9 +19,10 @@ pub(crate) struct OfMaster {
 }
 
 impl OfMaster {
-    /// Its configuration.
+    /// Reads the master's configuration.
     ///
     /// # Errors
+    ///
     /// See [`read`].
     pub(crate) fn read(&self) -> Result<ServerConfig, FileError> {
         read(&self.file)

@@ -1,51 +1,52 @@
-//! Who starts and stops machines for capacity providers with managed scaling.
+//! Drivers that launch and terminate machines for capacity providers with managed scaling.
 
 mod command;
 mod process;
 mod webhook;
 
-use barque_controller::{Machines, ProviderError};
+use barque_controller::{MachineProvisioner, ProviderError};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// `[machines]` of a master's configuration.
+/// The `[machines]` table of the master configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "driver", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum MachinesConfig {
-    /// Agents on this machine, for development and tests.
+    /// Runs agents on this host, for development and tests.
     Process {
-        /// Configuration that the agents get, but for their names, directories and group.
+        /// Configuration template for the agents. The name, directories and group are overridden.
         agent: PathBuf,
-        /// Where they keep their files.
+        /// Parent directory of the agents' files.
         dir: PathBuf,
-        /// Their zones, in turn; without any, that of the configuration.
+        /// Zones to assign round-robin. If empty, the template's zone is used.
         #[serde(default)]
         zones: Vec<String>,
     },
-    /// A program of the owner, that talks to whatever the machines come from.
+    /// Runs a user-supplied program that calls the machine provider.
     Command {
         /// Program and arguments.
         command: Vec<String>,
     },
-    /// A service of the owner: it gets a signed POST with the wish.
+    /// Sends the desired state to a user-supplied service as a signed POST request.
     Webhook {
-        /// Where.
+        /// URL of the service.
         url: String,
-        /// What both sides sign with.
+        /// Shared secret for request signatures.
         secret: String,
     },
 }
 
 impl MachinesConfig {
-    /// The driver.
+    /// Creates the configured driver.
     ///
     /// # Errors
-    /// In words, if it cannot work as it is configured.
-    pub(crate) fn driver(&self) -> Result<Arc<dyn Machines>, ProviderError> {
+    ///
+    /// Returns a message if the configuration is invalid.
+    pub(crate) fn driver(&self) -> Result<Arc<dyn MachineProvisioner>, ProviderError> {
         Ok(match self.clone() {
             Self::Process { agent, dir, zones } => Arc::new(process::LocalAgents { agent, dir, zones }),
-            Self::Command { command } => Arc::new(command::Program { command }),
+            Self::Command { command } => Arc::new(command::CommandDriver { command }),
             Self::Webhook { url, secret } => Arc::new(webhook::Webhook::new(url, secret)?),
         })
     }

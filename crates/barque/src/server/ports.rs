@@ -1,9 +1,9 @@
-//! The three ports of a master.
+//! Binds a master's Raft, gRPC and AWS ports, and serves gRPC.
 
 use super::ServerConfig;
 use crate::error::Error;
 use barque_identity::Connection;
-use barque_identity::gate::GateLayer;
+use barque_identity::authorization::AuthorizationLayer;
 use futures::Stream;
 use std::io;
 use std::time::Duration;
@@ -12,15 +12,16 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-/// How far apart pings on a client's connection are. They only clear away what dead clients leave: that an agent is gone, its missing
-/// heartbeats say much sooner.
-const KEEPALIVE: Duration = Duration::from_secs(10);
-/// How long the answer may take. A busy machine is no dead one.
+/// Interval between HTTP/2 pings. They only clean up dead client connections; heartbeats detect a lost agent
+/// much sooner.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Ping timeout. Generous, so that an overloaded client is not treated as dead.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Calls under way on one connection at most. Clients are told, and wait with more by themselves.
+/// Maximum number of concurrent streams per connection. The limit is advertised, and clients queue further
+/// calls.
 const CALLS_PER_CONNECTION_MAX: u32 = 1024;
 
-/// Bound ports.
+/// The bound listeners.
 pub(super) struct Ports {
     pub(super) raft: std::net::TcpListener,
     pub(super) grpc: TcpListener,
@@ -36,22 +37,22 @@ impl Ports {
     }
 }
 
-async fn bind(what: &str, address: &str) -> Result<TcpListener, Error> {
+async fn bind(protocol: &str, address: &str) -> Result<TcpListener, Error> {
     TcpListener::bind(address)
         .await
-        .map_err(|error| format!("cannot listen on the {what} address {address}: {error}").into())
+        .map_err(|error| format!("failed to listen on the {protocol} address {address}: {error}").into())
 }
 
-/// Serves gRPC until `stop`; calls under way may end, streams are cut by what serves them.
+/// Serves gRPC until `stop` is cancelled. In-flight calls may complete; streams are closed by their handlers.
 pub(super) async fn serve_grpc(
-    gate: GateLayer,
+    gate: AuthorizationLayer,
     routes: Routes,
     incoming: impl Stream<Item = io::Result<Connection>>,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     Server::builder()
         .layer(gate)
-        .http2_keepalive_interval(Some(KEEPALIVE))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
         .add_routes(routes)

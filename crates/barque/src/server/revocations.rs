@@ -1,4 +1,4 @@
-//! Whom the state says to be revoked, told to what accepts connections.
+//! Propagates certificate revocations from the replicated state to the TLS layer.
 
 use barque_identity::Security;
 use barque_model::Revocation;
@@ -7,27 +7,29 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The pause between two looks: to look after each entry would cost more than all else about most of them.
-const REST: Duration = Duration::from_millis(50);
+/// Minimum interval between checks. Checking after every entry would cost more than applying most entries.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Tells what the state says now, and answers with it.
-pub(super) fn tell(replica: &Replica, security: &Security) -> Arc<BTreeMap<String, Revocation>> {
-    let now = replica.with_state(|state| Arc::clone(state.revocations()));
-    let revoked =
-        now.values().map(|one| (one.identity.clone(), UNIX_EPOCH + Duration::from_millis(one.revoked_at.0)));
+/// Applies the state's current revocations to `security` and returns them.
+pub(super) fn apply(replica: &Replica, security: &Security) -> Arc<BTreeMap<String, Revocation>> {
+    let revocations = replica.with_state(|state| Arc::clone(state.revocations()));
+    let revoked = revocations.values().map(|revocation| {
+        (revocation.identity.clone(), UNIX_EPOCH + Duration::from_millis(revocation.revoked_at.0))
+    });
     security.revoke(revoked.collect());
-    now
+    revocations
 }
 
-/// Tells each change: whoever is revoked is cut off as soon as this master has applied it, but for a moment.
+/// Applies every change, so that a revoked identity is disconnected shortly after this master applies the
+/// revocation.
 pub(super) async fn follow(replica: &Replica, security: &Security) {
     let mut applied = replica.applied();
-    let mut told = tell(replica, security);
+    let mut current = apply(replica, security);
     while applied.changed().await.is_ok() {
-        // The state replaces the table at each change.
-        if !replica.with_state(|state| Arc::ptr_eq(state.revocations(), &told)) {
-            told = tell(replica, security);
+        // The state replaces the table on every change, so comparing pointers is sufficient.
+        if !replica.with_state(|state| Arc::ptr_eq(state.revocations(), &current)) {
+            current = apply(replica, security);
         }
-        tokio::time::sleep(REST).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -1,27 +1,32 @@
-//! Whether this master speaks TLS, as whom, and with what in its files now.
+//! Loads a master's TLS configuration and reloads it when the certificate files change.
 
 use super::ServerConfig;
 use crate::authority;
 use crate::error::Error;
-use barque_identity::{Acceptor, Authority, Clients, Security, ServerCertificate, is_loopback};
+use barque_identity::{Acceptor, CertificateAuthority, Clients, Security, ServerCertificate, is_loopback};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// How often the files are looked at.
-const LOOK: Duration = Duration::from_secs(2);
+/// Interval between reloads of the certificate files.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How a master listens and connects, and what it issues certificates with.
-pub(crate) fn of(config: &ServerConfig) -> Result<(Security, Option<Arc<Authority>>), Error> {
+/// Returns the master's transport security and the CA with which it issues certificates.
+///
+/// # Errors
+///
+/// Returns an error if the CA cannot be loaded, or if no CA is configured and an address is not on loopback.
+pub(crate) fn load(config: &ServerConfig) -> Result<(Security, Option<Arc<CertificateAuthority>>), Error> {
     let addresses = [&config.raft_addr, &config.control_addr, &config.aws_addr];
     let Some(file) = &config.authority else {
         let bound = config.bound_addresses();
         return match addresses.into_iter().chain(&bound).find(|address| !is_loopback(address)) {
             None => Ok((Security::plain(), None)),
             Some(address) => Err(format!(
-                "{address} is reached from other machines, and without an authority nothing is encrypted and nobody is asked \
-                 who he is: make one with `barque authority create FILE`, and set `authority` to it on all masters"
+                "{address} is not a loopback address, and without a CA connections are neither \
+                 encrypted nor authenticated: create one with `barque authority create FILE` and set \
+                 `authority` to it on all masters"
             )
             .into()),
         };
@@ -32,79 +37,82 @@ pub(crate) fn of(config: &ServerConfig) -> Result<(Security, Option<Arc<Authorit
     let mut hosts: Vec<String> = addresses.into_iter().filter_map(host).collect();
     hosts.sort_unstable();
     hosts.dedup();
-    Ok((Security::of_master(Arc::clone(&authority), &config.name, hosts)?, Some(authority)))
+    Ok((Security::for_master(Arc::clone(&authority), &config.name, hosts)?, Some(authority)))
 }
 
-/// What AWS clients are shown, if it is not a certificate of the installation's authority.
+/// Loads the certificate for AWS clients, if one is configured instead of the installation's own.
+///
+/// # Errors
+///
+/// Returns an error if the files cannot be loaded or only the key is configured.
 pub(crate) fn aws_certificate(config: &ServerConfig) -> Result<Option<Arc<ServerCertificate>>, Error> {
     match (&config.aws_certificate, &config.aws_certificate_key) {
         (None, None) => Ok(None),
-        (None, Some(_)) => {
-            Err("aws_certificate_key is there, and its certificate is not: set aws_certificate, too".into())
-        }
+        (None, Some(_)) => Err("aws_certificate_key is set but aws_certificate is not: set both".into()),
         (Some(certificate), key) => {
             Ok(Some(Arc::new(ServerCertificate::read(certificate, key.as_ref().unwrap_or(certificate))?)))
         }
     }
 }
 
-/// What accepts AWS clients.
+/// Returns the TLS acceptor for the AWS port.
 pub(super) fn aws_acceptor(
     security: &Security,
     certificate: Option<&Arc<ServerCertificate>>,
 ) -> Result<Acceptor, Error> {
     Ok(match certificate {
-        Some(certificate) => Acceptor::showing(Arc::clone(certificate))?,
+        Some(certificate) => Acceptor::with_server_certificate(Arc::clone(certificate))?,
         None => security.acceptor(Clients::Web)?,
     })
 }
 
-/// Goes on with what the files say now, for as long as it is polled. What cannot be used changes nothing.
-pub(super) async fn follow_files(
+/// Periodically reloads the CA and the AWS certificate. An invalid file leaves the previous contents in
+/// effect. Never returns.
+pub(super) async fn reload_files(
     config: &ServerConfig,
     security: &Security,
     certificate: Option<&ServerCertificate>,
 ) -> Infallible {
-    let (mut of_authority, mut of_certificate) = (Trouble::default(), Trouble::default());
+    let (mut ca_log, mut certificate_log) = (ReloadLog::default(), ReloadLog::default());
     loop {
         if let Some(file) = &config.authority {
-            let read = authority::read(file).and_then(|new| Ok(security.replace_authority(new)?));
-            of_authority.tell(file, read);
+            let result = authority::read(file).and_then(|new| Ok(security.replace_ca(new)?));
+            ca_log.record(file, result);
         }
         if let (Some(file), Some(certificate)) = (&config.aws_certificate, certificate) {
-            of_certificate.tell(file, reread(certificate));
+            certificate_log.record(file, reload_certificate(certificate));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(RELOAD_INTERVAL).await;
     }
 }
 
-fn reread(certificate: &ServerCertificate) -> Result<bool, Error> {
-    let is_new = certificate.reread()?;
+fn reload_certificate(certificate: &ServerCertificate) -> Result<bool, Error> {
+    let is_new = certificate.reload()?;
     if certificate.expires_at()? <= SystemTime::now() {
-        return Err("it has expired, and AWS clients refuse it: renew it".into());
+        return Err("the certificate has expired and AWS clients reject it: renew it".into());
     }
     Ok(is_new)
 }
 
-/// What is wrong with a file, said once.
+/// Logs reload results for one file, suppressing repeats of the same error.
 #[derive(Default)]
-struct Trouble(Option<String>);
+struct ReloadLog(Option<String>);
 
-impl Trouble {
-    fn tell(&mut self, file: &Path, read: Result<bool, Error>) {
+impl ReloadLog {
+    fn record(&mut self, file: &Path, result: Result<bool, Error>) {
         let file = file.display();
-        match read {
+        match result {
             Ok(is_new) => {
                 self.0 = None;
                 if is_new {
-                    tracing::info!(%file, "read again: it has changed");
+                    tracing::info!(%file, "reloaded changed file");
                 }
             }
             Err(error) => {
-                let why = error.to_string();
-                if self.0.as_ref() != Some(&why) {
-                    tracing::error!(%file, why, "this file is no good; what it said before still counts");
-                    self.0 = Some(why);
+                let reason = error.to_string();
+                if self.0.as_ref() != Some(&reason) {
+                    tracing::error!(%file, reason, "failed to reload file; its previous contents remain in effect");
+                    self.0 = Some(reason);
                 }
             }
         }

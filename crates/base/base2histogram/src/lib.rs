@@ -1,24 +1,25 @@
-//! Histograms for openraft's own statistics, in the place of the crate of this name (`[patch]` in the workspace's manifest).
+//! Histograms for openraft's internal statistics. Replaces the upstream crate of the same name (`[patch]` in
+//! the workspace manifest).
 //!
-//! That one fills 27 MB of tables in each master for resolutions that nobody asks for. This one computes the bounds of its buckets, and has
-//! what openraft calls, under the names that it calls it by.
+//! The upstream crate allocates 27 MB of lookup tables in each master for resolutions that are never used.
+//! This crate computes bucket bounds instead, and provides only the API that openraft calls.
 //!
 //! # Invariants
-//! - A value is in a bucket whose bounds are at most a quarter of it apart.
+//! - The width of a value's bucket is at most a quarter of the value.
 //!
 //! # Not here
-//! Anything that openraft does not call. It can go as soon as the original fills its tables on demand.
+//! APIs that openraft does not call. This crate can be removed once upstream initializes its tables lazily.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Each power of two is divided into so many buckets, 2 to the power of [`PART_BITS`].
+/// Number of buckets per power of two: 2 to the power of [`PART_BITS`].
 const PARTS: usize = 1 << PART_BITS;
 const PART_BITS: usize = 2;
-/// The values below [`PARTS`], and the parts of all greater powers of two.
+/// One bucket for each value below [`PARTS`], plus [`PARTS`] buckets for each greater power of two.
 const BUCKETS: usize = PARTS + (64 - PART_BITS) * PARTS;
 
-/// How often which values were seen, roughly.
+/// An approximate frequency distribution of `u64` values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     counts: Vec<u64>,
@@ -27,42 +28,43 @@ pub struct Histogram<T = ()> {
 }
 
 impl<T> Histogram<T> {
-    /// Without any value.
+    /// Creates an empty histogram.
     #[must_use]
     pub fn new() -> Self {
         Self { counts: vec![0; BUCKETS], total: 0, kind: PhantomData }
     }
 
-    /// Counts a value.
+    /// Records a value.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a value several times.
+    /// Records a value `count` times.
     pub fn record_n(&mut self, value: u64, count: u64) {
         self.counts[bucket(value)] += count;
         self.total += count;
     }
 
-    /// How many values were counted.
+    /// Returns the number of recorded values.
     #[must_use]
     pub const fn total(&self) -> u64 {
         self.total
     }
 
-    /// The least value of the bucket below which this share of all values lies; 0 without any.
+    /// Returns the lower bound of the bucket that contains the given quantile (0.0 to 1.0), or 0 if the
+    /// histogram is empty.
     #[must_use]
-    pub fn percentile(&self, share: f64) -> u64 {
-        let rank = ((self.total as f64 * share).ceil() as u64).max(1);
+    pub fn percentile(&self, quantile: f64) -> u64 {
+        let rank = ((self.total as f64 * quantile).ceil() as u64).max(1);
         let mut seen = 0;
         let found = self.counts.iter().position(|count| {
             seen += count;
             seen >= rank
         });
-        found.map_or(0, least)
+        found.map_or(0, lower_bound)
     }
 
-    /// The usual ones.
+    /// Returns the commonly used percentiles.
     #[must_use]
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
@@ -85,11 +87,11 @@ impl<T> Default for Histogram<T> {
     }
 }
 
-/// What [`Histogram::percentile_stats`] found.
+/// The result of [`Histogram::percentile_stats`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "each is the percentile of its name")]
+#[expect(missing_docs, reason = "each field is the percentile it is named after")]
 pub struct PercentileStats {
-    /// How many values were counted.
+    /// Number of recorded values.
     pub samples: u64,
     pub p0_1: u64,
     pub p1: u64,
@@ -103,22 +105,22 @@ pub struct PercentileStats {
 
 impl fmt::Display for PercentileStats {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} values, median {}, 99 % up to {}", self.samples, self.p50, self.p99)
+        write!(out, "{} values, median {}, p99 {}", self.samples, self.p50, self.p99)
     }
 }
 
-/// The medians of several histograms, one in a line.
+/// A summary of several histograms, one per line.
 #[derive(Debug, Clone, Default)]
 pub struct AsciiChart(Vec<(&'static str, PercentileStats)>);
 
 impl AsciiChart {
-    /// Without any line.
+    /// Creates an empty chart.
     #[must_use]
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// With a line more.
+    /// Appends a line for `histogram`.
     #[must_use]
     pub fn add(mut self, name: &'static str, histogram: Histogram) -> Self {
         self.0.push((name, histogram.percentile_stats()));
@@ -132,23 +134,23 @@ impl fmt::Display for AsciiChart {
     }
 }
 
-/// Where a value is counted: its highest bit and the two after it say that.
+/// Returns the bucket index of a value, determined by its highest set bit and the two bits below it.
 fn bucket(value: u64) -> usize {
     if value < PARTS as u64 {
         return value as usize;
     }
-    let above = value.ilog2() as usize - PART_BITS;
-    let part = (value >> above) as usize % PARTS;
-    PARTS + above * PARTS + part
+    let shift = value.ilog2() as usize - PART_BITS;
+    let part = (value >> shift) as usize % PARTS;
+    PARTS + shift * PARTS + part
 }
 
-/// The least value that is counted there.
-const fn least(bucket: usize) -> u64 {
+/// Returns the smallest value that falls into `bucket`.
+const fn lower_bound(bucket: usize) -> u64 {
     if bucket < PARTS {
         return bucket as u64;
     }
-    let (above, part) = ((bucket - PARTS) / PARTS, bucket % PARTS);
-    ((PARTS + part) as u64) << above
+    let (shift, part) = ((bucket - PARTS) / PARTS, bucket % PARTS);
+    ((PARTS + part) as u64) << shift
 }
 
 #[cfg(test)]
@@ -156,16 +158,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_follow_each_other_without_gaps() {
+    fn buckets_are_contiguous() {
         for index in 1..BUCKETS {
-            assert_eq!(bucket(least(index)), index);
-            assert_eq!(bucket(least(index) - 1), index - 1);
+            assert_eq!(bucket(lower_bound(index)), index);
+            assert_eq!(bucket(lower_bound(index) - 1), index - 1);
         }
         assert_eq!(bucket(u64::MAX), BUCKETS - 1);
     }
 
     #[test]
-    fn percentiles_are_near_what_was_counted() {
+    fn percentiles_approximate_recorded_values() {
         let mut histogram = Histogram::<()>::new();
         assert_eq!(histogram.percentile(0.5), 0);
         (1..=1000).for_each(|value| histogram.record(value));

@@ -1,30 +1,33 @@
-//! What the code may do at any time and hardly ever does: simulations see to it that it happens.
+//! Forces rare but legal behaviour in simulations.
 //!
-//! A batch of one, a leader that says it does not lead, a retry that waits longest: all of it is allowed, and what breaks by it is a bug
-//! that would show once in a year. Where the code has such a choice it asks [`buggify!`]. Simulations have the feature `switches`;
-//! everywhere else the answer is a constant, and the compiler removes the question.
+//! A batch of one, a leader that denies leadership and a retry with the maximum backoff are all legal, but
+//! bugs that depend on them would rarely show in production. Code that has such a choice calls [`buggify!`].
+//! Simulations enable the `switches` feature; in other builds the macro is a constant and the compiler
+//! removes the branch.
 //!
 //! ```
-//! let most = if barque_buggify::buggify!(WritesOneChange) { 1 } else { 1024 };
-//! # assert_eq!(most, 1024);
+//! let limit = if barque_buggify::buggify!(WritesOneChange) { 1 } else { 1024 };
+//! # assert_eq!(limit, 1024);
 //! ```
 //!
 //! # Invariants
-//! - A point changes when or how often something allowed happens, never what is right: no rule of a world knows of points.
-//! - Each world draws which of them it has and how often they fire, from its seed. Threads outside of worlds have none.
-//! - Once a world mends everything, nothing rare happens any more.
+//! - A point changes when or how often legal behaviour occurs, never what is correct: no simulation invariant
+//!   refers to points.
+//! - Each simulation derives its enabled points and their rates from its seed. Points never fire on threads
+//!   outside a simulation.
+//! - No point fires after a simulation has repaired all faults.
 //!
 //! # Not here
-//! Defects, which must be found: `chaos-tests/mutants`. Anything in pure crates: they are functions of their arguments, and whoever calls them
-//! may call them differently.
+//! Injected defects that tests must detect (`chaos-tests/mutants`). Points in pure crates: their results
+//! depend only on their arguments, which callers can vary.
 
 #[cfg(feature = "switches")]
-mod chance;
+mod injector;
 
 #[cfg(feature = "switches")]
-pub use chance::{Chance, fires};
+pub use injector::{Injector, fires};
 
-/// Whether to do something rare now: never, without the feature `switches`.
+/// Returns whether the point fires. Always `false` without the `switches` feature.
 #[cfg(not(feature = "switches"))]
 #[inline]
 #[must_use]
@@ -32,7 +35,7 @@ pub const fn fires(_point: Point) -> bool {
     false
 }
 
-/// Whether to do the rare thing of this [`Point`] now.
+/// Evaluates to `true` if the rare behaviour of the given [`Point`] should occur now.
 #[macro_export]
 macro_rules! buggify {
     ($point:ident) => {
@@ -42,7 +45,7 @@ macro_rules! buggify {
 
 macro_rules! points {
     ($(#[doc = $about:literal] $name:ident,)+) => {
-        /// Something rare and allowed.
+        /// A rare but legal behaviour that simulations can trigger.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[repr(u8)]
         pub enum Point {
@@ -50,10 +53,10 @@ macro_rules! points {
         }
 
         impl Point {
-            /// All of them.
+            /// All points.
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// What happens, as worlds count it.
+            /// Returns the label under which simulations count this point.
             #[must_use]
             pub const fn about(self) -> &'static str {
                 match self {
@@ -65,36 +68,36 @@ macro_rules! points {
 }
 
 points! {
-    /// the log is written change by change
+    /// the log is written one change at a time
     WritesOneChange,
-    /// the log is read entry by entry
+    /// the log is read one entry at a time
     ReadsOneEntry,
-    /// a worker has room for one job
+    /// a worker queue has capacity for one job
     NarrowQueue,
     /// snapshots are taken eight times as often
     SnapshotsOften,
-    /// a proposal is forwarded alone
+    /// a proposal is forwarded without batching
     ForwardsOne,
-    /// a forwarded proposal is given up at once
+    /// a forwarded proposal times out immediately
     GivesUpEarly,
-    /// a leader says that it does not lead
+    /// a leader denies leadership
     DeniesLeading,
-    /// a leader does not know whether it has taken a proposal
-    UnsureWhatItTook,
-    /// a leader hands over without need
-    HandsOver,
-    /// a watcher comes too late
-    ForgetsChanges,
-    /// a plan is left in the middle
-    LeavesPlan,
-    /// a master ends a session without need
+    /// a leader reports a proposal's outcome as unknown
+    ReportsUnknownOutcome,
+    /// a leader transfers leadership unnecessarily
+    TransfersLeadership,
+    /// a watcher lags behind the change history
+    DropsChangeHistory,
+    /// a plan is abandoned midway
+    AbandonsPlan,
+    /// a master closes a session unnecessarily
     EndsSession,
-    /// an agent is told everything where news would do
-    TellsAll,
-    /// an agent asks for everything anew
-    AsksForAll,
+    /// an agent is sent a full sync instead of a delta
+    SendsFullSync,
+    /// an agent requests a full sync
+    RequestsFullSync,
     /// a report is sent twice
     ReportsTwice,
-    /// an agent waits longest before it tries again
-    WaitsLongest,
+    /// an agent uses the maximum retry backoff
+    UsesMaxBackoff,
 }

@@ -1,4 +1,4 @@
-//! Commands, one file per aggregate, and the choice between them.
+//! Command encoding: the dispatch on the command type, and one submodule per aggregate.
 
 mod account_setting;
 mod alarm;
@@ -37,7 +37,7 @@ impl ToProto<Replicated> for Command {
             Self::RegisterTaskDefinition(command) => Wire::RegisterTaskDefinition(command.to_proto()),
             Self::DeregisterTaskDefinition(command) => Wire::DeregisterTaskDefinition(command.to_proto()),
             Self::DeleteTaskDefinition(command) => Wire::DeleteTaskDefinition(command.to_proto()),
-            Self::ForgetTaskDefinitions(command) => Wire::ForgetTaskDefinitions(command.to_proto()),
+            Self::PurgeTaskDefinitions(command) => Wire::PurgeTaskDefinitions(command.to_proto()),
             Self::RegisterInstance(command) => Wire::RegisterInstance(command.to_proto()),
             Self::SetInstanceStatus(command) => Wire::SetInstanceStatus(command.to_proto()),
             Self::SetInstancesConnected(command) => Wire::SetInstancesConnected(command.to_proto()),
@@ -54,7 +54,7 @@ impl ToProto<Replicated> for Command {
             Self::DeleteAttributes(command) => Wire::DeleteAttributes(command.to_proto()),
             Self::StopTasks(command) => Wire::StopTasks(command.to_proto()),
             Self::ReportTasks(command) => Wire::ReportTasks(command.to_proto()),
-            Self::ForgetStoppedTasks(command) => Wire::ForgetStoppedTasks(command.to_proto()),
+            Self::PurgeStoppedTasks(command) => Wire::PurgeStoppedTasks(command.to_proto()),
             Self::CreateService(command) => Wire::CreateService(command.to_proto()),
             Self::UpdateService(command) => Wire::UpdateService(command.to_proto()),
             Self::DeleteService(command) => Wire::DeleteService(command.to_proto()),
@@ -106,7 +106,7 @@ impl FromProto<Replicated> for Command {
                 Self::DeregisterTaskDefinition(FromProto::from_proto(proto)?)
             }
             Wire::DeleteTaskDefinition(proto) => Self::DeleteTaskDefinition(FromProto::from_proto(proto)?),
-            Wire::ForgetTaskDefinitions(proto) => Self::ForgetTaskDefinitions(FromProto::from_proto(proto)?),
+            Wire::PurgeTaskDefinitions(proto) => Self::PurgeTaskDefinitions(FromProto::from_proto(proto)?),
             Wire::RegisterInstance(proto) => Self::RegisterInstance(FromProto::from_proto(proto)?),
             Wire::SetInstanceStatus(proto) => Self::SetInstanceStatus(FromProto::from_proto(proto)?),
             Wire::SetInstancesConnected(proto) => Self::SetInstancesConnected(FromProto::from_proto(proto)?),
@@ -129,7 +129,7 @@ impl FromProto<Replicated> for Command {
             Wire::DeleteAttributes(proto) => Self::DeleteAttributes(FromProto::from_proto(proto)?),
             Wire::StopTasks(proto) => Self::StopTasks(FromProto::from_proto(proto)?),
             Wire::ReportTasks(proto) => Self::ReportTasks(FromProto::from_proto(proto)?),
-            Wire::ForgetStoppedTasks(proto) => Self::ForgetStoppedTasks(FromProto::from_proto(proto)?),
+            Wire::PurgeStoppedTasks(proto) => Self::PurgeStoppedTasks(FromProto::from_proto(proto)?),
             Wire::CreateService(proto) => Self::CreateService(FromProto::from_proto(proto)?),
             Wire::UpdateService(proto) => Self::UpdateService(FromProto::from_proto(proto)?),
             Wire::DeleteService(proto) => Self::DeleteService(FromProto::from_proto(proto)?),

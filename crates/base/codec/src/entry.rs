@@ -1,4 +1,4 @@
-//! Entries of the log.
+//! Encoding of Raft log entries.
 
 use barque_model::{AuditRecord, Timestamp};
 use barque_model_codec::id::number;
@@ -10,22 +10,22 @@ use prost::Message;
 
 use crate::feature_level::level_of;
 
-/// What a proposer hands to consensus. Its index is Raft's to give.
+/// An entry as submitted to consensus, before Raft assigns its index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProposedEntry {
-    /// The proposer's clock.
+    /// Proposal time, by the proposer's clock.
     pub proposed_at: Timestamp,
-    /// The proposal; the same when it is tried again.
+    /// Request ID, which is reused when the proposal is retried.
     pub request: RequestId,
-    /// Who asks: an ARN, or `barque:` and the component's name.
+    /// The principal: an ARN, or `barque:` followed by a component name.
     pub principal: String,
-    /// The calls that ask for it.
+    /// Audit records of the API calls that caused this entry.
     pub calls: Vec<AuditRecord>,
-    /// What is asked. Its level ([`crate::level_of`]) is the proposer's to check.
+    /// The command. The proposer must check its feature level ([`crate::level_of`]).
     pub command: Command,
 }
 
-/// The bytes of an entry as they go into the log.
+/// Encodes an entry for the Raft log.
 #[must_use]
 pub fn encode_entry(entry: &ProposedEntry) -> Bytes {
     let proto = log::Entry {
@@ -38,15 +38,17 @@ pub fn encode_entry(entry: &ProposedEntry) -> Bytes {
     proto.encode_to_vec().into()
 }
 
-/// The entry at `index` of the log.
+/// Decodes the log entry at `index`.
 ///
 /// # Errors
-/// [`DecodeError`] means that this master must halt: to skip the entry would make its state differ from the others'.
+///
+/// Returns a [`DecodeError`] if the entry is corrupt or from a later release. The master must then halt,
+/// because skipping the entry would make its state diverge.
 pub fn decode_entry(index: u64, bytes: &[u8]) -> Result<Entry, DecodeError> {
-    let proto = decode_whole::<log::Entry>(bytes, "entry")?;
+    let proto = decode_strict::<log::Entry>(bytes, "entry")?;
     let command = Command::from_proto(proto.command.ok_or(DecodeError::UnknownCommand)?)?;
-    // A release whose levels end below that of a command has no business with it, whatever it can decode.
-    if level_of(&command) > *Release::own().levels.end() {
+    // Reject commands above this release's highest feature level, even if they can be decoded.
+    if level_of(&command) > *Release::current().levels.end() {
         return Err(DecodeError::UnknownCommand);
     }
     Ok(Entry {
@@ -59,11 +61,18 @@ pub fn decode_entry(index: u64, bytes: &[u8]) -> Result<Entry, DecodeError> {
     })
 }
 
-/// A message that this release knows every field of.
+/// Decodes a message and rejects unknown fields.
 ///
-/// prost drops fields that it does not know. One value has one encoding, so what was dropped shows as a difference in
-/// length: a field that a later release added to an old message is noticed, and not lost.
-pub(crate) fn decode_whole<M: Message + Default>(bytes: &[u8], what: &'static str) -> Result<M, DecodeError> {
+/// prost drops unknown fields. Because each value has exactly one encoding, a dropped field shows up as a
+/// difference in encoded length, so a field added by a later release is detected rather than lost.
+pub(crate) fn decode_strict<M: Message + Default>(
+    bytes: &[u8],
+    message_name: &'static str,
+) -> Result<M, DecodeError> {
     let message = M::decode(bytes)?;
-    if message.encoded_len() == bytes.len() { Ok(message) } else { Err(DecodeError::UnknownField { what }) }
+    if message.encoded_len() == bytes.len() {
+        Ok(message)
+    } else {
+        Err(DecodeError::UnknownField { message_name })
+    }
 }

@@ -1,18 +1,24 @@
-//! Which commands may be proposed while masters of different releases are in one cluster.
+//! Feature levels: which commands may be proposed while masters run different releases.
 //!
-//! The log is read by every member. A command, or a field of a command, that an older member does not know makes that
-//! member halt. Therefore:
+//! Every member reads the log, and an older member halts on a command or command field that it does not know.
+//! Therefore:
 //!
-//! 1. A release that adds a command, or a field to a command, gives it the next level in [`level_of`] and raises the
-//!    end of [`FEATURE_LEVEL`]. A new field is as dangerous as a new command, because its absence means something else:
-//!    `level_of` looks into the command and returns the field's level when the field is set.
-//! 2. Binaries are replaced one by one, at the old level. Every master says what it supports.
-//! 3. When all of them support the new level and somebody says so (`barque upgrade --finalize`), `RaiseFeatureLevel` is
-//!    proposed. A new installation does that by itself. From then on the state's level admits the new commands, and a
-//!    master that does not [`support`](supports) it refuses to start, to join and to apply further.
+//! 1. A release that adds a command, or a field to a command, assigns it the next level in [`level_of`] and
+//!    raises the
+//!    end of [`FEATURE_LEVEL`]. A new field is as dangerous as a new command, because dropping it changes the
+//!    meaning:
+//!    `level_of` inspects the command and returns the field's level when the field is set.
+//! 2. Binaries are replaced one at a time, at the old level. Every master reports the levels that it
+//!    supports.
+//! 3. When all masters support the new level and an operator runs `barque upgrade --finalize`,
+//!    `RaiseFeatureLevel` is
+//!    proposed. A new installation does this automatically. From then on the state admits the new commands,
+//!    and a
+//!    master that does not [`support`](supports) the level cannot start, join or apply further entries.
 //!
-//! Until step 3 one can go back to the old release; afterwards not. What was applied once keeps its meaning: changed
-//! behaviour is a new command. The start of `FEATURE_LEVEL` rises only when a release stops reading an old command.
+//! Rolling back to the old release is possible only before step 3. An applied command never changes its
+//! meaning: changed behaviour requires a new command. The start of `FEATURE_LEVEL` rises only when a release
+//! stops decoding an old command.
 
 use std::ops::RangeInclusive;
 
@@ -21,16 +27,16 @@ use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
 
-/// The levels of the state that this release can run at.
+/// The feature levels that this release supports.
 pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=3;
 
-/// Whether this release can run at a level of the state. A fresh state has level 0, which is as 1.
+/// Returns whether this release supports `level`. A new state has level 0, which is treated as 1.
 #[must_use]
 pub fn supports(level: u32) -> bool {
-    Release::own().levels.contains(&level.max(1))
+    Release::current().levels.contains(&level.max(1))
 }
 
-/// The level from which on a command may be proposed.
+/// Returns the lowest feature level at which `command` may be proposed.
 #[must_use]
 pub const fn level_of(command: &Command) -> u32 {
     match command {
@@ -42,7 +48,7 @@ pub const fn level_of(command: &Command) -> u32 {
         | Command::RegisterTaskDefinition(_)
         | Command::DeregisterTaskDefinition(_)
         | Command::DeleteTaskDefinition(_)
-        | Command::ForgetTaskDefinitions(_)
+        | Command::PurgeTaskDefinitions(_)
         | Command::RegisterInstance(_)
         | Command::SetInstanceStatus(_)
         | Command::SetInstancesConnected(_)
@@ -59,7 +65,7 @@ pub const fn level_of(command: &Command) -> u32 {
         | Command::DeleteAttributes(_)
         | Command::StopTasks(_)
         | Command::ReportTasks(_)
-        | Command::ForgetStoppedTasks(_)
+        | Command::PurgeStoppedTasks(_)
         | Command::CreateService(_)
         | Command::UpdateService(_)
         | Command::DeleteService(_)
@@ -93,41 +99,47 @@ pub const fn level_of(command: &Command) -> u32 {
     }
 }
 
-/// From this level on there can be members that never get a vote: earlier releases would give them one.
+/// The feature level that introduces permanent non-voters. Earlier releases would promote them to voters.
 pub const NON_VOTERS: u32 = 2;
 
-/// Whether a command may be proposed while the state is at `level`. Every proposer asks before it encodes.
+/// Checks that `command` may be proposed while the state is at `level`. Every proposer calls this before
+/// encoding.
 ///
 /// # Errors
-/// [`LevelError`]: not yet, or, for `RaiseFeatureLevel`, never by this release.
+///
+/// Returns [`LevelError::TooLow`] if the command requires a higher level, and [`LevelError::Unsupported`] for
+/// a `RaiseFeatureLevel` to a level that this release does not support.
 pub fn check_proposal(command: &Command, level: u32) -> Result<(), LevelError> {
     let needed = level_of(command);
     if needed > level.max(1) {
-        return Err(LevelError::NotYet { needed, level });
+        return Err(LevelError::TooLow { needed, level });
     }
-    if let Command::RaiseFeatureLevel(to) = command
-        && !supports(*to)
+    if let Command::RaiseFeatureLevel(target) = command
+        && !supports(*target)
     {
-        return Err(LevelError::Unsupported { level: *to });
+        return Err(LevelError::Unsupported { level: *target });
     }
     Ok(())
 }
 
-/// Why a command may not be proposed.
+/// The reason a command may not be proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LevelError {
-    /// Some master may not know the command yet.
-    #[error("needs feature level {needed}, the cluster is at {level}: upgrade all masters first")]
-    NotYet {
-        /// Level of the command.
+    /// The state's level is too low: some master may not know the command.
+    #[error(
+        "the command requires feature level {needed}, but the cluster is at {level}: upgrade all masters \
+     first"
+    )]
+    TooLow {
+        /// Level that the command requires.
         needed: u32,
-        /// Level of the state.
+        /// Current level of the state.
         level: u32,
     },
-    /// This release does not know the level.
+    /// This release does not support the requested level.
     #[error("this release does not support feature level {level}")]
     Unsupported {
-        /// The level.
+        /// The requested level.
         level: u32,
     },
 }
@@ -137,8 +149,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_says_what_it_can_run_at() {
-        let own = Release::own();
+    fn stamp_matches_version_and_feature_levels() {
+        let own = Release::current();
         assert_eq!((own.version.as_str(), &own.levels), (env!("CARGO_PKG_VERSION"), &FEATURE_LEVEL));
     }
 }

@@ -32,17 +32,19 @@ impl ToProto<Replicated> for Rejection {
             Self::InstanceNotFound(id) => Reason::InstanceNotFound(id.to_string()),
             Self::InstanceInOtherCluster(id, cluster) => {
                 let (instance, cluster) = (id.to_string(), cluster.to_string());
-                Reason::InstanceInOtherCluster(wire::InstanceElsewhere { instance, cluster })
+                Reason::InstanceInOtherCluster(wire::InstanceInOtherCluster { instance, cluster })
             }
             Self::InstanceNotActive(id) => Reason::InstanceNotActive(id.to_string()),
             Self::InstanceDisconnected(id) => Reason::InstanceDisconnected(id.to_string()),
             Self::InstanceHasTasks(id) => Reason::InstanceHasTasks(id.to_string()),
-            Self::NoRoom { instance, free, wanted } => Reason::NoRoom(wire::NoRoom {
-                instance: instance.to_string(),
-                free: Some(free.to_proto()),
-                wanted: Some(wanted.to_proto()),
-            }),
-            Self::PortTaken { instance, port } => Reason::PortTaken(wire::PortTaken {
+            Self::InsufficientResources { instance, free, required: wanted } => {
+                Reason::InsufficientResources(wire::InsufficientResources {
+                    instance: instance.to_string(),
+                    free: Some(free.to_proto()),
+                    required: Some(wanted.to_proto()),
+                })
+            }
+            Self::PortInUse { instance, port } => Reason::PortInUse(wire::PortInUse {
                 instance: instance.to_string(),
                 port: Some(port.to_proto()),
             }),
@@ -65,7 +67,7 @@ impl ToProto<Replicated> for Rejection {
             Self::ServiceChanged(key) => Reason::ServiceChanged(key.to_proto()),
             Self::TooManyTaskSets(key) => Reason::TooManyTaskSets(key.to_proto()),
             Self::TokenConflict(tasks) => {
-                Reason::TokenConflict(wire::TokenConflict { tasks: id::texts(tasks) })
+                Reason::TokenConflict(wire::TokenConflict { tasks: id::to_strings(tasks) })
             }
             Self::FeatureLevelTooLow(level) => Reason::FeatureLevelTooLow(*level),
             Self::Capacity(rejection) => Reason::Capacity(rejection.to_proto()),
@@ -81,7 +83,7 @@ impl FromProto<Replicated> for Rejection {
 
     fn from_proto(proto: wire::Rejection) -> Result<Self, DecodeError> {
         use wire::rejection::Reason;
-        Ok(match proto.reason.ok_or(DecodeError::UnknownChoice { field: "reason" })? {
+        Ok(match proto.reason.ok_or(DecodeError::UnknownVariant { field: "reason" })? {
             Reason::InvalidParameter(message) => Self::Invalid(Invalid::Parameter(message)),
             Reason::InvalidClient(message) => Self::Invalid(Invalid::Client(message)),
             Reason::ClusterNotFound(name) => Self::ClusterNotFound(id(&name, "cluster")?),
@@ -94,19 +96,23 @@ impl FromProto<Replicated> for Rejection {
                 Self::TaskDefinitionInactive(FromProto::from_proto(proto)?)
             }
             Reason::InstanceNotFound(text) => Self::InstanceNotFound(id(&text, "instance")?),
-            Reason::InstanceInOtherCluster(wire::InstanceElsewhere { instance, cluster }) => {
+            Reason::InstanceInOtherCluster(wire::InstanceInOtherCluster { instance, cluster }) => {
                 Self::InstanceInOtherCluster(id(&instance, "instance")?, id(&cluster, "cluster")?)
             }
             Reason::InstanceNotActive(text) => Self::InstanceNotActive(id(&text, "instance")?),
             Reason::InstanceDisconnected(text) => Self::InstanceDisconnected(id(&text, "instance")?),
             Reason::InstanceHasTasks(text) => Self::InstanceHasTasks(id(&text, "instance")?),
-            Reason::NoRoom(wire::NoRoom { instance, free, wanted }) => Self::NoRoom {
+            Reason::InsufficientResources(wire::InsufficientResources {
+                instance,
+                free,
+                required: wanted,
+            }) => Self::InsufficientResources {
                 instance: id(&instance, "instance")?,
                 free: required(free, "free")?,
-                wanted: required(wanted, "wanted")?,
+                required: required(wanted, "wanted")?,
             },
-            Reason::PortTaken(wire::PortTaken { instance, port }) => {
-                Self::PortTaken { instance: id(&instance, "instance")?, port: required(port, "port")? }
+            Reason::PortInUse(wire::PortInUse { instance, port }) => {
+                Self::PortInUse { instance: id(&instance, "instance")?, port: required(port, "port")? }
             }
             Reason::AttributeMissing(wire::AttributeMissing { instance, attribute }) => {
                 Self::AttributeMissing {

@@ -1,4 +1,4 @@
-//! Tokens and requests that the state remembers.
+//! Encoding of the client tokens and request outcomes that the state keeps for deduplication.
 
 use barque_model::{TaskId, Timestamp};
 use barque_model_codec::DecodeError;
@@ -7,30 +7,30 @@ use barque_model_codec::ToProto;
 use barque_model_codec::convert::required;
 use barque_model_codec::id::{self, id, number};
 use barque_proto::snapshot::v1 as wire;
-use barque_state::{Rejection, RequestId, RequestOutcome, RequestUse, TokenUse};
+use barque_state::{Rejection, RequestId, RequestOutcome, RequestRecord, TokenRecord};
 
 use crate::marker::Replicated;
 
-impl ToProto<Replicated> for (String, TokenUse) {
-    type Proto = wire::TokenUse;
+impl ToProto<Replicated> for (String, TokenRecord) {
+    type Proto = wire::TokenRecord;
 
-    fn to_proto(&self) -> wire::TokenUse {
+    fn to_proto(&self) -> wire::TokenRecord {
         let (token, used) = self;
-        wire::TokenUse {
+        wire::TokenRecord {
             token: token.clone(),
             parameters_digest: used.parameters_digest.to_be_bytes().to_vec().into(),
             used_at_ms: used.used_at.0,
-            tasks: id::texts(&used.tasks),
+            tasks: id::to_strings(&used.tasks),
             failures: used.failures.to_proto(),
         }
     }
 }
 
-impl FromProto<Replicated> for (String, TokenUse) {
-    type Proto = wire::TokenUse;
+impl FromProto<Replicated> for (String, TokenRecord) {
+    type Proto = wire::TokenRecord;
 
-    fn from_proto(proto: wire::TokenUse) -> Result<Self, DecodeError> {
-        let used = TokenUse {
+    fn from_proto(proto: wire::TokenRecord) -> Result<Self, DecodeError> {
+        let used = TokenRecord {
             parameters_digest: number(&proto.parameters_digest, "parameters_digest")?,
             used_at: Timestamp(proto.used_at_ms),
             tasks: id::tasks(&proto.tasks, "tasks")?,
@@ -40,25 +40,25 @@ impl FromProto<Replicated> for (String, TokenUse) {
     }
 }
 
-impl ToProto<Replicated> for (RequestId, RequestUse) {
-    type Proto = wire::RequestUse;
+impl ToProto<Replicated> for (RequestId, RequestRecord) {
+    type Proto = wire::RequestRecord;
 
-    fn to_proto(&self) -> wire::RequestUse {
-        use wire::request_use::Outcome;
-        let (request, RequestUse { applied_at, index, outcome }) = self;
+    fn to_proto(&self) -> wire::RequestRecord {
+        use wire::request_record::Outcome;
+        let (request, RequestRecord { applied_at, index, outcome }) = self;
         let outcome = match outcome {
             RequestOutcome::Done => Outcome::Done(wire::RequestDone {}),
             RequestOutcome::Cluster(name) => Outcome::Cluster(name.to_string()),
             RequestOutcome::TaskDefinition(id) => Outcome::TaskDefinition(id.to_proto()),
             RequestOutcome::Instance(id) => Outcome::Instance(id.to_string()),
             RequestOutcome::Service(key) => Outcome::Service(key.to_proto()),
-            RequestOutcome::Tasks { accepted, refused } => Outcome::Tasks(wire::RequestTasks {
-                accepted: id::texts(accepted),
-                refused: refused.to_proto(),
+            RequestOutcome::Tasks { accepted, rejected: refused } => Outcome::Tasks(wire::RequestTasks {
+                accepted: id::to_strings(accepted),
+                rejected: refused.to_proto(),
             }),
             RequestOutcome::Rejected(rejection) => Outcome::Rejected(rejection.to_proto()),
         };
-        wire::RequestUse {
+        wire::RequestRecord {
             request_id: request.0.to_be_bytes().to_vec().into(),
             index: *index,
             used_at_ms: applied_at.0,
@@ -67,40 +67,40 @@ impl ToProto<Replicated> for (RequestId, RequestUse) {
     }
 }
 
-impl FromProto<Replicated> for (RequestId, RequestUse) {
-    type Proto = wire::RequestUse;
+impl FromProto<Replicated> for (RequestId, RequestRecord) {
+    type Proto = wire::RequestRecord;
 
-    fn from_proto(proto: wire::RequestUse) -> Result<Self, DecodeError> {
-        use wire::request_use::Outcome;
-        let outcome = match proto.outcome.ok_or(DecodeError::UnknownChoice { field: "outcome" })? {
+    fn from_proto(proto: wire::RequestRecord) -> Result<Self, DecodeError> {
+        use wire::request_record::Outcome;
+        let outcome = match proto.outcome.ok_or(DecodeError::UnknownVariant { field: "outcome" })? {
             Outcome::Done(wire::RequestDone {}) => RequestOutcome::Done,
             Outcome::Cluster(name) => RequestOutcome::Cluster(id(&name, "cluster")?),
             Outcome::TaskDefinition(proto) => RequestOutcome::TaskDefinition(FromProto::from_proto(proto)?),
             Outcome::Instance(text) => RequestOutcome::Instance(id(&text, "instance")?),
             Outcome::Service(key) => RequestOutcome::Service(FromProto::from_proto(key)?),
-            Outcome::Tasks(wire::RequestTasks { accepted, refused }) => RequestOutcome::Tasks {
+            Outcome::Tasks(wire::RequestTasks { accepted, rejected: refused }) => RequestOutcome::Tasks {
                 accepted: id::tasks(&accepted, "accepted")?,
-                refused: Vec::from_proto(refused)?,
+                rejected: Vec::from_proto(refused)?,
             },
             Outcome::Rejected(proto) => RequestOutcome::Rejected(FromProto::from_proto(proto)?),
         };
-        let used = RequestUse { applied_at: Timestamp(proto.used_at_ms), index: proto.index, outcome };
+        let used = RequestRecord { applied_at: Timestamp(proto.used_at_ms), index: proto.index, outcome };
         Ok((RequestId(number(&proto.request_id, "request_id")?), used))
     }
 }
 
 impl ToProto<Replicated> for (TaskId, Rejection) {
-    type Proto = wire::RefusedTask;
+    type Proto = wire::RejectedTask;
 
-    fn to_proto(&self) -> wire::RefusedTask {
-        wire::RefusedTask { task: self.0.to_string(), rejection: Some(self.1.to_proto()) }
+    fn to_proto(&self) -> wire::RejectedTask {
+        wire::RejectedTask { task: self.0.to_string(), rejection: Some(self.1.to_proto()) }
     }
 }
 
 impl FromProto<Replicated> for (TaskId, Rejection) {
-    type Proto = wire::RefusedTask;
+    type Proto = wire::RejectedTask;
 
-    fn from_proto(proto: wire::RefusedTask) -> Result<Self, DecodeError> {
+    fn from_proto(proto: wire::RejectedTask) -> Result<Self, DecodeError> {
         Ok((id(&proto.task, "task")?, required(proto.rejection, "rejection")?))
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots of the state: a header, then one record per value, each with its length before it.
+//! Snapshot encoding: a header followed by one record per value, each length-prefixed.
 
 use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;
@@ -18,40 +18,41 @@ use crate::marker::Replicated;
 
 mod read;
 
-/// Version of the form below: which messages come in which order. Fields and kinds of records need no new one.
+/// Version of the message sequence. New fields and record kinds do not require a new version.
 const FORMAT: u32 = 1;
 
-/// Longest message. The largest real ones (a service with its events, a request of thousands of tasks) stay far below;
-/// the bound keeps a damaged length from being believed.
+/// Maximum message size, which guards against a corrupt length prefix. The largest real messages (a service
+/// with its events, a request with thousands of tasks) are far smaller.
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// A snapshot that cannot be written or read. Whoever reads one halts: there is no state to go on with.
+/// An error writing or reading a snapshot. A master that cannot read its snapshot halts, because it has no
+/// state to continue from.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
     /// Reading or writing failed.
-    #[error("snapshot: {0}")]
+    #[error("snapshot I/O failed: {0}")]
     Io(#[from] io::Error),
-    /// The form is of a later release.
-    #[error("snapshot format {0} is not known to this release (it knows {FORMAT})")]
+    /// The format version is from a later release.
+    #[error("snapshot format {0} is not supported by this release (supported format: {FORMAT})")]
     UnknownFormat(u32),
-    /// The state is at a level that this release does not support.
+    /// The state is at a feature level that this release does not support.
     #[error("snapshot is at feature level {0}, which this release does not support")]
     UnsupportedLevel(u32),
-    /// Header or record cannot be read.
-    #[error("snapshot, message {number}: {source}")]
+    /// The header or a record cannot be decoded.
+    #[error("failed to decode snapshot message {number}: {source}")]
     Message {
-        /// 0 for the header, then records from 1.
+        /// Position of the message: 0 for the header, then records from 1.
         number: u64,
-        /// What is wrong.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// It is cut short, goes on after its end, or a length in it is out of bounds.
-    #[error("snapshot is damaged: {0}")]
+    /// The snapshot is truncated, has trailing data, or contains an out-of-bounds length.
+    #[error("snapshot is corrupt: {0}")]
     Damaged(&'static str),
 }
 
 impl SnapshotError {
-    /// Whether a later release would understand it.
+    /// Returns whether a later release may be able to read the snapshot.
     #[must_use]
     pub const fn needs_upgrade(&self) -> bool {
         match self {
@@ -62,10 +63,12 @@ impl SnapshotError {
     }
 }
 
-/// Writes a state. One record is in memory at a time.
+/// Writes a snapshot of the state, holding one record in memory at a time.
 ///
 /// # Errors
-/// [`SnapshotError::Io`] from `writer`; [`SnapshotError::Damaged`] for a value too large to be read again.
+///
+/// Returns [`SnapshotError::Io`] if `writer` fails, and [`SnapshotError::Damaged`] if a value exceeds the
+/// maximum record size.
 pub fn encode_snapshot(parts: &StateParts, writer: &mut dyn Write) -> Result<(), SnapshotError> {
     let mut buffer = Vec::new();
     let header = wire::Header {
@@ -83,13 +86,14 @@ pub fn encode_snapshot(parts: &StateParts, writer: &mut dyn Write) -> Result<(),
     Ok(writer.flush()?)
 }
 
-/// Reads a state that [`encode_snapshot`] wrote, up to the end of `reader`.
+/// Reads a snapshot written by [`encode_snapshot`], consuming `reader` to its end.
 ///
-/// The digest folds entries, not values, and so cannot be computed again from a snapshot: it is carried over, and the
-/// next comparison between masters tells whether it was true. The file around the snapshot has the checksums.
+/// The state digest is computed over entries, not values, so it cannot be recomputed from a snapshot. It is
+/// carried over and verified by the next digest check between masters. Checksums are in the enclosing file.
 ///
 /// # Errors
-/// [`SnapshotError`] for anything that is not wholly understood.
+///
+/// Returns a [`SnapshotError`] if reading fails, or if any part is corrupt or unknown to this release.
 pub fn decode_snapshot(reader: &mut dyn Read) -> Result<StateParts, SnapshotError> {
     let mut reader = BufReader::with_capacity(64 * 1024, reader);
     let header = read::header(&mut reader)?;
@@ -109,13 +113,13 @@ pub fn decode_snapshot(reader: &mut dyn Read) -> Result<StateParts, SnapshotErro
     read::records(&mut reader, header.record_count, &mut parts)?;
     match reader.read(&mut [0])? {
         0 => Ok(parts),
-        _ => Err(SnapshotError::Damaged("it goes on after its last record")),
+        _ => Err(SnapshotError::Damaged("trailing data after the last record")),
     }
 }
 
-/// One closure per value: made when written, so that the messages of all values are never in memory at once.
+/// Returns one closure per value. Messages are built lazily, so they are never all in memory at once.
 fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value + '_>> {
-    fn each<'a, Marker: 'a, T: ToProto<Marker> + 'a>(
+    fn lazy_records<'a, Marker: 'a, T: ToProto<Marker> + 'a>(
         values: impl IntoIterator<Item = &'a T> + 'a,
         wrap: fn(T::Proto) -> Value,
     ) -> impl Iterator<Item = Box<dyn FnOnce() -> Value + 'a>> {
@@ -123,64 +127,67 @@ fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value
             .into_iter()
             .map(move |value| Box::new(move || wrap(value.to_proto())) as Box<dyn FnOnce() -> Value + 'a>)
     }
-    each(parts.clusters.iter().map(|value| &**value), Value::Cluster)
-        .chain(each(parts.capacity_providers.iter().map(|value| &**value), Value::CapacityProvider))
-        .chain(each(parts.task_definitions.iter().map(|value| &**value), Value::TaskDefinition))
-        .chain(each(&parts.last_revisions, Value::LastRevision))
-        .chain(each(parts.instances.iter().map(|value| &**value), Value::Instance))
-        .chain(each(parts.tasks.iter().map(|value| &**value), Value::Task))
-        .chain(each(parts.services.iter().map(|value| &**value), Value::Service))
-        .chain(each(&parts.closed_services, Value::ClosedService))
-        .chain(each(&parts.tokens, Value::Token))
-        .chain(each(&parts.requests, Value::Request))
-        .chain(each(&parts.account_settings, Value::AccountSetting))
-        .chain(each([&parts.network], Value::Network))
-        .chain(each(parts.security_groups.iter().map(|value| &**value), Value::SecurityGroup))
-        .chain(each(parts.alarms.iter().map(|value| &**value), Value::Alarm))
-        .chain(each(parts.users.iter().map(|value| &**value), Value::User))
-        .chain(each(parts.policies.iter().map(|value| &**value), Value::Policy))
-        .chain(each(&parts.revocations, Value::Revocation))
-        .chain(each(Some(&parts.audit).filter(|head| **head != AuditHead::default()), Value::AuditHead))
+    lazy_records(parts.clusters.iter().map(|value| &**value), Value::Cluster)
+        .chain(lazy_records(parts.capacity_providers.iter().map(|value| &**value), Value::CapacityProvider))
+        .chain(lazy_records(parts.task_definitions.iter().map(|value| &**value), Value::TaskDefinition))
+        .chain(lazy_records(&parts.last_revisions, Value::LastRevision))
+        .chain(lazy_records(parts.instances.iter().map(|value| &**value), Value::Instance))
+        .chain(lazy_records(parts.tasks.iter().map(|value| &**value), Value::Task))
+        .chain(lazy_records(parts.services.iter().map(|value| &**value), Value::Service))
+        .chain(lazy_records(&parts.closed_services, Value::ClosedService))
+        .chain(lazy_records(&parts.tokens, Value::Token))
+        .chain(lazy_records(&parts.requests, Value::Request))
+        .chain(lazy_records(&parts.account_settings, Value::AccountSetting))
+        .chain(lazy_records([&parts.network], Value::Network))
+        .chain(lazy_records(parts.security_groups.iter().map(|value| &**value), Value::SecurityGroup))
+        .chain(lazy_records(parts.alarms.iter().map(|value| &**value), Value::Alarm))
+        .chain(lazy_records(parts.users.iter().map(|value| &**value), Value::User))
+        .chain(lazy_records(parts.policies.iter().map(|value| &**value), Value::Policy))
+        .chain(lazy_records(&parts.revocations, Value::Revocation))
+        .chain(lazy_records(
+            Some(&parts.audit).filter(|head| **head != AuditHead::default()),
+            Value::AuditHead,
+        ))
 }
 
-/// Puts one value where it belongs.
-type Addition = Box<dyn FnOnce(&mut StateParts) + Send>;
+/// Inserts one decoded value into the state parts.
+type Insertion = Box<dyn FnOnce(&mut StateParts) + Send>;
 
-/// The reverse of [`records`] for one value: all that takes time happens here, and not when it is added.
-fn addition(value: Value) -> Result<Addition, DecodeError> {
-    fn one<Marker, T: FromProto<Marker> + Send + 'static>(
+/// The inverse of [`records`] for one value. All expensive work happens here, so that the insertion is cheap.
+fn decode_value(value: Value) -> Result<Insertion, DecodeError> {
+    fn owned<Marker, T: FromProto<Marker> + Send + 'static>(
         proto: T::Proto,
         add: fn(&mut StateParts, T),
-    ) -> Result<Addition, DecodeError> {
+    ) -> Result<Insertion, DecodeError> {
         let value = T::from_proto(proto)?;
         Ok(Box::new(move |parts| add(parts, value)))
     }
     fn shared<Marker, T: FromProto<Marker> + Send + Sync + 'static>(
         proto: T::Proto,
-        all: fn(&mut StateParts) -> &mut Vec<Arc<T>>,
-    ) -> Result<Addition, DecodeError> {
+        collection: fn(&mut StateParts) -> &mut Vec<Arc<T>>,
+    ) -> Result<Insertion, DecodeError> {
         let value = Arc::new(T::from_proto(proto)?);
-        Ok(Box::new(move |parts| all(parts).push(value)))
+        Ok(Box::new(move |parts| collection(parts).push(value)))
     }
     match value {
         Value::Cluster(proto) => shared(proto, |parts| &mut parts.clusters),
         Value::CapacityProvider(proto) => shared(proto, |parts| &mut parts.capacity_providers),
         Value::TaskDefinition(proto) => shared(proto, |parts| &mut parts.task_definitions),
-        Value::LastRevision(proto) => one(proto, |parts, value| parts.last_revisions.push(value)),
+        Value::LastRevision(proto) => owned(proto, |parts, value| parts.last_revisions.push(value)),
         Value::Instance(proto) => shared(proto, |parts| &mut parts.instances),
         Value::Task(proto) => shared(proto, |parts| &mut parts.tasks),
         Value::Service(proto) => shared(proto, |parts| &mut parts.services),
-        Value::ClosedService(proto) => one(proto, |parts, value| parts.closed_services.push(value)),
-        Value::Token(proto) => one(proto, |parts, value| parts.tokens.push(value)),
-        Value::Request(proto) => one(proto, |parts, value| parts.requests.push(value)),
+        Value::ClosedService(proto) => owned(proto, |parts, value| parts.closed_services.push(value)),
+        Value::Token(proto) => owned(proto, |parts, value| parts.tokens.push(value)),
+        Value::Request(proto) => owned(proto, |parts, value| parts.requests.push(value)),
         Value::Alarm(proto) => shared(proto, |parts| &mut parts.alarms),
         Value::User(proto) => shared(proto, |parts| &mut parts.users),
         Value::Policy(proto) => shared(proto, |parts| &mut parts.policies),
-        Value::Revocation(proto) => one(proto, |parts, value| parts.revocations.push(value)),
-        Value::AuditHead(proto) => one(proto, |parts, value| parts.audit = value),
-        Value::AccountSetting(proto) => one(proto, |parts, value| parts.account_settings.push(value)),
+        Value::Revocation(proto) => owned(proto, |parts, value| parts.revocations.push(value)),
+        Value::AuditHead(proto) => owned(proto, |parts, value| parts.audit = value),
+        Value::AccountSetting(proto) => owned(proto, |parts, value| parts.account_settings.push(value)),
         Value::SecurityGroup(proto) => shared(proto, |parts| &mut parts.security_groups),
-        Value::Network(proto) => one(proto, |parts, value| parts.network = value),
+        Value::Network(proto) => owned(proto, |parts, value| parts.network = value),
     }
 }
 
@@ -208,7 +215,7 @@ fn write_message(
     buffer.clear();
     let length = message.encoded_len() as u64;
     if length > MESSAGE_BYTES_MAX {
-        return Err(SnapshotError::Damaged("a value is larger than a record may be"));
+        return Err(SnapshotError::Damaged("a value exceeds the maximum record size"));
     }
     prost::encoding::encode_varint(length, buffer);
     message.encode_raw(buffer);

@@ -1,4 +1,4 @@
-//! An archive on its way, between threads that read and write files and tasks that must not wait for them.
+//! Streams an archive between blocking file I/O threads and async tasks.
 
 use std::cell::Cell;
 use std::io::{self, Read, Write};
@@ -8,37 +8,40 @@ use tokio::sync::mpsc;
 
 use crate::FilesError;
 
-/// Bytes of a piece: small enough that others get between, large enough that their number does not matter.
-pub const PIECE_BYTES: usize = 128 * 1024;
-/// Pieces that may wait to be taken: a slow reader slows the writer down.
-pub const PIECES_MAX: usize = 8;
+/// Maximum chunk size: small enough to interleave with other traffic, large enough to make the per-chunk
+/// overhead negligible.
+pub const CHUNK_BYTES: usize = 128 * 1024;
+/// Maximum number of buffered chunks. A slow reader applies backpressure to the writer.
+pub const CHUNKS_MAX: usize = 8;
 
-/// A tar archive in pieces. An empty piece ends it; one that ends without has broken off.
-pub type Archive = mpsc::Receiver<Piece>;
+/// A tar archive as a stream of chunks. An empty chunk marks the end; a stream that closes without one is
+/// truncated.
+pub type Archive = mpsc::Receiver<Chunk>;
 
-/// A part of an archive, or why there are no more.
-pub type Piece = Result<Bytes, FilesError>;
+/// A chunk of an archive, or the error that ended the stream.
+pub type Chunk = Result<Bytes, FilesError>;
 
-/// Writes an archive, in a thread that may wait.
+/// Blocking writer for an archive stream.
 pub(crate) struct ArchiveWriter {
-    pieces: mpsc::Sender<Piece>,
+    chunks: mpsc::Sender<Chunk>,
     has_failed: Cell<bool>,
 }
 
 impl ArchiveWriter {
-    pub(crate) fn new(pieces: mpsc::Sender<Piece>) -> Self {
-        Self { pieces, has_failed: Cell::new(false) }
+    pub(crate) fn new(chunks: mpsc::Sender<Chunk>) -> Self {
+        Self { chunks, has_failed: Cell::new(false) }
     }
 
-    /// Takes nothing any more: whoever wrote ends the archive as if it were whole when he lets go of it.
-    pub(crate) fn give_up(&self) {
+    /// Rejects further writes. Otherwise the tar builder would write an end-of-archive marker when dropped,
+    /// and the archive would look complete.
+    pub(crate) fn abort(&self) {
         self.has_failed.set(true);
     }
 
-    /// Says that it is whole, or why it is not.
+    /// Sends the end marker, or the error that ended the archive.
     pub(crate) fn end(&self, outcome: Result<(), FilesError>) {
-        // Who does not listen any more has no use for the end.
-        let _ = self.pieces.blocking_send(outcome.map(|()| Bytes::new()));
+        // The receiver may already have been dropped.
+        let _ = self.chunks.blocking_send(outcome.map(|()| Bytes::new()));
     }
 }
 
@@ -47,9 +50,9 @@ impl Write for &ArchiveWriter {
         if self.has_failed.get() {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        let bytes = &bytes[..bytes.len().min(PIECE_BYTES)];
+        let bytes = &bytes[..bytes.len().min(CHUNK_BYTES)];
         if !bytes.is_empty() {
-            let sent = self.pieces.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
+            let sent = self.chunks.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
             sent.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
         }
         Ok(bytes.len())
@@ -60,27 +63,28 @@ impl Write for &ArchiveWriter {
     }
 }
 
-/// Reads an archive, in a thread that may wait.
+/// Blocking reader for an archive stream.
 pub(crate) struct ArchiveReader {
     archive: Archive,
-    piece: Bytes,
+    chunk: Bytes,
     has_ended: bool,
-    /// Why it broke off: who reads hears only that it did.
+    /// The stream's error. Callers of `read` see only an unexpected EOF.
     failure: Option<FilesError>,
 }
 
 impl ArchiveReader {
     pub(crate) fn new(archive: Archive) -> Self {
-        Self { archive, piece: Bytes::new(), has_ended: false, failure: None }
+        Self { archive, chunk: Bytes::new(), has_ended: false, failure: None }
     }
 
-    /// Reads what comes after the last file: without it the archive may have broken off there.
+    /// Drains the stream after the last entry, to detect truncation at an entry boundary.
     ///
     /// # Errors
-    /// Why it broke off, rather than what came of that.
+    ///
+    /// Returns the stream's error in preference to any error in `outcome` that it caused.
     pub(crate) fn finish<T>(mut self, outcome: Result<T, FilesError>) -> Result<T, FilesError> {
         if outcome.is_ok() {
-            // Its error is kept below.
+            // A read error is recorded in `self.failure`.
             let _ = io::copy(&mut self, &mut io::sink());
         }
         self.failure.map_or(outcome, Err)
@@ -89,18 +93,18 @@ impl ArchiveReader {
 
 impl Read for ArchiveReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.piece.is_empty() && !self.has_ended {
-            match self.archive.blocking_recv().unwrap_or(Err(FilesError::BrokenOff)) {
-                Ok(piece) => self.piece = piece,
+        if self.chunk.is_empty() && !self.has_ended {
+            match self.archive.blocking_recv().unwrap_or(Err(FilesError::Truncated)) {
+                Ok(chunk) => self.chunk = chunk,
                 Err(error) => self.failure = Some(error),
             }
-            self.has_ended = self.piece.is_empty();
+            self.has_ended = self.chunk.is_empty();
         }
         if self.failure.is_some() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let count = self.piece.len().min(buffer.len());
-        buffer[..count].copy_from_slice(&self.piece.split_to(count));
+        let count = self.chunk.len().min(buffer.len());
+        buffer[..count].copy_from_slice(&self.chunk.split_to(count));
         Ok(count)
     }
 }

@@ -8,34 +8,39 @@ use std::path::Path;
 /// Replaces the file at `path` with `bytes`, readable only by its owner.
 ///
 /// # Errors
-/// If the file or its directory cannot be written or synced.
+///
+/// Returns an error if the file or its directory cannot be written or synced.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write_with(path, bytes, |_| Ok(()))
 }
 
-/// As [`write()`], and calls `prepare` on the new file before it is renamed into place, for example to change its owner.
+/// Like [`write()`], but calls `prepare` on the new file before renaming it into place, for example to change
+/// its owner.
 ///
 /// # Errors
-/// As [`write()`], or the error of `prepare`.
+///
+/// Returns the errors of [`write()`] and of `prepare`.
 pub fn write_with(
     path: &Path,
     bytes: &[u8],
     prepare: impl FnOnce(&File) -> io::Result<()>,
 ) -> io::Result<()> {
-    let draft = path.with_extension("draft");
-    // An interrupted write may have left one. If it cannot be removed, `create_new` reports that.
-    let _ = fs::remove_file(&draft);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    let temp_path = path.with_extension("draft");
+    // An interrupted write may have left a temporary file. If it cannot be removed, `create_new` fails.
+    let _ = fs::remove_file(&temp_path);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
     file.write_all(bytes)?;
     prepare(&file)?;
     file.sync_all()?;
-    rename(&draft, path)
+    rename(&temp_path, path)
 }
 
-/// Renames a file that is already synced, then syncs the directory of `to`, without which a power loss can undo the rename.
+/// Renames a file that is already synced, then syncs the directory of `to`, without which a power loss can
+/// undo the rename.
 ///
 /// # Errors
-/// If the rename or the sync fails.
+///
+/// Returns an error if the rename or the sync fails.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty());
@@ -50,7 +55,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_file_is_replaced_despite_a_leftover_draft() {
+    fn replaces_file_despite_leftover_temp_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key.pem");
         fs::write(&path, "old").unwrap();
@@ -63,7 +68,7 @@ mod tests {
 
     /// inotify does not report fsync, but it reports the open that fsync needs.
     #[test]
-    fn the_directory_is_opened_for_a_sync_after_the_rename() {
+    fn syncs_directory_after_rename() {
         let dir = tempfile::tempdir().unwrap();
         let watcher = inotify::init(CreateFlags::NONBLOCK).unwrap();
         inotify::add_watch(&watcher, dir.path(), WatchFlags::OPEN | WatchFlags::MOVED_TO).unwrap();

@@ -1,7 +1,7 @@
-//! The entries of an archive, whoever wrote it.
+//! Iterates over the entries of an untrusted tar archive.
 //!
-//! Before an entry an archive says what there is to say about it: a long name, attributes, where a sparse file has its holes. `tar`
-//! takes all of that into memory before it shows the entry, so here it is bounded.
+//! Each entry can be preceded by metadata: a long name, attributes or a sparse map. The `tar` crate buffers
+//! all of it before it yields the entry, so this module bounds its size.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -10,63 +10,73 @@ use tar::{Archive, Entry};
 
 use crate::FilesError;
 
-/// What an archive may say about one entry, in bytes. Docker's reader takes as much: names of Linux have at most 4 KiB, the values of
-/// attributes 64 KiB.
-pub const WORDS_BYTES_MAX: u64 = 1 << 20;
+/// Maximum size of the metadata for one entry, in bytes. Docker's reader has the same limit; Linux limits
+/// paths to 4 KiB and attribute values to 64 KiB.
+pub const METADATA_BYTES_MAX: u64 = 1 << 20;
 
-/// Gives every entry that is a file to `take`, until it has enough or there are no more. `refuse` says in the caller's words what is
-/// wrong with the archive.
+/// Calls `visit` for each file entry, stopping at the first error. `map_error` converts archive errors to the
+/// caller's error type.
 ///
 /// # Errors
-/// Those of `take`, and [`FilesError::Wordy`] or [`FilesError::Malformed`] as `refuse` tells them.
+///
+/// Returns the errors of `visit`, and [`FilesError::MetadataTooLarge`] or [`FilesError::Malformed`] converted
+/// by `map_error`.
 pub fn entries<E>(
     mut archive: impl Read,
-    refuse: impl Fn(FilesError) -> E,
-    mut take: impl FnMut(&mut Entry<'_, &mut dyn Read>) -> Result<(), E>,
+    map_error: impl Fn(FilesError) -> E,
+    mut visit: impl FnMut(&mut Entry<'_, &mut dyn Read>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let left = Cell::new(WORDS_BYTES_MAX);
-    let mut bounded = Bounded { archive: &mut archive, left: &left };
+    let remaining = Cell::new(METADATA_BYTES_MAX);
+    let mut bounded = BoundedReader { archive: &mut archive, remaining: &remaining };
     let mut archive = Archive::new(&mut bounded as &mut dyn Read);
     let malformed = |error: io::Error| {
-        let is_wordy = left.get() == 0;
-        refuse(if is_wordy { FilesError::Wordy } else { FilesError::Malformed(error.to_string()) })
+        let is_over_limit = remaining.get() == 0;
+        map_error(if is_over_limit {
+            FilesError::MetadataTooLarge
+        } else {
+            FilesError::Malformed(error.to_string())
+        })
     };
     let mut entries = archive.entries().map_err(malformed)?;
     loop {
-        left.set(WORDS_BYTES_MAX);
+        remaining.set(METADATA_BYTES_MAX);
         let Some(entry) = entries.next() else { return Ok(()) };
         let mut entry = entry.map_err(malformed)?;
-        // How much of a file is written is the caller's affair.
-        left.set(u64::MAX);
+        // The caller is responsible for limiting file contents.
+        remaining.set(u64::MAX);
         let kind = entry.header().entry_type();
         if kind.is_pax_local_extensions() || kind.is_gnu_longname() || kind.is_gnu_longlink() {
-            return Err(refuse(FilesError::Malformed("it names a file in a way that no format has".into())));
+            return Err(map_error(FilesError::Malformed(
+                "an extension header has an unrecognized format".into(),
+            )));
         }
         if !kind.is_pax_global_extensions() {
-            take(&mut entry)?;
+            visit(&mut entry)?;
         }
-        // What nobody took are no words about the next one. A sparse file may have holes without an end, and whoever wants one takes all.
+        // Drain unread contents so that they do not count as the next entry's metadata. Sparse entries are
+        // not drained, because their holes can be arbitrarily large and a caller that reads one reads all of
+        // it.
         if !kind.is_gnu_sparse() {
             io::copy(&mut entry, &mut io::sink()).map_err(malformed)?;
         }
     }
 }
 
-/// Reads no more than what is left.
-struct Bounded<'a, R> {
+/// A reader that fails once its byte budget is exhausted.
+struct BoundedReader<'a, R> {
     archive: R,
-    left: &'a Cell<u64>,
+    remaining: &'a Cell<u64>,
 }
 
-impl<R: Read> Read for Bounded<'_, R> {
+impl<R: Read> Read for BoundedReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let left = self.left.get();
-        if left == 0 {
-            return Err(io::Error::other("more than may be said about one file"));
+        let remaining = self.remaining.get();
+        if remaining == 0 {
+            return Err(io::Error::other("tar entry metadata is too large"));
         }
-        let length = usize::try_from(left).unwrap_or(usize::MAX).min(buffer.len());
+        let length = usize::try_from(remaining).unwrap_or(usize::MAX).min(buffer.len());
         let count = self.archive.read(&mut buffer[..length])?;
-        self.left.set(left - count as u64);
+        self.remaining.set(remaining - count as u64);
         Ok(count)
     }
 }

@@ -1,4 +1,4 @@
-//! What keeps files from being copied, and what to do.
+//! File copy errors.
 
 use std::io;
 use std::path::Path;
@@ -6,57 +6,59 @@ use std::path::Path;
 use rustix::io::Errno;
 use thiserror::Error;
 
-/// Files could not be read or written.
+/// An error reading or writing files.
 #[derive(Debug, Error)]
 pub enum FilesError {
-    /// Nothing has this name.
-    #[error("{0} is not there")]
+    /// The path does not exist.
+    #[error("{0} does not exist")]
     NotFound(String),
-    /// Something that is no directory stands where one is needed.
-    #[error("{0} is no directory")]
+    /// A directory was expected, but the path is something else.
+    #[error("{0} is not a directory")]
     NotDirectory(String),
-    /// A directory stands where a file is to come.
-    #[error("{0} is a directory: a file does not take its place")]
+    /// A file would replace a directory.
+    #[error("{0} is a directory and cannot be replaced by a file")]
     IsDirectory(String),
-    /// The file system takes no changes.
-    #[error("{0} is on a read-only file system: copy to a volume or another place that can be written")]
+    /// The file system is read-only.
+    #[error("{0} is on a read-only file system: copy to a volume or another writable location")]
     ReadOnly(String),
-    /// The disk is full, or what its user may have of it.
-    #[error("the disk that {0} is on is full: make room there and try again")]
+    /// The disk is full or the user's quota is exceeded.
+    #[error("the disk containing {0} is full: free some space and try again")]
     Full(String),
-    /// A link stands where none is followed.
-    #[error("{0} leads through a symbolic link, which an archive may not")]
+    /// The path contains a symbolic link where links are not followed.
+    #[error("{0} traverses a symbolic link, which is not allowed in an archive")]
     Link(String),
-    /// The kernel makes it up as it is asked.
-    #[error("{0} belongs to the kernel and is no file to copy: a command in the container can read it")]
+    /// The path is on a kernel pseudo file system.
+    #[error(
+        "{0} is on a kernel pseudo file system and cannot be copied: read it with a command in the container"
+    )]
     Kernel(String),
-    /// There is no end to it.
-    #[error("more than {} GiB: this is no copy any more", crate::BYTES_MAX >> 30)]
+    /// The files exceed the size limit.
+    #[error("the copy exceeds the limit of {} GiB", crate::BYTES_MAX >> 30)]
     TooLarge,
-    /// The archive ended before its end.
-    #[error("the archive broke off")]
-    BrokenOff,
-    /// The archive is none, or says what none may.
-    #[error("the archive cannot be read: {0}")]
+    /// The archive stream ended prematurely.
+    #[error("the archive is truncated")]
+    Truncated,
+    /// The input is not a tar archive or contains a forbidden entry.
+    #[error("failed to read the archive: {0}")]
     Malformed(String),
-    /// No file has such a name, nor such attributes.
-    #[error("the archive says more than {} KiB about one file before it comes", crate::WORDS_BYTES_MAX >> 10)]
-    Wordy,
-    /// Anything else that the system says.
+    /// An entry's name or attributes exceed the metadata limit.
+    #[error("tar entry metadata exceeds {} KiB", crate::METADATA_BYTES_MAX >> 10)]
+    MetadataTooLarge,
+    /// Any other I/O error.
     #[error("{path}: {source}")]
     Io {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// What was said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// In the words of who was to do it.
+    /// The copy was rejected, with the message of the component that rejected it.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl FilesError {
-    /// What went wrong with the file at `path`.
+    /// Classifies an I/O error on `path`.
     pub fn at(path: &Path, error: impl Into<io::Error>) -> Self {
         let (path, source) = (path.display().to_string(), error.into());
         match Errno::from_io_error(&source) {

@@ -1,11 +1,11 @@
-//! File systems without files: the kernel answers there, and answers root more than it would answer a container.
+//! Detects kernel pseudo file systems, which expose more to root than to a container.
 
 use std::os::fd::AsFd;
 
 use rustix::fs::fstatfs;
 use rustix::io::Errno;
 
-/// Their numbers, from the kernel's `magic.h`.
+/// File system magic numbers, from the kernel's `magic.h`.
 const MAGIC: [u64; 18] = [
     0x9fa0,      // proc
     0x6265_6572, // sysfs
@@ -27,7 +27,7 @@ const MAGIC: [u64; 18] = [
     0x4341_5d53, // smack
 ];
 
-/// Whether an open file is in one of them.
-pub(crate) fn makes_up(file: impl AsFd) -> Result<bool, Errno> {
+/// Returns whether an open file is on a pseudo file system.
+pub(crate) fn is_pseudo_file(file: impl AsFd) -> Result<bool, Errno> {
     Ok(u64::try_from(fstatfs(file)?.f_type).is_ok_and(|magic| MAGIC.contains(&magic)))
 }

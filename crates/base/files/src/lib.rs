@@ -30,10 +30,10 @@ pub mod pack;
 pub mod path;
 pub mod unpack;
 
-pub use archive::{Archive, Piece};
-pub use entries::{WORDS_BYTES_MAX, entries};
+pub use archive::{Archive, Chunk};
+pub use entries::{METADATA_BYTES_MAX, entries};
 pub use error::FilesError;
-pub use options::{BYTES_MAX, Owners, Top};
+pub use options::{BYTES_MAX, Ownership, TopLevel};
 pub use pack::pack;
-pub use path::{FileKind, FileStat, open_in_root, parts_inside, stat};
-pub use unpack::{number, unpack};
+pub use path::{FileKind, FileStat, confined_components, open_in_root, stat};
+pub use unpack::{header_number, unpack};

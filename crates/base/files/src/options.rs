@@ -2,20 +2,21 @@
 
 use std::ffi::OsString;
 
-/// Bytes of the files in one archive at the most. More is no copy that somebody waits for, but a file without an end.
+/// Maximum total size of the files in one archive, in bytes. Guards against endless files.
 pub const BYTES_MAX: u64 = 64 << 30;
 
-/// Whose files are afterwards.
+/// How to treat file ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Owners {
-    /// As they are, as far as who unpacks may give files away; with the bits of a mode that lend rights.
+pub enum Ownership {
+    /// Preserves owners, as far as the unpacking process may change them, and the setuid, setgid and sticky
+    /// bits.
     Kept,
-    /// Whoever unpacks them. What lends the owner's rights to others does not go with them.
+    /// Assigns files to the unpacking user and clears the setuid, setgid and sticky bits.
     Dropped,
 }
 
-impl Owners {
-    /// The bits of a mode that go with a file.
+impl Ownership {
+    /// Returns the mask of mode bits to preserve.
     pub(crate) const fn mode_bits(self) -> u32 {
         match self {
             Self::Kept => 0o7777,
@@ -24,14 +25,14 @@ impl Owners {
     }
 }
 
-/// What becomes of the first name on the way, which all others in an archive begin with: it is that of the file or the directory that
-/// was asked for.
+/// How to treat the top-level path component, which is the name of the requested file or directory and
+/// prefixes every other entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Top {
-    /// It stays. To unpack, there may be any number of first names.
+pub enum TopLevel {
+    /// Keeps the name. When unpacking, the archive may have any number of top-level names.
     Kept,
-    /// It is this one.
-    Called(OsString),
-    /// It goes: what is below the directory comes into another one.
+    /// Replaces the name with this one.
+    Renamed(OsString),
+    /// Strips the component, so that the directory's contents are copied into the destination.
     Dropped,
 }

@@ -1,4 +1,4 @@
-//! Files into an archive.
+//! Packs files into a tar archive.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -12,26 +12,27 @@ use rustix::io::Errno;
 use tar::{Builder, EntryType, Header};
 use tokio::sync::mpsc;
 
-use crate::archive::{Archive, ArchiveWriter, PIECE_BYTES, PIECES_MAX};
-use crate::options::{BYTES_MAX, Owners, Top};
+use crate::archive::{Archive, ArchiveWriter, CHUNK_BYTES, CHUNKS_MAX};
+use crate::options::{BYTES_MAX, Ownership, TopLevel};
 use crate::path::locate;
 use crate::{FilesError, kernel};
 
-/// Directories in each other at the most: each is open while it is read.
+/// Maximum directory nesting. Each level holds an open file descriptor.
 const DEPTH_MAX: usize = 128;
-/// The first name where what is below has no common one.
-const BELOW: &str = ".";
+/// Top-level name used when the entries have no common parent.
+const CURRENT_DIR: &str = ".";
 
-/// Packs what stands at a path below `root`, in a thread of its own for as long as somebody takes the pieces. A link at the end of the
-/// path is packed as a link, unless `/` or `/.` comes after it.
+/// Packs the file or directory at `path` below `root` on a blocking thread, which runs until the archive is
+/// complete or dropped. A trailing symbolic link is packed as a link, unless the path ends with `/` or `/.`.
 ///
-/// The first name in the archive is the last one of the path, or `.` if that ends with `/.`, unless `top` says otherwise.
+/// Unless `top` overrides it, the top-level name is the last component of the path, or `.` if the path ends
+/// with `/.`.
 #[must_use]
-pub fn pack(root: OwnedFd, path: PathBuf, top: Top, owners: Owners) -> Archive {
-    let (pieces, archive) = mpsc::channel(PIECES_MAX);
-    // Nobody waits for the thread: it ends with the archive.
+pub fn pack(root: OwnedFd, path: PathBuf, top: TopLevel, owners: Ownership) -> Archive {
+    let (chunks, archive) = mpsc::channel(CHUNKS_MAX);
+    // The thread is detached and exits when the archive ends.
     tokio::task::spawn_blocking(move || {
-        let writer = ArchiveWriter::new(pieces);
+        let writer = ArchiveWriter::new(chunks);
         writer.end(write(&root, &path, top, owners, &writer));
     });
     archive
@@ -40,82 +41,87 @@ pub fn pack(root: OwnedFd, path: PathBuf, top: Top, owners: Owners) -> Archive {
 fn write(
     root: &OwnedFd,
     path: &Path,
-    top: Top,
-    owners: Owners,
+    top: TopLevel,
+    owners: Ownership,
     out: &ArchiveWriter,
 ) -> Result<(), FilesError> {
     let (directory, name) = locate(root, path).map_err(|err| FilesError::at(path, err))?;
-    let archive = Builder::new(BufWriter::with_capacity(PIECE_BYTES, out));
-    let mut packer = Packer { archive, owners, has_top: top != Top::Dropped, bytes: 0 };
-    let means_content = path.as_os_str().as_bytes().ends_with(b"/.");
-    let first = match top {
-        Top::Called(name) => Some(name),
-        Top::Kept => path.file_name().filter(|_| !means_content).map(OsString::from),
-        Top::Dropped => None,
+    let archive = Builder::new(BufWriter::with_capacity(CHUNK_BYTES, out));
+    let mut packer = Packer { archive, owners, has_top: top != TopLevel::Dropped, bytes: 0 };
+    let is_contents_only = path.as_os_str().as_bytes().ends_with(b"/.");
+    let top_name = match top {
+        TopLevel::Renamed(name) => Some(name),
+        TopLevel::Kept => path.file_name().filter(|_| !is_contents_only).map(OsString::from),
+        TopLevel::Dropped => None,
     };
-    let first = first.map_or_else(|| PathBuf::from(BELOW), PathBuf::from);
+    let top_name = top_name.map_or_else(|| PathBuf::from(CURRENT_DIR), PathBuf::from);
     packer
-        .add(directory.as_fd(), &name, Place { source: path.to_owned(), name: first, depth: 0 })
-        .inspect_err(|_| out.give_up())?;
+        .add(directory.as_fd(), &name, EntryLocation { source: path.to_owned(), name: top_name, depth: 0 })
+        .inspect_err(|_| out.abort())?;
     let written = packer.archive.into_inner().and_then(|mut out| out.flush());
     written.map_err(|err| FilesError::at(path, err))
 }
 
 struct Packer<W: Write> {
     archive: Builder<W>,
-    owners: Owners,
-    /// Whether the directory that was asked for is in it itself.
+    owners: Ownership,
+    /// Whether the archive has an entry for the requested directory itself.
     has_top: bool,
     bytes: u64,
 }
 
-/// Where an entry comes from and goes to.
-struct Place {
-    /// For people.
+/// Source path and archive name of an entry.
+struct EntryLocation {
+    /// Source path, for error messages.
     source: PathBuf,
-    /// In the archive.
+    /// Name in the archive.
     name: PathBuf,
     depth: usize,
 }
 
-impl Place {
-    fn failed(&self) -> impl Fn(Errno) -> FilesError + '_ {
+impl EntryLocation {
+    fn map_errno(&self) -> impl Fn(Errno) -> FilesError + '_ {
         |err| FilesError::at(&self.source, err)
     }
 }
 
 impl<W: Write> Packer<W> {
-    fn add(&mut self, directory: BorrowedFd<'_>, name: &OsStr, place: Place) -> Result<(), FilesError> {
-        // Looked at before it is opened, for to open a pipe or a device does something.
+    fn add(
+        &mut self,
+        directory: BorrowedFd<'_>,
+        name: &OsStr,
+        location: EntryLocation,
+    ) -> Result<(), FilesError> {
+        // Inspect with `O_PATH` first, because opening a FIFO or a device has side effects.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let it = match rfs::openat(directory, name, flags, Mode::empty()) {
-            // Somebody has removed it since its directory was read.
-            Err(Errno::NOENT) if place.depth > 0 => return Ok(()),
-            other => other.map_err(place.failed())?,
+        let handle = match rfs::openat(directory, name, flags, Mode::empty()) {
+            // The file was removed after its directory was listed.
+            Err(Errno::NOENT) if location.depth > 0 => return Ok(()),
+            other => other.map_err(location.map_errno())?,
         };
-        let stat = rfs::fstat(&it).map_err(place.failed())?;
-        if kernel::makes_up(&it).map_err(place.failed())? {
-            let is_wanted = place.depth == 0;
-            return if is_wanted {
-                Err(FilesError::Kernel(place.source.display().to_string()))
+        let stat = rfs::fstat(&handle).map_err(location.map_errno())?;
+        if kernel::is_pseudo_file(&handle).map_err(location.map_errno())? {
+            let is_requested = location.depth == 0;
+            return if is_requested {
+                Err(FilesError::Kernel(location.source.display().to_string()))
             } else {
                 Ok(())
             };
         }
         let mut header = self.header(&stat);
         match FileType::from_raw_mode(stat.st_mode) {
-            FileType::Directory => self.directory(&it, header, &place),
-            FileType::RegularFile => self.file(&it, header, &stat, &place),
+            FileType::Directory => self.directory(&handle, header, &location),
+            FileType::RegularFile => self.file(&handle, header, &stat, &location),
             FileType::Symlink => {
-                let target = rfs::readlinkat(&it, "", Vec::new()).map_err(place.failed())?;
+                let target = rfs::readlinkat(&handle, "", Vec::new()).map_err(location.map_errno())?;
                 header.set_entry_type(EntryType::Symlink);
                 let target = OsStr::from_bytes(target.to_bytes());
-                let added = self.archive.append_link(&mut header, &place.name, target);
-                added.map_err(|err| FilesError::at(&place.source, err))
+                let added = self.archive.append_link(&mut header, &location.name, target);
+                added.map_err(|err| FilesError::at(&location.source, err))
             }
-            FileType::Fifo => self.special(header, EntryType::Fifo, &place),
-            FileType::CharacterDevice => self.special(header, EntryType::Char, &place),
-            FileType::BlockDevice => self.special(header, EntryType::Block, &place),
+            FileType::Fifo => self.special(header, EntryType::Fifo, &location),
+            FileType::CharacterDevice => self.special(header, EntryType::Char, &location),
+            FileType::BlockDevice => self.special(header, EntryType::Block, &location),
             FileType::Socket | FileType::Unknown => Ok(()),
         }
     }
@@ -125,8 +131,8 @@ impl<W: Write> Packer<W> {
         header.set_mode(stat.st_mode & self.owners.mode_bits());
         header.set_mtime(u64::try_from(stat.st_mtime).unwrap_or_default());
         let (uid, gid) = match self.owners {
-            Owners::Kept => (stat.st_uid, stat.st_gid),
-            Owners::Dropped => (0, 0),
+            Ownership::Kept => (stat.st_uid, stat.st_gid),
+            Ownership::Dropped => (0, 0),
         };
         header.set_uid(uid.into());
         header.set_gid(gid.into());
@@ -134,42 +140,53 @@ impl<W: Write> Packer<W> {
         header
     }
 
-    fn directory(&mut self, it: &OwnedFd, mut header: Header, place: &Place) -> Result<(), FilesError> {
-        if place.depth > DEPTH_MAX {
-            let message =
-                format!("{}: more than {DEPTH_MAX} directories in each other", place.source.display());
-            return Err(FilesError::Refused(message));
+    fn directory(
+        &mut self,
+        handle: &OwnedFd,
+        mut header: Header,
+        location: &EntryLocation,
+    ) -> Result<(), FilesError> {
+        if location.depth > DEPTH_MAX {
+            let message = format!(
+                "{}: directories are nested more than {DEPTH_MAX} levels deep",
+                location.source.display()
+            );
+            return Err(FilesError::Rejected(message));
         }
-        if place.depth > 0 || self.has_top {
+        if location.depth > 0 || self.has_top {
             header.set_entry_type(EntryType::Directory);
-            let added = self.archive.append_data(&mut header, &place.name, io::empty());
-            added.map_err(|err| FilesError::at(&place.source, err))?;
+            let added = self.archive.append_data(&mut header, &location.name, io::empty());
+            added.map_err(|err| FilesError::at(&location.source, err))?;
         }
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let open = rfs::openat(it, ".", flags, Mode::empty()).map_err(place.failed())?;
-        let mut entries = Dir::new(open).map_err(place.failed())?;
+        let open = rfs::openat(handle, ".", flags, Mode::empty()).map_err(location.map_errno())?;
+        let mut entries = Dir::new(open).map_err(location.map_errno())?;
         while let Some(entry) = entries.read() {
-            let entry = entry.map_err(place.failed())?;
+            let entry = entry.map_err(location.map_errno())?;
             let name = OsStr::from_bytes(entry.file_name().to_bytes());
             if name == "." || name == ".." {
                 continue;
             }
-            let below = Place {
-                source: place.source.join(name),
-                name: if place.name == Path::new(BELOW) { name.into() } else { place.name.join(name) },
-                depth: place.depth + 1,
+            let child = EntryLocation {
+                source: location.source.join(name),
+                name: if location.name == Path::new(CURRENT_DIR) {
+                    name.into()
+                } else {
+                    location.name.join(name)
+                },
+                depth: location.depth + 1,
             };
-            self.add(entries.fd().map_err(place.failed())?, name, below)?;
+            self.add(entries.fd().map_err(location.map_errno())?, name, child)?;
         }
         Ok(())
     }
 
     fn file(
         &mut self,
-        it: &OwnedFd,
+        handle: &OwnedFd,
         mut header: Header,
         stat: &Stat,
-        place: &Place,
+        location: &EntryLocation,
     ) -> Result<(), FilesError> {
         let size = u64::try_from(stat.st_size).unwrap_or_default();
         self.bytes = self.bytes.saturating_add(size);
@@ -177,36 +194,41 @@ impl<W: Write> Packer<W> {
             return Err(FilesError::TooLarge);
         }
         header.set_size(size);
-        // The very file that was looked at.
-        let file = File::open(format!("/proc/self/fd/{}", it.as_raw_fd()));
+        // Reopen through the descriptor to get the same file that was inspected.
+        let file = File::open(format!("/proc/self/fd/{}", handle.as_raw_fd()));
         let added = file.and_then(|file| {
-            self.archive.append_data(&mut header, &place.name, Exactly { file, left: size })
+            self.archive.append_data(&mut header, &location.name, ExactReader { file, remaining: size })
         });
-        added.map_err(|err| FilesError::at(&place.source, err))
+        added.map_err(|err| FilesError::at(&location.source, err))
     }
 
-    /// What has no content.
-    fn special(&mut self, mut header: Header, kind: EntryType, place: &Place) -> Result<(), FilesError> {
+    /// Appends a FIFO or device entry, which has no contents.
+    fn special(
+        &mut self,
+        mut header: Header,
+        kind: EntryType,
+        location: &EntryLocation,
+    ) -> Result<(), FilesError> {
         header.set_entry_type(kind);
-        let added = self.archive.append_data(&mut header, &place.name, io::empty());
-        added.map_err(|err| FilesError::at(&place.source, err))
+        let added = self.archive.append_data(&mut header, &location.name, io::empty());
+        added.map_err(|err| FilesError::at(&location.source, err))
     }
 }
 
-/// As many bytes of a file as its entry says, whatever becomes of it meanwhile.
-struct Exactly {
+/// Reads exactly the number of bytes in the entry's header, even if the file changes size.
+struct ExactReader {
     file: File,
-    left: u64,
+    remaining: u64,
 }
 
-impl Read for Exactly {
+impl Read for ExactReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let wanted = usize::try_from(self.left).unwrap_or(usize::MAX).min(buffer.len());
-        let count = self.file.read(&mut buffer[..wanted])?;
-        if count == 0 && wanted > 0 {
-            return Err(io::Error::other("it became shorter while it was read: try again"));
+        let length = usize::try_from(self.remaining).unwrap_or(usize::MAX).min(buffer.len());
+        let count = self.file.read(&mut buffer[..length])?;
+        if count == 0 && length > 0 {
+            return Err(io::Error::other("the file shrank while it was being read: try again"));
         }
-        self.left -= count as u64;
+        self.remaining -= count as u64;
         Ok(count)
     }
 }

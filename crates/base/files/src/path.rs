@@ -1,4 +1,4 @@
-//! What is where below a root.
+//! Path resolution confined to a root directory.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -10,27 +10,29 @@ use rustix::io::Errno;
 
 use crate::FilesError;
 
-/// Links that may lead to each other: as many as the kernel follows.
+/// Maximum length of a symbolic link chain, as in the kernel.
 const LINKS_MAX: usize = 40;
-/// How often a path is tried that something was renamed under. The kernel cannot say then where `..` leads.
-const TRIES_MAX: usize = 100;
+/// Maximum attempts to resolve a path. The kernel returns `EAGAIN` if a concurrent rename makes `..` unsafe
+/// to resolve.
+const ATTEMPTS_MAX: usize = 100;
 
-/// What stands at a path.
+/// Metadata of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileStat {
-    /// What it is.
+    /// The file type.
     pub kind: FileKind,
-    /// Bytes of a file.
+    /// Size in bytes.
     pub size_bytes: u64,
-    /// Who may do what: the lower 12 bits.
+    /// Permission bits: the lower 12 bits of the mode.
     pub mode: u32,
-    /// When it was changed last: Unix time in milliseconds.
+    /// Last modification time, in Unix milliseconds.
     pub modified_at_ms: u64,
-    /// Where a link leads in the end, from the root on. Perhaps nothing is there. Empty if it is no link.
+    /// Final target of a symbolic link, as an absolute path within the root. The target may not exist. Empty
+    /// for other file types.
     pub target: String,
 }
 
-/// Kinds of files.
+/// A file type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
     /// A regular file.
@@ -43,17 +45,19 @@ pub enum FileKind {
     Other,
 }
 
-/// Opens a directory below `root` as if `root` were `/`, symbolic links included.
+/// Opens a directory below `root`, treating `root` as `/`, including for symbolic links.
 ///
 /// # Errors
-/// The kernel's.
+///
+/// Returns the error of `openat2`.
 pub fn open_in_root(root: &OwnedFd, path: &Path) -> Result<OwnedFd, Errno> {
     resolve(root, path, OFlags::RDONLY, ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS)
 }
 
-/// The parts of a path below a root; `None` if it goes up. A leading `/` means the root, as in Docker.
+/// Returns the components of a path below a root, or `None` if it contains `..`. A leading `/` refers to the
+/// root, as in Docker.
 #[must_use]
-pub fn parts_inside(path: &Path) -> Option<Vec<OsString>> {
+pub fn confined_components(path: &Path) -> Option<Vec<OsString>> {
     let mut parts = Vec::new();
     for component in path.components() {
         match component {
@@ -65,10 +69,12 @@ pub fn parts_inside(path: &Path) -> Option<Vec<OsString>> {
     Some(parts)
 }
 
-/// What stands at a path below `root`; `None` if nothing does. A link at its end is followed if `/` or `/.` comes after it.
+/// Returns the metadata of `path` below `root`, or `None` if it does not exist. A trailing symbolic link is
+/// followed only if the path ends with `/` or `/.`.
 ///
 /// # Errors
-/// If the path leads through something that is no directory, or may not be looked at.
+///
+/// Returns an error if a parent component is not a directory or access is denied.
 pub fn stat(root: &OwnedFd, path: &Path) -> Result<Option<FileStat>, FilesError> {
     let found = locate(root, path)
         .and_then(|(directory, name)| rfs::statat(&directory, name.as_os_str(), AtFlags::SYMLINK_NOFOLLOW));
@@ -76,7 +82,7 @@ pub fn stat(root: &OwnedFd, path: &Path) -> Result<Option<FileStat>, FilesError>
         Err(Errno::NOENT) => return Ok(None),
         other => other.map_err(|err| FilesError::at(path, err))?,
     };
-    #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is copied")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other file type is copied")]
     let kind = match FileType::from_raw_mode(stat.st_mode) {
         FileType::RegularFile => FileKind::File,
         FileType::Directory => FileKind::Directory,
@@ -97,14 +103,15 @@ pub fn stat(root: &OwnedFd, path: &Path) -> Result<Option<FileStat>, FilesError>
     }))
 }
 
-/// The directory that a path is in, and its name there; `.` for a directory that is meant itself.
+/// Returns the open parent directory of `path` and the file name, which is `.` if the path refers to the
+/// directory itself.
 pub(crate) fn locate(root: &OwnedFd, path: &Path) -> Result<(OwnedFd, OsString), Errno> {
     let (parent, name) = split(path);
     let flags = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
     Ok((resolve(root, parent, OFlags::PATH, flags)?, name.to_owned()))
 }
 
-/// Opens a directory below another one, with no link on the way.
+/// Opens a directory below `directory` without following symbolic links.
 pub(crate) fn open_below(directory: &OwnedFd, path: &Path) -> Result<OwnedFd, Errno> {
     let flags = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
     resolve(directory, path, OFlags::PATH, flags)
@@ -114,31 +121,32 @@ fn resolve(root: &OwnedFd, path: &Path, flags: OFlags, resolve: ResolveFlags) ->
     let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
     let flags = flags | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let open = || rfs::openat2(root, path, flags, Mode::empty(), resolve);
-    let mut tries = (0..TRIES_MAX).map(|_| open());
-    tries.find(|opened| !matches!(opened, Err(Errno::AGAIN))).unwrap_or(Err(Errno::AGAIN))
+    let mut attempts = (0..ATTEMPTS_MAX).map(|_| open());
+    attempts.find(|opened| !matches!(opened, Err(Errno::AGAIN))).unwrap_or(Err(Errno::AGAIN))
 }
 
-/// As `cp` reads a path: with `/` or `/.` at its end it means the directory that is there, else what has the name.
+/// Splits a path as `cp` does: with a trailing `/` or `/.` it refers to the directory itself, otherwise to
+/// the named entry.
 fn split(path: &Path) -> (&Path, &OsStr) {
     let bytes = path.as_os_str().as_bytes();
-    let means_itself = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
+    let is_directory_itself = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
     match (path.parent(), path.file_name()) {
-        (Some(parent), Some(name)) if !means_itself => (parent, name),
+        (Some(parent), Some(name)) if !is_directory_itself => (parent, name),
         _ => (path, OsStr::new(".")),
     }
 }
 
-/// Where the links at the end of a path lead.
+/// Follows the chain of symbolic links at the end of `path`.
 fn follow(root: &OwnedFd, path: &Path) -> PathBuf {
-    let mut at = Path::new("/").join(path);
+    let mut current = Path::new("/").join(path);
     for _ in 0..LINKS_MAX {
-        let target = locate(root, &at)
+        let target = locate(root, &current)
             .and_then(|(directory, name)| rfs::readlinkat(&directory, name.as_os_str(), Vec::new()));
-        // No link, or nothing there (yet).
+        // The path is not a link or does not exist.
         let Ok(target) = target else { break };
         let target = OsString::from_vec(target.into_bytes());
-        // An absolute one begins at the root again.
-        at = split(&at).0.join(target);
+        // An absolute target restarts at the root.
+        current = split(&current).0.join(target);
     }
-    at
+    current
 }

@@ -1,4 +1,4 @@
-//! Files out of an archive.
+//! Unpacks a tar archive.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -12,49 +12,53 @@ use rustix::io::Errno;
 use tar::{Entry, EntryType, Header};
 
 use crate::archive::{Archive, ArchiveReader};
-use crate::options::{BYTES_MAX, Owners, Top};
-use crate::path::{open_below, open_in_root, parts_inside};
+use crate::options::{BYTES_MAX, Ownership, TopLevel};
+use crate::path::{confined_components, open_below, open_in_root};
 use crate::{FilesError, entries, kernel};
 
-/// Unpacks an archive into the directory at a path below `root`, in a thread of its own. Answers with the number of devices and pipes
-/// that were left out.
+/// Unpacks an archive into the directory at `path` below `root`, on a blocking thread. Returns the number of
+/// devices and FIFOs that were skipped.
 ///
-/// Directories that are there stay as they are, files are replaced. Links on the way to the directory are followed, and none below it.
+/// Existing directories are kept and existing files are replaced. Symbolic links are followed in `path`, but
+/// not below it.
 ///
 /// # Errors
-/// What keeps a file from being written. Those before it are there then.
+///
+/// Returns an error if the archive is malformed or truncated, or a file cannot be written. Files unpacked
+/// before the error remain.
 pub async fn unpack(
     root: OwnedFd,
     path: PathBuf,
     archive: Archive,
-    top: Top,
-    owners: Owners,
+    top: TopLevel,
+    owners: Ownership,
 ) -> Result<usize, FilesError> {
     let unpacking = tokio::task::spawn_blocking(move || {
         let directory = open_in_root(&root, &path).map_err(|err| FilesError::at(&path, err))?;
         let mut reader = ArchiveReader::new(archive);
         let unpacker =
-            Unpacker { directory, top, first: None, owners, made: Vec::new(), bytes: 0, left_out: 0 };
+            Unpacker { directory, top, top_name: None, owners, pending: Vec::new(), bytes: 0, skipped: 0 };
         let outcome = unpacker.run(&mut reader);
         reader.finish(outcome)
     });
-    unpacking.await.unwrap_or_else(|error| Err(FilesError::Refused(error.to_string())))
+    unpacking.await.unwrap_or_else(|error| Err(FilesError::Rejected(error.to_string())))
 }
 
 struct Unpacker {
     directory: OwnedFd,
-    top: Top,
-    /// The first name in the archive, once it is known.
-    first: Option<Vec<OsString>>,
-    owners: Owners,
-    /// Directories that were made and may get more, each in the one before it.
-    made: Vec<Made>,
+    top: TopLevel,
+    /// The archive's top-level name, once the first entry has been read.
+    top_name: Option<Vec<OsString>>,
+    owners: Ownership,
+    /// Stack of newly created directories that may still receive entries, outermost first.
+    pending: Vec<PendingDirectory>,
     bytes: u64,
-    left_out: usize,
+    skipped: usize,
 }
 
-/// A directory that gets its rights and times when it is left: what comes into it changes them, and may need others.
-struct Made {
+/// A new directory whose permissions and times are applied after its last entry. Adding entries changes the
+/// times and may require write permission.
+struct PendingDirectory {
     path: PathBuf,
     attributes: Attributes,
 }
@@ -68,82 +72,92 @@ struct Attributes {
 impl Unpacker {
     fn run(mut self, archive: &mut ArchiveReader) -> Result<usize, FilesError> {
         entries(archive, |error| error, |entry| self.entry(entry))?;
-        self.leave(Path::new(""))?;
-        Ok(self.left_out)
+        self.finish_directories(Path::new(""))?;
+        Ok(self.skipped)
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "what the format may add is refused")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "unknown entry types are rejected")]
     fn entry<R: Read>(&mut self, entry: &mut Entry<'_, R>) -> Result<(), FilesError> {
         let kind = entry.header().entry_type();
-        let shown = OsStr::from_bytes(&entry.path_bytes()).to_owned();
-        let Some(parts) = self.place(Path::new(&shown))? else {
-            // The directory itself is not the archive's.
+        let entry_path = OsStr::from_bytes(&entry.path_bytes()).to_owned();
+        let Some(parts) = self.destination(Path::new(&entry_path))? else {
+            // The destination directory keeps its own attributes.
             return Ok(());
         };
         let path: PathBuf = parts.iter().collect();
         let Some((name, parents)) = parts.split_last() else { return Ok(()) };
-        self.leave(&path)?;
+        self.finish_directories(&path)?;
         let parent = self.parent(parents)?;
         let attributes = attributes(entry.header(), self.owners)?;
         let failed = |err: io::Error| FilesError::at(&path, err);
         match kind {
-            EntryType::Directory => self.make_directory(&parent, name, Made { path, attributes }),
+            EntryType::Directory => {
+                self.create_directory(&parent, name, PendingDirectory { path, attributes })
+            }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
-                let mut left = BYTES_MAX - self.bytes;
-                let copied =
-                    put(&parent, name, |place| write_file(&parent, place, entry, &mut left, &attributes));
-                self.bytes = BYTES_MAX - left;
-                if left == 0 { Err(FilesError::TooLarge) } else { copied.map_err(failed) }
+                let mut remaining = BYTES_MAX - self.bytes;
+                let copied = create_atomically(&parent, name, |temp_name| {
+                    write_file(&parent, temp_name, entry, &mut remaining, &attributes)
+                });
+                self.bytes = BYTES_MAX - remaining;
+                if remaining == 0 { Err(FilesError::TooLarge) } else { copied.map_err(failed) }
             }
             EntryType::Symlink => {
                 let target = entry.link_name_bytes().unwrap_or_default().into_owned();
-                let link = put(&parent, name, |place| make_link(&parent, place, &target, &attributes));
+                let link = create_atomically(&parent, name, |temp_name| {
+                    create_symlink(&parent, temp_name, &target, &attributes)
+                });
                 link.map_err(failed)
             }
             EntryType::Link => {
                 let target = entry.link_name().map_err(failed)?.unwrap_or_default().into_owned();
-                let target = self.place(&target)?.unwrap_or_default();
-                let Some((target, parents)) = target.split_last() else { return Err(escape(&shown)) };
-                let beside = self.parent(parents)?;
-                let link = put(&parent, name, |place| {
-                    Ok(rfs::linkat(&beside, target.as_os_str(), &parent, place, AtFlags::empty())?)
+                let target = self.destination(&target)?.unwrap_or_default();
+                let Some((target, parents)) = target.split_last() else {
+                    return Err(escape_error(&entry_path));
+                };
+                let target_parent = self.parent(parents)?;
+                let link = create_atomically(&parent, name, |temp_name| {
+                    Ok(rfs::linkat(&target_parent, target.as_os_str(), &parent, temp_name, AtFlags::empty())?)
                 });
                 link.map_err(failed)
             }
             EntryType::Char | EntryType::Block | EntryType::Fifo => {
-                self.left_out += 1;
+                self.skipped += 1;
                 Ok(())
             }
-            other => Err(FilesError::Malformed(format!("{} is of unknown kind {other:?}", path.display()))),
+            other => {
+                Err(FilesError::Malformed(format!("{} has unknown entry type {other:?}", path.display())))
+            }
         }
     }
 
-    /// Where an entry goes, in parts; `None` for the directory that is unpacked into.
-    fn place(&mut self, path: &Path) -> Result<Option<Vec<OsString>>, FilesError> {
-        let parts = parts_inside(path).ok_or_else(|| escape(path.as_os_str()))?;
+    /// Returns the path components of an entry's destination, or `None` for the destination directory itself.
+    fn destination(&mut self, path: &Path) -> Result<Option<Vec<OsString>>, FilesError> {
+        let parts = confined_components(path).ok_or_else(|| escape_error(path.as_os_str()))?;
         let parts = match &self.top {
-            Top::Kept => parts,
-            Top::Called(_) | Top::Dropped => {
-                let first = self.first.get_or_insert_with(|| parts.clone());
-                let below = parts.strip_prefix(first.as_slice()).ok_or_else(|| escape(path.as_os_str()))?;
-                let name = if let Top::Called(name) = &self.top { Some(name.clone()) } else { None };
+            TopLevel::Kept => parts,
+            TopLevel::Renamed(_) | TopLevel::Dropped => {
+                let top_name = self.top_name.get_or_insert_with(|| parts.clone());
+                let below =
+                    parts.strip_prefix(top_name.as_slice()).ok_or_else(|| escape_error(path.as_os_str()))?;
+                let name = if let TopLevel::Renamed(name) = &self.top { Some(name.clone()) } else { None };
                 name.into_iter().chain(below.iter().cloned()).collect()
             }
         };
         Ok(Some(parts).filter(|parts| !parts.is_empty()))
     }
 
-    /// Opens the directory of an entry, making what the archive has left out.
+    /// Opens the parent directory of an entry, creating any directories that the archive omits.
     fn parent(&self, parents: &[OsString]) -> Result<OwnedFd, FilesError> {
         let path: PathBuf = parents.iter().collect();
         let failed = |err: Errno| FilesError::at(&path, err);
         let parent = match open_below(&self.directory, &path) {
             Err(Errno::NOENT) => {
-                let mut known = PathBuf::new();
+                let mut prefix = PathBuf::new();
                 for name in parents {
-                    let directory = open_below(&self.directory, &known).map_err(failed)?;
+                    let directory = open_below(&self.directory, &prefix).map_err(failed)?;
                     match rfs::mkdirat(&directory, name.as_os_str(), Mode::from_raw_mode(0o755)) {
-                        Ok(()) | Err(Errno::EXIST) => known.push(name),
+                        Ok(()) | Err(Errno::EXIST) => prefix.push(name),
                         Err(err) => return Err(failed(err)),
                     }
                 }
@@ -152,30 +166,37 @@ impl Unpacker {
             other => other,
         };
         let parent = parent.map_err(failed)?;
-        if kernel::makes_up(&parent).map_err(failed)? {
+        if kernel::is_pseudo_file(&parent).map_err(failed)? {
             return Err(FilesError::Kernel(path.display().to_string()));
         }
         Ok(parent)
     }
 
-    fn make_directory(&mut self, parent: &OwnedFd, name: &OsStr, made: Made) -> Result<(), FilesError> {
+    fn create_directory(
+        &mut self,
+        parent: &OwnedFd,
+        name: &OsStr,
+        pending: PendingDirectory,
+    ) -> Result<(), FilesError> {
         match rfs::mkdirat(parent, name, Mode::RWXU) {
-            Ok(()) => self.made.push(made),
+            Ok(()) => self.pending.push(pending),
             Err(Errno::EXIST) => {
-                open_below(parent, Path::new(name)).map_err(|err| FilesError::at(&made.path, err))?;
+                open_below(parent, Path::new(name)).map_err(|err| FilesError::at(&pending.path, err))?;
             }
-            Err(err) => return Err(FilesError::at(&made.path, err)),
+            Err(err) => return Err(FilesError::at(&pending.path, err)),
         }
         Ok(())
     }
 
-    /// Finishes the directories that `path` is not in.
-    fn leave(&mut self, path: &Path) -> Result<(), FilesError> {
-        while let Some(Made { path, attributes }) = self.made.pop_if(|made| !path.starts_with(&made.path)) {
+    /// Applies the attributes of the pending directories that do not contain `path`.
+    fn finish_directories(&mut self, path: &Path) -> Result<(), FilesError> {
+        while let Some(PendingDirectory { path, attributes }) =
+            self.pending.pop_if(|pending| !path.starts_with(&pending.path))
+        {
             let finished = open_below(&self.directory, &path).and_then(|directory| {
                 let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
                 let directory = File::from(rfs::openat(&directory, ".", flags, Mode::empty())?);
-                give(&directory, &attributes)
+                apply_attributes(&directory, &attributes)
             });
             finished.map_err(|err| FilesError::at(&path, err))?;
         }
@@ -183,32 +204,33 @@ impl Unpacker {
     }
 }
 
-fn escape(path: &OsStr) -> FilesError {
-    FilesError::Malformed(format!("{} leads out of it", path.display()))
+fn escape_error(path: &OsStr) -> FilesError {
+    FilesError::Malformed(format!("{} escapes the destination directory", path.display()))
 }
 
-/// A number of a header. Archives with blank fields exist, and every other reader takes them for 0.
+/// Returns a numeric header field, treating a blank field as 0 like other tar readers.
 ///
 /// # Errors
-/// If it is none.
-pub fn number(value: io::Result<u64>, field: &[u8]) -> io::Result<u64> {
+///
+/// Returns the error in `value` if the field is not blank.
+pub fn header_number(value: io::Result<u64>, field: &[u8]) -> io::Result<u64> {
     if field.iter().all(|byte| matches!(byte, 0 | b' ')) { Ok(0) } else { value }
 }
 
-fn attributes(header: &Header, owners: Owners) -> Result<Attributes, FilesError> {
+fn attributes(header: &Header, owners: Ownership) -> Result<Attributes, FilesError> {
     let malformed = |err: io::Error| FilesError::Malformed(err.to_string());
     let id = |id: u64| u32::try_from(id).map_err(|err| FilesError::Malformed(err.to_string()));
     let fields = header.as_old();
     let owner = match owners {
-        Owners::Kept => {
-            let uid = number(header.uid(), &fields.uid).map_err(malformed)?;
-            let gid = number(header.gid(), &fields.gid).map_err(malformed)?;
+        Ownership::Kept => {
+            let uid = header_number(header.uid(), &fields.uid).map_err(malformed)?;
+            let gid = header_number(header.gid(), &fields.gid).map_err(malformed)?;
             Some((Uid::from_raw(id(uid)?), Gid::from_raw(id(gid)?)))
         }
-        Owners::Dropped => None,
+        Ownership::Dropped => None,
     };
     let seconds =
-        i64::try_from(number(header.mtime(), &fields.mtime).map_err(malformed)?).unwrap_or_default();
+        i64::try_from(header_number(header.mtime(), &fields.mtime).map_err(malformed)?).unwrap_or_default();
     let time = Timespec { tv_sec: seconds, tv_nsec: 0 };
     Ok(Attributes {
         mode: Mode::from_raw_mode(header.mode().map_err(malformed)? & owners.mode_bits()),
@@ -217,54 +239,71 @@ fn attributes(header: &Header, owners: Owners) -> Result<Attributes, FilesError>
     })
 }
 
-/// Makes something under a name of its own and gives it its name when it is whole.
-fn put(parent: &OwnedFd, name: &OsStr, make: impl FnOnce(&str) -> io::Result<()>) -> io::Result<()> {
-    let place = format!(".barque-{:016x}", rand::random::<u64>());
-    let put = make(&place).and_then(|()| Ok(rfs::renameat(parent, place.as_str(), parent, name)?));
-    // It is still there if that failed, and if both are names of one file.
-    let _ = rfs::unlinkat(parent, place.as_str(), AtFlags::empty());
+/// Creates a file under a temporary name, then renames it into place.
+fn create_atomically(
+    parent: &OwnedFd,
+    name: &OsStr,
+    create: impl FnOnce(&str) -> io::Result<()>,
+) -> io::Result<()> {
+    let temp_name = format!(".barque-{:016x}", rand::random::<u64>());
+    let put = create(&temp_name).and_then(|()| Ok(rfs::renameat(parent, temp_name.as_str(), parent, name)?));
+    // The temporary name remains if the rename failed, or if both names are hard links to the same file.
+    let _ = rfs::unlinkat(parent, temp_name.as_str(), AtFlags::empty());
     put
 }
 
-/// Writes the file of an entry. At most `left` bytes, which are counted down.
+/// Writes the contents of an entry, up to `remaining` bytes, and subtracts the bytes written from
+/// `remaining`.
 fn write_file<R: Read>(
     parent: &OwnedFd,
-    place: &str,
+    temp_name: &str,
     entry: &mut Entry<'_, R>,
-    left: &mut u64,
+    remaining: &mut u64,
     attributes: &Attributes,
 ) -> io::Result<()> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let mut file = File::from(rfs::openat(parent, place, flags, Mode::from_raw_mode(0o600))?);
+    let mut file = File::from(rfs::openat(parent, temp_name, flags, Mode::from_raw_mode(0o600))?);
     let size = entry.size();
-    let copied = io::copy(&mut entry.take(*left), &mut file)?;
-    *left -= copied;
+    let copied = io::copy(&mut entry.take(*remaining), &mut file)?;
+    *remaining -= copied;
     if copied < size {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    Ok(give(&file, attributes)?)
+    Ok(apply_attributes(&file, attributes)?)
 }
 
-fn make_link(parent: &OwnedFd, place: &str, target: &[u8], attributes: &Attributes) -> io::Result<()> {
-    rfs::symlinkat(OsStr::from_bytes(target), parent, place)?;
+fn create_symlink(
+    parent: &OwnedFd,
+    temp_name: &str,
+    target: &[u8],
+    attributes: &Attributes,
+) -> io::Result<()> {
+    rfs::symlinkat(OsStr::from_bytes(target), parent, temp_name)?;
     if let Some((uid, gid)) = attributes.owner {
-        as_far_as_may_be(rfs::chownat(parent, place, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW))?;
+        ignore_chown_denied(rfs::chownat(
+            parent,
+            temp_name,
+            Some(uid),
+            Some(gid),
+            AtFlags::SYMLINK_NOFOLLOW,
+        ))?;
     }
-    Ok(rfs::utimensat(parent, place, &attributes.times, AtFlags::SYMLINK_NOFOLLOW)?)
+    Ok(rfs::utimensat(parent, temp_name, &attributes.times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-fn give(file: &File, attributes: &Attributes) -> Result<(), Errno> {
+fn apply_attributes(file: &File, attributes: &Attributes) -> Result<(), Errno> {
     if let Some((uid, gid)) = attributes.owner {
-        as_far_as_may_be(rfs::fchown(file, Some(uid), Some(gid)))?;
+        ignore_chown_denied(rfs::fchown(file, Some(uid), Some(gid)))?;
     }
-    // After its owner, for a change of that takes rights away.
+    // Set the mode after the owner, because chown clears the setuid and setgid bits.
     rfs::fchmod(file, attributes.mode)?;
     rfs::futimens(file, &attributes.times)
 }
 
-/// Only root gives files away, and only to those who exist where it is. Of those who do not, some kernels say that their number is too large.
-fn as_far_as_may_be(given: Result<(), Errno>) -> Result<(), Errno> {
-    match given {
+/// Ignores errors from chown: only root can change the owner, and only to IDs mapped in its user namespace.
+/// Some kernels report an unmapped ID as `EOVERFLOW`.
+fn ignore_chown_denied(result: Result<(), Errno>) -> Result<(), Errno> {
+    match result {
         Err(Errno::PERM | Errno::INVAL | Errno::OVERFLOW) => Ok(()),
         other => other,
     }

@@ -1,13 +1,13 @@
-//! How a port begins its connections, and whom it lets in.
+//! Accepts connections on a port: connection limit, TLS handshake and client authentication.
 
 use crate::connection::{Caller, Connection, Peer, Socket};
 use crate::connection_table::{AdmittedSocket, ConnectionTable};
 use crate::crypto::{TLS13_ONLY, provider};
 use crate::descriptors::ConnectionBudget;
 use crate::error::IdentityError;
-use crate::greeting::{GREETING_TIME_MAX, Greeting};
 use crate::name::{Owner, Role};
-use crate::revocation::Register;
+use crate::preamble::{PREAMBLE_TIMEOUT, Preamble};
+use crate::revocation::TrustRegistry;
 use crate::server_certificate::ServerCertificate;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCert;
@@ -17,30 +17,30 @@ use std::time::{Duration, SystemTime};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(3);
-/// A gRPC port without TLS has no credentials to check. There a connection counts as authenticated once it has sent more than the
-/// opening of HTTP/2 takes.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A plaintext gRPC port has no credentials to check, so a connection counts as authenticated once it has
+/// sent more bytes than the HTTP/2 preamble.
 const PLAIN_TRUSTED_AFTER_BYTES: usize = 160;
 
-/// Whom a port lets in at all. What they may call there is the gate's to say.
+/// The clients that may connect to a port. The authorization layer decides which RPCs they may call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clients {
-    /// Everybody; a certificate that is shown must be of our authority.
-    Everybody,
-    /// Only those with a certificate of this role.
+    /// Any client. A certificate, if presented, must be signed by the installation's CA.
+    Any,
+    /// Only clients with a certificate for this role.
     Only(Role),
-    /// Web clients: no certificate is asked for, HTTP/1.1 is spoken too.
+    /// Web clients. No certificate is requested, and HTTP/1.1 is also supported.
     Web,
 }
 
-/// Makes connections of accepted sockets.
+/// Turns accepted sockets into connections.
 #[derive(Clone)]
 pub struct Acceptor {
     tls: Option<TlsAcceptor>,
     clients: Clients,
-    /// Whose certificates count, where any are asked for.
-    register: Option<Arc<Register>>,
-    greeting_time_max: Duration,
+    /// Trusted roots and revocations, used to verify client certificates.
+    register: Option<Arc<TrustRegistry>>,
+    preamble_timeout: Duration,
     connections: ConnectionTable,
 }
 
@@ -51,81 +51,84 @@ impl std::fmt::Debug for Acceptor {
 }
 
 impl Acceptor {
-    /// Nobody is asked who he is, and nothing is encrypted: for loopback.
+    /// Creates an acceptor without authentication or encryption, for loopback.
     pub(crate) fn plain(clients: Clients) -> Self {
         Self::new(None, clients, None)
     }
 
-    /// For web clients that know another authority than ours.
+    /// Creates an acceptor for web clients that presents a certificate from an external CA.
     ///
     /// # Errors
-    /// If there can be no such port.
-    pub fn showing(certificate: Arc<ServerCertificate>) -> Result<Self, IdentityError> {
+    ///
+    /// Returns an error if the TLS configuration cannot be built.
+    pub fn with_server_certificate(certificate: Arc<ServerCertificate>) -> Result<Self, IdentityError> {
         Self::tls(Clients::Web, certificate, None)
     }
 
     pub(crate) fn tls(
         clients: Clients,
-        shown: Arc<dyn ResolvesServerCert>,
-        register: Option<Arc<Register>>,
+        resolver: Arc<dyn ResolvesServerCert>,
+        register: Option<Arc<TrustRegistry>>,
     ) -> Result<Self, IdentityError> {
-        // AWS clients may be older than ours.
+        // AWS clients may not support TLS 1.3.
         let versions = if clients == Clients::Web { rustls::ALL_VERSIONS } else { TLS13_ONLY };
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions)
             .map_err(|error| IdentityError::malformed("TLS", &error))?;
         let callers = register.as_deref().filter(|_| clients != Clients::Web);
-        let config = match callers.map(|register| register.callers(clients != Clients::Everybody)) {
+        let config = match callers.map(|register| register.client_verifier(clients != Clients::Any)) {
             Some(verifier) => config.with_client_cert_verifier(Arc::new(verifier)),
             None => config.with_no_client_auth(),
         };
-        let mut config = config.with_cert_resolver(shown);
+        let mut config = config.with_cert_resolver(resolver);
         config.alpn_protocols = vec![b"h2".to_vec()];
         if clients == Clients::Web {
             config.alpn_protocols.push(b"http/1.1".to_vec());
         } else {
-            // A resumed connection would show the certificate of the first one, expired or not.
+            // A resumed session would reuse the original certificate, even after it has expired.
             config.send_tls13_tickets = 0;
         }
         Ok(Self::new(Some(TlsAcceptor::from(Arc::new(config))), clients, register))
     }
 
-    fn new(tls: Option<TlsAcceptor>, clients: Clients, register: Option<Arc<Register>>) -> Self {
+    fn new(tls: Option<TlsAcceptor>, clients: Clients, register: Option<Arc<TrustRegistry>>) -> Self {
         Self {
             tls,
             clients,
             register,
-            greeting_time_max: GREETING_TIME_MAX,
-            connections: ConnectionTable::new(ConnectionBudget::of_process().of_port(clients)),
+            preamble_timeout: PREAMBLE_TIMEOUT,
+            connections: ConnectionTable::new(ConnectionBudget::for_process().for_port(clients)),
         }
     }
 
-    /// Whether its connections are encrypted.
+    /// Returns whether connections use TLS.
     #[must_use]
     pub const fn is_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// The same with another time until a caller has to have said what he speaks.
+    /// Sets how long a client may take to send its protocol preamble.
     #[must_use]
-    pub fn greeted_within(self, time_max: Duration) -> Self {
-        Self { greeting_time_max: time_max, ..self }
+    pub fn with_preamble_timeout(self, timeout: Duration) -> Self {
+        Self { preamble_timeout: timeout, ..self }
     }
 
-    /// The same with a limit on open connections, if that is lower than the port's share of the limit on open files.
+    /// Limits the number of open connections. The port's share of the open file limit still applies if it is
+    /// lower.
     #[must_use]
-    pub fn limited_to(self, connections_max: usize) -> Self {
-        let capacity = connections_max.min(ConnectionBudget::of_process().of_port(self.clients));
+    pub fn with_connection_limit(self, connections_max: usize) -> Self {
+        let capacity = connections_max.min(ConnectionBudget::for_process().for_port(self.clients));
         Self { connections: ConnectionTable::new(capacity), ..self }
     }
 
-    /// Counts an accepted socket against the port's limit, closing another connection if it is full. Await this before accepting the
-    /// next socket.
+    /// Counts an accepted socket against the port's limit, evicting another connection if the port is full.
+    /// Await this before accepting the next socket.
     ///
     /// # Errors
-    /// If there is no room. The socket is closed.
+    ///
+    /// Returns an error and closes the socket if no connection can be evicted.
     pub async fn admit(&self, socket: TcpStream) -> io::Result<AdmittedSocket> {
-        // A socket that refuses the option still works.
+        // The socket still works if the option cannot be set.
         let _ = socket.set_nodelay(true);
         let admitted = self.connections.admit(socket).await;
         let mut admitted =
@@ -136,55 +139,64 @@ impl Acceptor {
         Ok(admitted)
     }
 
-    /// [`Acceptor::admit`], then [`Acceptor::handshake`].
+    /// Runs [`Acceptor::admit`], then [`Acceptor::handshake`].
     ///
     /// # Errors
-    /// As those.
+    ///
+    /// Returns the error of either step.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<Connection> {
         self.handshake(self.admit(socket).await?).await
     }
 
-    /// Goes through the handshake, if there is one, for a bounded time.
+    /// Performs the TLS handshake, if the port uses TLS.
     ///
     /// # Errors
-    /// If it fails, or the caller may not come in here.
+    ///
+    /// Returns an error if the handshake fails or times out, or if the client may not connect to this port.
     pub async fn handshake(&self, socket: AdmittedSocket) -> io::Result<Connection> {
         let slot = socket.slot.clone();
         let address = socket.socket.peer_addr().ok();
-        let greeting = Some(Greeting::within(self.greeting_time_max));
+        let greeting = Some(Preamble::with_timeout(self.preamble_timeout));
         let Some(tls) = &self.tls else {
             let peer = Peer { address, caller: Caller::Unchecked };
             let stream: Box<dyn Socket> = Box::new(socket);
-            return Ok(Connection { stream, peer, admitted: None, greeting, slot: Some(slot) });
+            return Ok(Connection { stream, peer, admitted: None, preamble: greeting, slot: Some(slot) });
         };
         let register = self.register.as_ref().map(|register| (register, register.trusted()));
-        let stream = tokio::time::timeout(HANDSHAKE_TIME_MAX, tls.accept(socket)).await??;
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let (caller, admitted) = match shown.zip(register) {
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await??;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let (caller, admitted) = match certificate.zip(register) {
             None => (Caller::Anonymous, None),
-            Some((shown, (register, trusted))) => {
-                let owner = Owner::of(shown).map_err(io::Error::other)?;
-                let (identity, is_good) = (owner.identity.clone(), owner.is_good_at(SystemTime::now()));
-                match register.admit(owner, shown, &trusted) {
+            Some((certificate, (register, trusted))) => {
+                let owner = Owner::parse(certificate).map_err(io::Error::other)?;
+                let (identity, is_valid) = (owner.identity.clone(), owner.is_valid_at(SystemTime::now()));
+                match register.admit(owner, certificate, &trusted) {
                     None => (Caller::Revoked(identity), None),
-                    admitted if !is_good => (Caller::Expired(identity), admitted),
-                    admitted => (Caller::Known(identity), admitted),
+                    admitted if !is_valid => (Caller::Expired(identity), admitted),
+                    admitted => (Caller::Authenticated(identity), admitted),
                 }
             }
         };
-        // Where everybody comes in, the gate tells those who were revoked why nothing is done for them.
-        let is_welcome = match (self.clients, &caller) {
-            (Clients::Only(role), Caller::Known(identity)) => identity.role() == role,
+        // A port open to all clients accepts revoked ones, so that the authorization layer can report why
+        // their requests are denied.
+        let is_allowed = match (self.clients, &caller) {
+            (Clients::Only(role), Caller::Authenticated(identity)) => identity.role() == role,
             (Clients::Only(_), _) => false,
-            (Clients::Everybody | Clients::Web, _) => true,
+            (Clients::Any | Clients::Web, _) => true,
         };
-        if !is_welcome {
-            return Err(io::Error::other(format!("{caller:?} may not come in here")));
+        if !is_allowed {
+            return Err(io::Error::other(format!("{caller:?} is not allowed to connect to this port")));
         }
-        if matches!(caller, Caller::Known(_)) {
+        if matches!(caller, Caller::Authenticated(_)) {
             slot.mark_authenticated();
         }
         let stream: Box<dyn Socket> = Box::new(stream);
-        Ok(Connection { stream, peer: Peer { address, caller }, admitted, greeting, slot: Some(slot) })
+        Ok(Connection {
+            stream,
+            peer: Peer { address, caller },
+            admitted,
+            preamble: greeting,
+            slot: Some(slot),
+        })
     }
 }

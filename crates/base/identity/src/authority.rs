@@ -1,4 +1,4 @@
-//! The certificate authority of an installation: one file, the same on all masters.
+//! The installation's certificate authority (CA), stored in one file that is identical on all masters.
 
 mod root;
 mod rotation;
@@ -8,7 +8,7 @@ use crate::error::IdentityError;
 use crate::name::{Identity, Role};
 use parking_lot::RwLock;
 use rcgen::KeyPair;
-use root::{Root, broken, valid_for};
+use root::{Root, certificate_error, valid_for};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::iter;
@@ -16,20 +16,21 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-pub(crate) use root::{BACKDATED, MASTER_HOST};
+pub(crate) use root::{CLOCK_SKEW_MAX, MASTER_HOST};
 pub use rotation::Rotation;
 
-/// Issues certificates. Whoever has it can be everybody.
+/// The certificate authority. Anyone who holds it can impersonate any principal.
 ///
-/// In its file are certificates with their keys, one as a rule. All of them are trusted, and the first one signs.
-pub struct Authority(RwLock<Roots>);
+/// Its file contains root certificates with their keys, usually just one. All roots are trusted, and the
+/// first one signs.
+pub struct CertificateAuthority(RwLock<Roots>);
 
 struct Roots {
-    /// Signs what masters make: their own certificates, and those of agents.
+    /// The root that signs master and agent certificates.
     signing: Arc<Root>,
-    /// Trusted, too: the one that is to sign, or the one that did.
+    /// Other trusted roots: the next or previous signing root during a rotation.
     others: Vec<Arc<Root>>,
-    /// Keys of those that are trusted no more. What was sealed with them can still be read.
+    /// Keys of roots that are no longer trusted, kept to decrypt data that was sealed with them.
     retired: Vec<Vec<u8>>,
 }
 
@@ -38,7 +39,8 @@ impl Roots {
         iter::once(&self.signing).chain(&self.others)
     }
 
-    /// Signs what people hand out: that is to outlive the day on which the newest one signs everything.
+    /// Returns the newest root. It signs operator certificates and join tokens, which must remain valid after
+    /// a rotation.
     fn newest(&self) -> &Arc<Root> {
         self.others.iter().fold(
             &self.signing,
@@ -53,28 +55,31 @@ impl Roots {
     }
 }
 
-impl std::fmt::Debug for Authority {
+impl std::fmt::Debug for CertificateAuthority {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Authority").finish_non_exhaustive()
     }
 }
 
-impl Authority {
-    /// A new one.
+impl CertificateAuthority {
+    /// Generates a CA with a new root.
     ///
     /// # Errors
-    /// If the machine has no randomness to give.
+    ///
+    /// Returns an error if the system's random number generator fails.
     pub fn generate() -> Result<Self, IdentityError> {
         let signing = Arc::new(Root::generate(1)?);
         Ok(Self(RwLock::new(Roots { signing, others: Vec::new(), retired: Vec::new() })))
     }
 
-    /// One from its file.
+    /// Parses a CA from the PEM contents of its file.
     ///
     /// # Errors
-    /// If the text has no certificate of an authority, or one without its key.
-    pub fn read(text: &str) -> Result<Self, IdentityError> {
-        let malformed = |error: &dyn std::fmt::Display| IdentityError::malformed("authority", error);
+    ///
+    /// Returns an error if the text is malformed, contains no certificate, or lacks the key of a certificate.
+    pub fn from_pem(text: &str) -> Result<Self, IdentityError> {
+        let malformed =
+            |error: &dyn std::fmt::Display| IdentityError::malformed("certificate authority", error);
         let mut keys = Vec::new();
         for key in PrivateKeyDer::pem_slice_iter(text.as_bytes()) {
             let key = key.map_err(|error| malformed(&error))?;
@@ -86,12 +91,12 @@ impl Authority {
             roots.push(Arc::new(Root::find(certificate, &mut keys)?));
         }
         let mut roots = roots.into_iter();
-        let signing = roots.next().ok_or_else(|| malformed(&"it has no certificate"))?;
+        let signing = roots.next().ok_or_else(|| malformed(&"the file contains no certificate"))?;
         let retired = keys.iter().map(KeyPair::serialize_der).collect();
         Ok(Self(RwLock::new(Roots { signing, others: roots.collect(), retired })))
     }
 
-    /// Its file. A secret.
+    /// Encodes the CA as PEM. The result contains private keys.
     #[must_use]
     pub fn to_pem(&self) -> String {
         let roots = self.0.read();
@@ -101,65 +106,67 @@ impl Authority {
         trusted.chain(roots.retired.iter().map(|secret| key(secret))).collect()
     }
 
-    /// Its certificates alone, for those who trust it. No secret.
+    /// Encodes only the trusted root certificates as PEM. The result is not secret.
     #[must_use]
     pub fn certificate_pem(&self) -> String {
         self.certificates().iter().map(|certificate| pem("CERTIFICATE", certificate)).collect()
     }
 
-    /// Until when it is good: another root has to have taken its place by then.
+    /// Returns when the signing root expires. It must be rotated before then.
     ///
     /// # Errors
-    /// If its certificate cannot be read.
+    ///
+    /// Returns an error if the root certificate cannot be parsed.
     pub fn expires_at(&self) -> Result<SystemTime, IdentityError> {
         Ok(validity(self.0.read().signing.certificate())?.end)
     }
 
-    /// Those to be trusted.
+    /// Returns the trusted root certificates.
     pub(crate) fn certificates(&self) -> Vec<CertificateDer<'static>> {
         self.0.read().trusted().map(|root| root.certificate().clone()).collect()
     }
 
-    /// Has something derived from the key that is used now.
+    /// Calls `derive` with the key of the signing root.
     pub(crate) fn derive<T>(&self, derive: impl FnOnce(&[u8]) -> T) -> T {
         derive(self.0.read().signing.secret())
     }
 
-    /// Has something derived from the key of what people hand out.
-    pub(crate) fn derive_lasting<T>(&self, derive: impl FnOnce(&[u8]) -> T) -> T {
+    /// Calls `derive` with the key of the newest root, for values that must survive a rotation.
+    pub(crate) fn derive_from_newest<T>(&self, derive: impl FnOnce(&[u8]) -> T) -> T {
         derive(self.0.read().newest().secret())
     }
 
-    /// Whether this is so for the key of one that is trusted.
-    pub(crate) fn has_trusted(&self, is_so: impl Fn(&[u8]) -> bool) -> bool {
-        self.0.read().trusted().any(|root| is_so(root.secret()))
+    /// Returns whether the key of any trusted root satisfies the predicate.
+    pub(crate) fn any_trusted_key(&self, predicate: impl Fn(&[u8]) -> bool) -> bool {
+        self.0.read().trusted().any(|root| predicate(root.secret()))
     }
 
-    /// The first answer for a key that is used now or ever was.
-    pub(crate) fn find_ever<T>(&self, answer: impl FnMut(&[u8]) -> Option<T>) -> Option<T> {
-        self.0.read().secrets().find_map(answer)
+    /// Returns the first `Some` that the closure yields for a trusted or retired key.
+    pub(crate) fn find_map_keys<T>(&self, f: impl FnMut(&[u8]) -> Option<T>) -> Option<T> {
+        self.0.read().secrets().find_map(f)
     }
 
-    /// A key with a certificate for somebody, reached at these hosts (names or addresses).
+    /// Issues a key and certificate for `identity`, reachable at `hosts` (DNS names or IP addresses).
     ///
     /// # Errors
-    /// If a host is none.
-    pub fn identify(
+    ///
+    /// Returns an error if a host is invalid or key generation fails.
+    pub fn issue(
         &self,
         identity: &Identity,
         hosts: &[String],
-        lasts: Duration,
+        lifetime: Duration,
     ) -> Result<Credentials, IdentityError> {
-        self.identify_between(identity, hosts, valid_for(lasts))
+        self.issue_with_validity(identity, hosts, valid_for(lifetime))
     }
 
-    pub(crate) fn identify_between(
+    pub(crate) fn issue_with_validity(
         &self,
         identity: &Identity,
         hosts: &[String],
         valid: Range<SystemTime>,
     ) -> Result<Credentials, IdentityError> {
-        let key = KeyPair::generate().map_err(broken)?;
+        let key = KeyPair::generate().map_err(certificate_error)?;
         let roots = self.0.read();
         let root = if identity.role() == Role::Operator { roots.newest() } else { &roots.signing };
         let certificate = root.certify(&key, identity, hosts, valid)?;
@@ -167,17 +174,19 @@ impl Authority {
         Credentials::new(key.serialize_der(), certificate, trusted)
     }
 
-    /// A certificate for the key of a signing request. Of the request only the key counts.
+    /// Issues a certificate for the key in a certificate signing request. The request's other fields are
+    /// ignored.
     ///
     /// # Errors
-    /// If the request is malformed, or not signed by its key.
+    ///
+    /// Returns an error if the request is malformed or not signed by its key.
     pub(crate) fn sign(
         &self,
         request: &[u8],
         identity: &Identity,
-        lasts: Duration,
+        lifetime: Duration,
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let signing = Arc::clone(&self.0.read().signing);
-        signing.sign(request, identity, lasts)
+        signing.sign(request, identity, lifetime)
     }
 }

@@ -1,9 +1,9 @@
-//! An accepted connection, and who is at its other end.
+//! An accepted connection and its peer.
 
 use crate::connection_table::ConnectionSlot;
-use crate::greeting::Greeting;
 use crate::name::Identity;
-use crate::revocation::Admitted;
+use crate::preamble::Preamble;
+use crate::revocation::Registration;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -11,27 +11,28 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-/// Who is at the other end of a connection. Requests carry it in their extensions.
+/// The remote end of a connection. Stored in the extensions of each request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Where it calls from.
+    /// The remote address.
     pub address: Option<SocketAddr>,
-    /// Who it is.
+    /// The authentication result.
     pub caller: Caller,
 }
 
-/// What is known of a caller.
+/// The authentication result for a caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Caller {
-    /// Nobody is asked here: no TLS, on loopback.
+    /// The port is plaintext on loopback and does not authenticate callers.
     Unchecked,
-    /// It came over TLS and showed no certificate.
+    /// The caller connected over TLS without a certificate.
     Anonymous,
-    /// It has shown a certificate of our authority.
-    Known(Identity),
-    /// It has shown one whose time is over, or yet to come. An agent's is good for a new one, and for nothing else.
+    /// The caller presented a valid certificate from the installation's CA.
+    Authenticated(Identity),
+    /// The caller presented a certificate that has expired or is not yet valid. An agent can use it only for
+    /// renewal.
     Expired(Identity),
-    /// It has shown one that was revoked.
+    /// The caller presented a revoked certificate.
     Revoked(Identity),
 }
 
@@ -40,33 +41,34 @@ pub enum Caller {
 pub struct Connection {
     pub(crate) stream: Box<dyn Socket>,
     pub(crate) peer: Peer,
-    /// Ends the connection when its certificate is revoked.
-    pub(crate) admitted: Option<Admitted>,
-    /// How it begins, where we are the ones who are called.
-    pub(crate) greeting: Option<Greeting>,
-    /// Its entry in the table of the port that accepted it.
+    /// Closes the connection when its certificate is revoked.
+    pub(crate) admitted: Option<Registration>,
+    /// Preamble timeout, set on inbound connections.
+    pub(crate) preamble: Option<Preamble>,
+    /// The connection's entry in the table of the port that accepted it.
     pub(crate) slot: Option<ConnectionSlot>,
 }
 
-/// What the bytes of a connection come and go through.
+/// A byte stream that can carry a connection.
 pub trait Socket: AsyncRead + AsyncWrite + std::fmt::Debug + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + std::fmt::Debug + Send + Unpin> Socket for S {}
 
 impl Connection {
-    /// One without TLS, over any socket: nobody is asked who he is.
+    /// Wraps a socket as a plaintext, unauthenticated connection.
     pub fn plain(socket: impl Socket + 'static, address: Option<SocketAddr>) -> Self {
         let peer = Peer { address, caller: Caller::Unchecked };
-        Self { stream: Box::new(socket), peer, admitted: None, greeting: None, slot: None }
+        Self { stream: Box::new(socket), peer, admitted: None, preamble: None, slot: None }
     }
 
-    /// Who is at the other end.
+    /// Returns the remote end.
     #[must_use]
     pub const fn peer(&self) -> &Peer {
         &self.peer
     }
 
-    /// Its entry in the table of the port that accepted it, for servers that authenticate requests themselves.
+    /// Returns the connection's entry in the table of the port that accepted it, for servers that
+    /// authenticate requests themselves.
     #[must_use]
     pub fn slot(&self) -> Option<ConnectionSlot> {
         self.slot.clone()
@@ -87,15 +89,16 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.admitted.as_mut().is_some_and(|admitted| admitted.poll_cut(cx).is_ready()) {
-            let error = io::Error::new(io::ErrorKind::ConnectionAborted, "its certificate was revoked");
+        if self.admitted.as_mut().is_some_and(|admitted| admitted.poll_closed(cx).is_ready()) {
+            let error =
+                io::Error::new(io::ErrorKind::ConnectionAborted, "the peer's certificate was revoked");
             return Poll::Ready(Err(error));
         }
         let before = buf.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
         let count = buf.filled().len() - before;
-        match &mut self.greeting {
-            Some(greeting) => greeting.check(cx, read, count),
+        match &mut self.preamble {
+            Some(preamble) => preamble.check(cx, read, count),
             None => read,
         }
     }

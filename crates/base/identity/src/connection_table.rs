@@ -1,10 +1,11 @@
-//! Bounds the open connections of one port, and decides which to close when it is full.
+//! Bounds the open connections of one port, and decides which to evict when it is full.
 //!
-//! A full port makes room instead of refusing: otherwise idle connections would lock everyone else out. It closes the oldest
-//! unauthenticated connection of the address that has the most. An authenticated connection is closed only if there is no other kind
-//! and its address has more than the newcomer's.
+//! A full port evicts a connection instead of rejecting the new one, because idle connections could otherwise
+//! lock out other clients. It evicts the oldest unauthenticated connection of the address that has the most.
+//! An authenticated connection is evicted only if no unauthenticated ones exist and its address has more
+//! connections than the new client's.
 
-use crate::places::whose;
+use crate::caller_limiter::client_key;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,14 +22,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Unauthenticated connections of a port at most, whatever the limit on open files: each costs memory.
+/// Maximum number of unauthenticated connections per port, regardless of the open file limit, because each
+/// uses memory.
 const UNAUTHENTICATED_MAX: usize = 4096;
 /// An address with at most this many connections is treated as an ordinary client.
-const FEW: usize = 4;
-/// Time that an ordinary client has to authenticate, and that it waits for room.
+const ORDINARY_CONNECTIONS_MAX: usize = 4;
+/// How long an ordinary client has to authenticate, and how long it waits for a free slot.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The connections of one port. Clones share them.
+/// The connections of one port. Clones share the table.
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionTable {
     free: Arc<Semaphore>,
@@ -62,9 +64,9 @@ impl Group {
     }
 
     fn remove(&mut self, address: IpAddr, id: u64) -> Option<Entry> {
-        let of_address = self.by_address.get_mut(&address)?;
-        let entry = of_address.remove(&id)?;
-        if of_address.is_empty() {
+        let connections = self.by_address.get_mut(&address)?;
+        let entry = connections.remove(&id)?;
+        if connections.is_empty() {
             self.by_address.remove(&address);
         }
         self.count -= 1;
@@ -77,7 +79,8 @@ impl Group {
 }
 
 impl Entries {
-    /// Closes one connection in favor of a new one from `newcomer`. Returns false if none may be closed now.
+    /// Evicts one connection in favor of a new one from `newcomer`. Returns `false` if none can be evicted
+    /// now.
     fn evict(&mut self, newcomer: IpAddr) -> bool {
         let victim = if self.unauthenticated.count > 0 {
             self.take_unauthenticated()
@@ -91,7 +94,7 @@ impl Entries {
         let now = Instant::now();
         let candidates = self.unauthenticated.by_address.iter().filter_map(|(address, entries)| {
             let (id, oldest) = entries.first_key_value()?;
-            let may_close = entries.len() > FEW || now >= oldest.accepted_at + GRACE;
+            let may_close = entries.len() > ORDINARY_CONNECTIONS_MAX || now >= oldest.accepted_at + GRACE;
             may_close.then_some((entries.len(), Reverse(*id), *address))
         });
         let (_, Reverse(id), address) = candidates.max()?;
@@ -101,7 +104,7 @@ impl Entries {
     fn take_authenticated(&mut self, newcomer: IpAddr) -> Option<Entry> {
         let (address, entries) =
             self.authenticated.by_address.iter().max_by_key(|(_, entries)| entries.len())?;
-        if entries.len() <= FEW.max(self.authenticated.count_of(newcomer) + 1) {
+        if entries.len() <= ORDINARY_CONNECTIONS_MAX.max(self.authenticated.count_of(newcomer) + 1) {
             return None;
         }
         let (address, newest) = (*address, *entries.last_key_value()?.0);
@@ -114,12 +117,14 @@ impl ConnectionTable {
         Self { free: Arc::new(Semaphore::new(capacity.max(1))), entries: Arc::default() }
     }
 
-    /// Enters an accepted socket, making room if necessary. `None` closes it: there is no room.
+    /// Registers an accepted socket, evicting another if necessary. Returns `None` and closes the socket if
+    /// no slot is available.
     pub(crate) async fn admit(&self, socket: TcpStream) -> Option<AdmittedSocket> {
-        let address = socket.peer_addr().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| whose(peer.ip()));
+        let address =
+            socket.peer_addr().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| client_key(peer.ip()));
         let permit = match Arc::clone(&self.free).try_acquire_owned() {
             Ok(permit) => permit,
-            Err(_) => self.make_room(address).await?,
+            Err(_) => self.evict_and_acquire(address).await?,
         };
         let evicted = CancellationToken::new();
         let mut entries = self.entries.lock();
@@ -143,16 +148,19 @@ impl ConnectionTable {
         })
     }
 
-    async fn make_room(&self, newcomer: IpAddr) -> Option<OwnedSemaphorePermit> {
+    async fn evict_and_acquire(&self, newcomer: IpAddr) -> Option<OwnedSemaphorePermit> {
         for _ in 0..2 {
             {
                 let mut entries = self.entries.lock();
-                // Waiting holds up the accept queue, so a client that already has many connections does not get to wait.
-                if !entries.evict(newcomer) && entries.authenticated.count_of(newcomer) > FEW {
+                // Waiting blocks the accept queue, so a client that already has many connections is rejected
+                // immediately.
+                if !entries.evict(newcomer)
+                    && entries.authenticated.count_of(newcomer) > ORDINARY_CONNECTIONS_MAX
+                {
                     return None;
                 }
             }
-            // The permit comes back when a socket is really closed.
+            // The permit is released only when the evicted socket is closed.
             if let Ok(permit) = tokio::time::timeout(GRACE, Arc::clone(&self.free).acquire_owned()).await {
                 return permit.ok();
             }
@@ -170,7 +178,7 @@ pub struct ConnectionSlot {
 }
 
 impl ConnectionSlot {
-    /// Records that the client has presented valid credentials, which protects the connection from being closed to make room.
+    /// Records that the client has presented valid credentials, which protects the connection from eviction.
     pub fn mark_authenticated(&self) {
         let mut entries = self.entries.lock();
         if let Some(entry) = entries.unauthenticated.remove(self.address, self.id) {
@@ -205,7 +213,7 @@ impl AdmittedSocket {
         if result.is_pending() && self.evicted.as_mut().poll(cx).is_ready() {
             let error = io::Error::new(
                 io::ErrorKind::ConnectionAborted,
-                "closed to make room for another connection",
+                "connection evicted because the port is full",
             );
             return Poll::Ready(Err(error));
         }

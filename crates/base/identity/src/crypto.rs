@@ -5,10 +5,10 @@ use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 use std::sync::Arc;
 
-/// ring is the one provider in this program.
+/// Returns the process's only crypto provider, ring.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// What Barque's own programs speak.
+/// TLS versions used between Barque processes.
 pub(crate) const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];

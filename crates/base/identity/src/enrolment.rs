@@ -1,6 +1,6 @@
-//! What new machines get from masters: agents a certificate, masters the authority itself.
+//! Enrolment of new hosts: masters issue certificates to agents and send the CA to new masters.
 
-use crate::authority::Authority;
+use crate::authority::CertificateAuthority;
 use crate::connection::{Caller, Peer};
 use crate::credentials::Credentials;
 use crate::error::{IdentityError, root_cause};
@@ -20,22 +20,23 @@ use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-/// How long an agent's certificate lasts. It asks for a new one when half of that is over.
-const AGENT_LASTS: Duration = Duration::from_secs(24 * 60 * 60);
-/// What is done for those who come with a token, as the audit trail calls it.
-const ISSUES: &str = "barque:IssueCertificate";
-const GIVES_AUTHORITY: &str = "barque:GetAuthority";
-/// How long one master may take to answer, once it is connected.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
+/// Lifetime of an agent's certificate. The agent renews it halfway through.
+const AGENT_CERTIFICATE_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+/// Audit action names for requests made with a join token.
+const ISSUE_CERTIFICATE_ACTION: &str = "barque:IssueCertificate";
+const GET_AUTHORITY_ACTION: &str = "barque:GetAuthority";
+/// Response timeout for one master, once connected.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Hears who came with a join token, from where, for what, and with which outcome: `OK`, or why he got nothing.
-pub type Witness = Arc<dyn Fn(&str, Option<IpAddr>, &str, &str) + Send + Sync>;
+/// Audit callback for join token requests. Receives the principal, source address, action and outcome (`OK`
+/// or an error code).
+pub type AuditHook = Arc<dyn Fn(&str, Option<IpAddr>, &str, &str) + Send + Sync>;
 
-/// Issues certificates to agents, and gives new masters the authority.
+/// Issues certificates to agents and sends the CA to new masters.
 #[derive(Clone)]
 pub struct CertificateIssuer {
-    authority: Arc<Authority>,
-    witness: Witness,
+    ca: Arc<CertificateAuthority>,
+    audit: AuditHook,
 }
 
 impl std::fmt::Debug for CertificateIssuer {
@@ -45,24 +46,26 @@ impl std::fmt::Debug for CertificateIssuer {
 }
 
 impl CertificateIssuer {
-    /// The service, for the gRPC port.
+    /// Creates the service for the gRPC port.
     #[must_use]
-    pub fn service(authority: Arc<Authority>, witness: Witness) -> CertificateServiceServer<Self> {
-        CertificateServiceServer::new(Self { authority, witness })
+    pub fn service(ca: Arc<CertificateAuthority>, audit: AuditHook) -> CertificateServiceServer<Self> {
+        CertificateServiceServer::new(Self { ca, audit })
     }
 
-    /// Whom the certificate is for: whoever has one stays who he is, a machine with a token becomes a new instance.
-    fn whom(&self, peer: Option<&Peer>, join_token: &str) -> Result<Identity, Status> {
-        if let Some(Caller::Known(identity) | Caller::Expired(identity)) = peer.map(|peer| &peer.caller)
+    /// Returns the identity to certify. An agent with a certificate keeps its identity; a host with a join
+    /// token becomes a new instance.
+    fn resolve_identity(&self, peer: Option<&Peer>, join_token: &str) -> Result<Identity, Status> {
+        if let Some(Caller::Authenticated(identity) | Caller::Expired(identity)) =
+            peer.map(|peer| &peer.caller)
             && identity.role() == Role::Agent
         {
             return Ok(identity.clone());
         }
         let instance = format!("{:032x}", rand::random::<u128>());
-        self.admit(peer, join_token, (Role::Agent, &instance), ISSUES)
+        self.admit(peer, join_token, (Role::Agent, &instance), ISSUE_CERTIFICATE_ACTION)
     }
 
-    /// Whom a token lets in, in this role and with this name.
+    /// Verifies a join token for `role`, audits the attempt and returns the new identity.
     fn admit(
         &self,
         peer: Option<&Peer>,
@@ -70,12 +73,12 @@ impl CertificateIssuer {
         (role, name): (Role, &str),
         action: &str,
     ) -> Result<Identity, Status> {
-        let token = JoinToken::read(join_token).and_then(|token| token.check(&self.authority, role));
+        let token = JoinToken::parse(join_token).and_then(|token| token.verify(&self.ca, role));
         let admitted = token.and_then(|()| Identity::new(role, name));
         let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
         match &admitted {
-            Ok(identity) => (self.witness)(&identity.to_string(), source, action, "OK"),
-            Err(_) => (self.witness)("", source, action, "Unauthenticated"),
+            Ok(identity) => (self.audit)(&identity.to_string(), source, action, "OK"),
+            Err(_) => (self.audit)("", source, action, "Unauthenticated"),
         }
         admitted.map_err(|error| Status::unauthenticated(error.to_string()))
     }
@@ -87,12 +90,13 @@ impl CertificateService for CertificateIssuer {
         &self,
         request: Request<IssueCertificateRequest>,
     ) -> Result<Response<IssueCertificateResponse>, Status> {
-        let identity = self.whom(request.extensions().get::<Peer>(), &request.get_ref().join_token)?;
+        let identity =
+            self.resolve_identity(request.extensions().get::<Peer>(), &request.get_ref().join_token)?;
         let signing_request = &request.get_ref().signing_request;
-        let certificate = self.authority.sign(signing_request, &identity, AGENT_LASTS);
+        let certificate = self.ca.sign(signing_request, &identity, AGENT_CERTIFICATE_LIFETIME);
         let certificate = certificate.map_err(|error| Status::invalid_argument(error.to_string()))?;
         tracing::info!(%identity, "issued a certificate");
-        let authorities = self.authority.certificates().iter().map(|root| root.to_vec().into()).collect();
+        let authorities = self.ca.certificates().iter().map(|root| root.to_vec().into()).collect();
         Ok(Response::new(IssueCertificateResponse { certificate: certificate.to_vec().into(), authorities }))
     }
 
@@ -100,47 +104,52 @@ impl CertificateService for CertificateIssuer {
         &self,
         request: Request<GetAuthorityRequest>,
     ) -> Result<Response<GetAuthorityResponse>, Status> {
-        // It takes its name from its own configuration.
+        // The name is a placeholder: a master takes its name from its own configuration.
         let (peer, master) = (request.extensions().get::<Peer>(), (Role::Master, "new"));
-        self.admit(peer, &request.get_ref().join_token, master, GIVES_AUTHORITY)?;
-        tracing::warn!("gave the authority to a new master, for its join token");
-        Ok(Response::new(GetAuthorityResponse { authority: self.authority.to_pem() }))
+        self.admit(peer, &request.get_ref().join_token, master, GET_AUTHORITY_ACTION)?;
+        tracing::warn!("sent the CA to a new master that presented a join token");
+        Ok(Response::new(GetAuthorityResponse { authority: self.ca.to_pem() }))
     }
 }
 
-/// Joins with a token: asks the masters (`host:port`) in turn for a certificate.
+/// Requests a certificate with a join token, trying each master (`host:port`) in turn.
 ///
 /// # Errors
-/// If none gives one; each one's reason.
+///
+/// Returns [`IdentityError::Rejected`] with each master's reason if none issues a certificate.
 pub async fn enrol(masters: &[String], token: &JoinToken) -> Result<Credentials, IdentityError> {
-    ask(masters, &Security::joining(token)?, &token.to_string(), token.authorities()).await
+    request_certificate(masters, &Security::from_join_token(token)?, &token.to_string(), token.ca_roots())
+        .await
 }
 
-/// New credentials for whom `credentials` are.
+/// Requests new credentials for the identity in `credentials`.
 ///
 /// # Errors
-/// As [`enrol`].
+///
+/// Same as [`enrol`].
 pub async fn renew(masters: &[String], credentials: &Credentials) -> Result<Credentials, IdentityError> {
-    ask(masters, &Security::of(credentials)?, "", credentials.authorities()).await
+    request_certificate(masters, &Security::from_credentials(credentials)?, "", credentials.ca_roots()).await
 }
 
-/// The authority of the installation, for a new master with a token for masters.
+/// Fetches the installation's CA for a new master, using a master join token.
 ///
 /// # Errors
-/// As [`enrol`].
-pub async fn ask_for_authority(masters: &[String], token: &JoinToken) -> Result<Authority, IdentityError> {
+///
+/// Same as [`enrol`].
+pub async fn fetch_ca(masters: &[String], token: &JoinToken) -> Result<CertificateAuthority, IdentityError> {
     let request = GetAuthorityRequest { join_token: token.to_string() };
-    let security = Security::joining(token)?;
-    let answer =
-        ask_in_turn(masters, &security, async |mut client| client.get_authority(request.clone()).await);
-    Authority::read(&answer.await?.authority)
+    let security = Security::from_join_token(token)?;
+    let response = call_first_available(masters, &security, async |mut client| {
+        client.get_authority(request.clone()).await
+    });
+    CertificateAuthority::from_pem(&response.await?.authority)
 }
 
-async fn ask(
+async fn request_certificate(
     masters: &[String],
     security: &Security,
     join_token: &str,
-    known: &[CertificateDer<'static>],
+    known_roots: &[CertificateDer<'static>],
 ) -> Result<Credentials, IdentityError> {
     let key = KeyPair::generate().map_err(|error| IdentityError::malformed("key", &error))?;
     let signing_request = CertificateParams::default()
@@ -150,39 +159,40 @@ async fn ask(
         signing_request: signing_request.der().to_vec().into(),
         join_token: join_token.to_owned(),
     };
-    let answer =
-        ask_in_turn(masters, security, async |mut client| client.issue_certificate(request.clone()).await);
-    let IssueCertificateResponse { certificate, authorities } = answer.await?;
+    let response = call_first_available(masters, security, async |mut client| {
+        client.issue_certificate(request.clone()).await
+    });
+    let IssueCertificateResponse { certificate, authorities } = response.await?;
     let mut trusted: Vec<_> = authorities.iter().map(|root| CertificateDer::from(root.to_vec())).collect();
-    // Masters of an earlier release do not say it.
+    // Masters of earlier releases do not return the CA roots.
     if trusted.is_empty() {
-        trusted = known.to_vec();
+        trusted = known_roots.to_vec();
     }
     Credentials::new(key.serialize_der(), CertificateDer::from(certificate.to_vec()), trusted)
 }
 
-/// The answer of the first master that gives one.
-async fn ask_in_turn<T>(
+/// Calls each master in turn and returns the first successful response.
+async fn call_first_available<T>(
     masters: &[String],
     security: &Security,
     call: impl AsyncFn(CertificateServiceClient<Channel>) -> Result<Response<T>, Status>,
 ) -> Result<T, IdentityError> {
-    let mut refusals = Vec::new();
+    let mut failures = Vec::new();
     security.prefetch(masters);
     for master in masters {
-        let answer = async {
+        let response = async {
             let endpoint =
                 Endpoint::from_shared(format!("http://{master}")).map_err(|error| error.to_string())?;
             let channel = security.connect(&endpoint).await.map_err(|error| root_cause(&error))?;
-            let answer =
-                tokio::time::timeout(ANSWER_TIME_MAX, call(CertificateServiceClient::new(channel))).await;
-            let answer = answer.map_err(|_elapsed| "it does not answer".to_owned())?;
-            answer.map_err(|status| status.message().to_owned())
+            let response =
+                tokio::time::timeout(RESPONSE_TIMEOUT, call(CertificateServiceClient::new(channel))).await;
+            let response = response.map_err(|_elapsed| "the request timed out".to_owned())?;
+            response.map_err(|status| status.message().to_owned())
         };
-        match answer.await {
-            Ok(answer) => return Ok(answer.into_inner()),
-            Err(refusal) => refusals.push(format!("{master}: {refusal}")),
+        match response.await {
+            Ok(response) => return Ok(response.into_inner()),
+            Err(failure) => failures.push(format!("{master}: {failure}")),
         }
     }
-    Err(IdentityError::Refused(refusals.join("; ")))
+    Err(IdentityError::Rejected(failures.join("; ")))
 }

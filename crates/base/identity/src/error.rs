@@ -1,36 +1,36 @@
-//! What can be wrong with keys and certificates.
+//! Errors concerning keys and certificates.
 
 use thiserror::Error;
 
-/// Why something is not usable as an identity.
+/// An error loading, issuing or verifying credentials.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// The text or the certificate is not what it should be.
+    /// A key, certificate or token is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// It was good once: make or ask for a new one.
-    #[error("{0} has expired: make a new one")]
+    /// A certificate or token has expired and must be replaced.
+    #[error("{0} has expired: create a new one")]
     Expired(&'static str),
-    /// No master gave a certificate, or the authority.
-    #[error("no master lets this machine join: {0}")]
-    Refused(String),
+    /// No master issued a certificate or returned the CA.
+    #[error("no master accepted the join request: {0}")]
+    Rejected(String),
     /// A file cannot be read or written.
     #[error("{path}: {error}")]
     File {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// Why not.
+        /// The underlying error.
         error: std::io::Error,
     },
 }
 
 impl IdentityError {
-    pub(crate) fn malformed(what: &str, why: &dyn std::fmt::Display) -> Self {
-        Self::Malformed(format!("{what}: {why}"))
+    pub(crate) fn malformed(subject: &str, cause: &dyn std::fmt::Display) -> Self {
+        Self::Malformed(format!("{subject}: {cause}"))
     }
 }
 
-/// The innermost reason of a connection that does not come to be: `connection refused` says more than `transport error`.
+/// Returns the message of the innermost error, such as `connection refused` instead of `transport error`.
 #[must_use]
 pub fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;

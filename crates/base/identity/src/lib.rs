@@ -1,42 +1,49 @@
-//! Who a process is, and whom it trusts: the certificates of masters, agents and operators, and TLS on every port.
+//! Identity and trust: certificates for masters, agents and operators, and TLS on every port.
 //!
 //! ```text
-//! authority.pem (all masters) --issues--> masters, to themselves, every half day
-//!                             '-makes--> join tokens --> agents: a certificate for one instance, of a day, renewed twice a day
-//!                             '-issues--> operators: a file for `barque` and other gRPC clients
+//! authority.pem (all masters) --issues--> masters: their own certificates, every 12 hours
+//!                             '-signs--> join tokens --> agents: a one-day certificate per instance, renewed twice a day
+//!                             '-issues--> operators: a credentials file for `barque` and other gRPC clients
 //! ```
 //!
 //! **Invariants**
-//! - One authority, one installation: whoever trusts it trusts nobody else, whatever the machine trusts.
-//! - A root of the authority gives way to another one while everybody works on ([`Authority::rotate`]); what it signed ends with it.
-//! - A certificate says what its owner is ([`Role`]) and who. An agent cannot pass for a master, nor for another instance.
-//! - What may be called by whom is one table ([`gate`]); what it does not name is refused.
-//! - Private keys stay on the machine that made them: an agent sends a signing request.
-//! - Without an authority there is no TLS, and then a process listens and connects on loopback only ([`is_loopback`]).
-//! - What masters keep of others' secrets is encrypted ([`Sealer`]) before it goes into the log.
-//! - Whoever connects has to speak soon. Each port has a share of the limit on open files ([`ConnectionBudget`]); a full port closes
-//!   unauthenticated connections to make room.
-//! - A certificate that has expired opens nothing; that of an agent gets it a new one for some weeks more, if it was not revoked.
-//! - A revoked certificate opens no connection, and ends those that it has opened ([`Security::revoke`]).
-//! - Only web clients may be shown a certificate of somebody else's authority ([`ServerCertificate`]): they show none themselves.
+//! - Each installation has one certificate authority (CA). Its processes trust only that CA, never the host's
+//!   trust store.
+//! - Certificate rotation replaces the CA's root without downtime ([`CertificateAuthority::rotate`]).
+//!   Certificates signed by the old root become invalid when it is retired.
+//! - A certificate states its owner's [`Role`] and name. An agent cannot impersonate a master or another
+//!   instance.
+//! - Authorization of RPCs by role is a single table ([`authorization`]); anything not listed is denied.
+//! - Private keys stay on the host that generated them: an agent sends a certificate signing request.
+//! - Without a CA there is no TLS, and a process listens and connects only on loopback ([`is_loopback`]).
+//! - Secrets stored by masters are encrypted ([`Sealer`]) before they enter the log.
+//! - A client must send its first bytes within a timeout. Each port has a share of the open file limit
+//!   ([`ConnectionBudget`]); a full port evicts unauthenticated connections.
+//! - An expired certificate grants no access, except that an agent can renew one for a few more weeks unless
+//!   it was revoked.
+//! - A revoked certificate cannot open connections, and its existing connections are closed
+//!   ([`Security::revoke`]).
+//! - A certificate from an external CA ([`ServerCertificate`]) is presented only to web clients, which
+//!   present none themselves.
 //!
-//! **Not here**: the keys of AWS clients and the list of revocations (`barque-state`), what an operator may do
-//! (`barque-operations`). A stolen master had the authority, and can be everybody: only a new root ends that.
+//! **Not here**: AWS access keys and the revocation list (`barque-state`); operator permissions
+//! (`barque-operations`). A compromised master holds the CA key and can impersonate anyone until the root is
+//! rotated.
 
 mod acceptor;
 mod authority;
+pub mod authorization;
+mod caller_limiter;
 mod connection;
 mod connection_table;
 mod credentials;
 mod crypto;
-mod current;
+mod current_certificate;
 mod descriptors;
 mod enrolment;
 mod error;
-pub mod gate;
-mod greeting;
 mod name;
-mod places;
+mod preamble;
 mod resolver;
 mod revocation;
 mod sealer;
@@ -46,15 +53,15 @@ mod token;
 mod trust;
 
 pub use acceptor::{Acceptor, Clients};
-pub use authority::{Authority, Rotation};
+pub use authority::{CertificateAuthority, Rotation};
+pub use caller_limiter::{CallerLimiter, CallerPermit};
 pub use connection::{Caller, Connection, Peer, Socket};
 pub use connection_table::{AdmittedSocket, ConnectionSlot};
 pub use credentials::Credentials;
 pub use descriptors::ConnectionBudget;
-pub use enrolment::{CertificateIssuer, Witness, ask_for_authority, enrol, renew};
+pub use enrolment::{AuditHook, CertificateIssuer, enrol, fetch_ca, renew};
 pub use error::{IdentityError, root_cause};
 pub use name::{Identity, Role};
-pub use places::{Place, Places};
 pub use sealer::Sealer;
 pub use security::{Dial, Security, is_loopback};
 pub use server_certificate::{ServerCertificate, ServerCertificateError};

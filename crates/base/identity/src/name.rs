@@ -1,6 +1,6 @@
-//! What a certificate says of its owner.
+//! The identity encoded in a certificate.
 
-use crate::authority::BACKDATED;
+use crate::authority::CLOCK_SKEW_MAX;
 use crate::credentials::validity;
 use crate::error::IdentityError;
 use rustls::pki_types::UnixTime;
@@ -11,30 +11,30 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// How an identity begins in a certificate.
+/// URI scheme of an identity in a certificate.
 const SCHEME: &str = "barque://";
-/// For how long after its end the certificate of an agent still gets it a new one: a machine that was off for some weeks comes back by
-/// itself. Who was revoked does not.
-const RENEWABLE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-/// Longest name.
+/// How long after expiry an agent's certificate can still be renewed, so that a host that was off for a few
+/// weeks rejoins automatically. Revoked certificates cannot be renewed.
+const RENEWAL_GRACE_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// Maximum length of a name, in bytes.
 const NAME_LENGTH_MAX: usize = 128;
 
-/// What the owner of a certificate is.
+/// The role of a certificate's owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A member of the masters.
+    /// A master.
     Master,
     /// The agent of one container instance.
     Agent,
-    /// A person or a program that uses the native API.
+    /// A person or tool that uses the native API.
     Operator,
 }
 
 impl Role {
-    /// All of them.
+    /// All roles.
     pub const ALL: [Self; 3] = [Self::Master, Self::Agent, Self::Operator];
 
-    /// As in a certificate.
+    /// Returns the role's name as it appears in certificates.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -44,7 +44,7 @@ impl Role {
         }
     }
 
-    /// For sentences.
+    /// Returns the role's name with an indefinite article, for messages.
     #[must_use]
     pub(crate) const fn with_article(self) -> &'static str {
         match self {
@@ -55,7 +55,7 @@ impl Role {
     }
 }
 
-/// A role and a name: of a master, of an instance (its id), of a person.
+/// A role and a name: a master's name, an instance ID or an operator's name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Identity {
     role: Role,
@@ -63,38 +63,41 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// An identity.
+    /// Creates an identity.
     ///
     /// # Errors
-    /// If the name is empty, too long or has other characters than letters, digits and `.-_@`.
+    ///
+    /// Returns an error if the name is empty, too long, or contains characters other than letters, digits and
+    /// `.-_@`.
     pub fn new(role: Role, name: &str) -> Result<Self, IdentityError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_@".contains(&byte);
         if name.is_empty() || name.len() > NAME_LENGTH_MAX || !name.bytes().all(is_plain) {
-            let message = format!("'{name}' is no name: up to {NAME_LENGTH_MAX} letters, digits and .-_@");
+            let message =
+                format!("invalid name '{name}': use up to {NAME_LENGTH_MAX} letters, digits and .-_@");
             return Err(IdentityError::Malformed(message));
         }
         Ok(Self { role, name: name.to_owned() })
     }
 
-    /// What it is.
+    /// Returns the role.
     #[must_use]
     pub const fn role(&self) -> Role {
         self.role
     }
 
-    /// Who it is.
+    /// Returns the name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// As it stands in a certificate.
+    /// Returns the URI that represents this identity in a certificate.
     pub(crate) fn uri(&self) -> String {
         format!("{SCHEME}{self}")
     }
 
-    /// The identity in a certificate.
-    fn in_certificate(certificate: &X509Certificate<'_>) -> Result<Self, IdentityError> {
+    /// Extracts the identity from a certificate.
+    fn from_certificate(certificate: &X509Certificate<'_>) -> Result<Self, IdentityError> {
         let names = certificate.subject_alternative_name().ok().flatten();
         let uris = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| {
             if let GeneralName::URI(uri) = name { uri.strip_prefix(SCHEME) } else { None }
@@ -109,14 +112,14 @@ impl Identity {
 impl FromStr for Identity {
     type Err = IdentityError;
 
-    /// Reads what [`Display`](fmt::Display) prints: `operator/ann`.
+    /// Parses the [`Display`](fmt::Display) format, such as `operator/ann`.
     fn from_str(text: &str) -> Result<Self, IdentityError> {
         let known = text.split_once('/').and_then(|(role, name)| {
             Some((Role::ALL.into_iter().find(|known| known.as_str() == role)?, name))
         });
         let (role, name) = known.ok_or_else(|| {
             IdentityError::Malformed(format!(
-                "'{text}' is nobody: write operator/NAME, agent/ID or master/NAME"
+                "invalid identity '{text}': expected operator/NAME, agent/ID or master/NAME"
             ))
         })?;
         Self::new(role, name)
@@ -129,45 +132,48 @@ impl fmt::Display for Identity {
     }
 }
 
-/// Whose a certificate is, and since when.
+/// A certificate's identity, issue time and validity period.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Owner {
     pub(crate) identity: Identity,
-    /// When it was made, to the second.
+    /// Issue time, with one-second precision.
     pub(crate) issued_at: SystemTime,
-    /// From when until when it is good.
-    pub(crate) good: Range<SystemTime>,
+    /// Validity period.
+    pub(crate) valid_period: Range<SystemTime>,
 }
 
 impl Owner {
-    /// The owner of a certificate. Whether the certificate is to be trusted is asked elsewhere.
+    /// Parses the owner of a certificate without verifying the certificate.
     ///
     /// # Errors
-    /// If it is no certificate, or one of somebody else's.
-    pub(crate) fn of(certificate: &[u8]) -> Result<Self, IdentityError> {
-        let good = validity(certificate)?;
+    ///
+    /// Returns an error if the certificate is malformed or contains no Barque identity.
+    pub(crate) fn parse(certificate: &[u8]) -> Result<Self, IdentityError> {
+        let valid_period = validity(certificate)?;
         let (_, parsed) = X509Certificate::from_der(certificate)
             .map_err(|error| IdentityError::malformed("certificate", &error))?;
-        let identity = Identity::in_certificate(&parsed)?;
-        Ok(Self { identity, issued_at: good.start + BACKDATED, good })
+        let identity = Identity::from_certificate(&parsed)?;
+        Ok(Self { identity, issued_at: valid_period.start + CLOCK_SKEW_MAX, valid_period })
     }
 
-    pub(crate) fn is_good_at(&self, now: SystemTime) -> bool {
-        self.good.contains(&now)
+    pub(crate) fn is_valid_at(&self, now: SystemTime) -> bool {
+        self.valid_period.contains(&now)
     }
 
-    /// Until when the certificate gets its owner a new one.
+    /// Returns the last time at which the certificate can be renewed.
     pub(crate) fn renewable_until(&self) -> SystemTime {
-        self.good.end + if self.identity.role == Role::Agent { RENEWABLE } else { Duration::ZERO }
+        self.valid_period.end
+            + if self.identity.role == Role::Agent { RENEWAL_GRACE_PERIOD } else { Duration::ZERO }
     }
 
-    /// The time for which the certificate has to be good: now, or when it was made, if that is enough for a new one.
-    pub(crate) fn checked_at(&self, now: UnixTime) -> UnixTime {
+    /// Returns the time at which to verify the certificate: `now`, or the start of its validity if it can
+    /// only be used for renewal.
+    pub(crate) fn verification_time(&self, now: UnixTime) -> UnixTime {
         let time = UNIX_EPOCH + Duration::from_secs(now.as_secs());
         let is_renewable = self.identity.role == Role::Agent && time < self.renewable_until();
-        if self.is_good_at(time) || !is_renewable {
+        if self.is_valid_at(time) || !is_renewable {
             return now;
         }
-        UnixTime::since_unix_epoch(self.good.start.duration_since(UNIX_EPOCH).unwrap_or_default())
+        UnixTime::since_unix_epoch(self.valid_period.start.duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 }

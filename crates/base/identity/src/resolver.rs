@@ -1,8 +1,8 @@
 //! Host name resolution that tolerates a slow or unavailable name server.
 //!
-//! Every connection attempt starts a lookup, unless one is already running for that name. If the lookup is slow or fails, the
-//! attempt uses the previous answer, so only the first connection to a name waits for the name server. A stale address is safe:
-//! TLS and the cluster id identify the peer, not its address.
+//! Every connection attempt starts a lookup, unless one is already running for that name. If the lookup is
+//! slow or fails, the attempt uses the cached result, so only the first connection to a name waits for the
+//! name server. A stale address is safe: TLS and the cluster ID identify the peer, not its address.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -12,9 +12,10 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
 
-/// How long to wait for a name without a previous answer. Resolvers commonly spend 5 s on each name server that is down.
+/// How long to wait for a name that is not cached. Resolvers commonly spend 5 s on each name server that is
+/// down.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for a fresh answer before the previous one is used.
+/// How long to wait for a fresh result before using the cached one.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The resolver of this process. It holds only the names of masters.
@@ -73,8 +74,8 @@ impl Resolver {
         }
         let cause = match &entry.error {
             Some(error) => error.clone(),
-            None if is_late => format!("the name server did not answer within {} s", TIMEOUT.as_secs()),
-            None => "it has no address".to_owned(),
+            None if is_late => format!("the name server did not respond within {} s", TIMEOUT.as_secs()),
+            None => "the name has no addresses".to_owned(),
         };
         Err(ResolveError { host: host.to_owned(), cause })
     }
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_names_the_host_and_the_cause() {
+    async fn error_names_host_and_cause() {
         let resolver = Resolver::new(|_| Err(io::Error::other("no such name")));
         let error = resolver.resolve("master-1").await.unwrap_err();
         assert_eq!(error.to_string(), "failed to resolve the host name master-1: no such name");
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stalled_name_server_delays_only_the_first_connection() {
+    async fn stalled_name_server_delays_only_first_connection() {
         static STALL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
         static LOOKUPS: AtomicU8 = AtomicU8::new(0);
         let resolver = Resolver::new(|_| {

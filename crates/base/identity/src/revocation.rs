@@ -1,8 +1,8 @@
-//! Certificates that count no more, and the connections that end with them.
+//! Certificate revocation, and the closing of affected connections.
 
 use crate::error::IdentityError;
 use crate::name::{Owner, Role};
-use crate::trust::{Callers, Trust, Trusted};
+use crate::trust::{ClientVerifier, TrustStore, TrustedRoots};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
@@ -13,127 +13,130 @@ use std::task::{Context, Poll};
 use std::time::SystemTime;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Whose certificates count, and who is connected.
+/// Tracks trusted roots, revoked identities and open connections.
 #[derive(Debug)]
-pub(crate) struct Register {
-    trust: Arc<Trust>,
-    known: Mutex<Known>,
+pub(crate) struct TrustRegistry {
+    trust: Arc<TrustStore>,
+    state: Mutex<RegistryState>,
 }
 
-/// Who was revoked and who is connected are under one lock: nobody slips in between.
+/// Revocations and connections share one lock, so that no connection can be registered during a revocation.
 #[derive(Debug, Default)]
-struct Known {
-    /// By identity, when.
+struct RegistryState {
+    /// Revocation time by identity.
     revoked: BTreeMap<String, SystemTime>,
-    connected: BTreeMap<u64, Connected>,
-    next: u64,
+    connections: BTreeMap<u64, OpenConnection>,
+    next_id: u64,
 }
 
 #[derive(Debug, Clone)]
-struct Connected {
+struct OpenConnection {
     owner: Owner,
     certificate: CertificateDer<'static>,
-    cut: CancellationToken,
+    closed: CancellationToken,
 }
 
-impl Known {
-    /// Names of agents and masters are never used again. Operators are people: what they were given later is good.
+impl RegistryState {
+    /// Agent and master names are never reused. An operator's certificate is valid if it was issued after the
+    /// revocation.
     fn is_revoked(&self, Owner { identity, issued_at, .. }: &Owner) -> bool {
         let revoked_at = self.revoked.get(&identity.to_string());
         revoked_at.is_some_and(|at| identity.role() != Role::Operator || issued_at <= at)
     }
 }
 
-impl Register {
-    pub(crate) fn new(trust: Arc<Trust>) -> Self {
-        Self { trust, known: Mutex::default() }
+impl TrustRegistry {
+    pub(crate) fn new(trust: Arc<TrustStore>) -> Self {
+        Self { trust, state: Mutex::default() }
     }
 
-    /// Who is trusted at the beginning of a handshake.
-    pub(crate) fn trusted(&self) -> Arc<Trusted> {
-        self.trust.now()
+    /// Returns the current trusted roots, to be captured before a handshake.
+    pub(crate) fn trusted(&self) -> Arc<TrustedRoots> {
+        self.trust.current()
     }
 
-    /// Asks callers for a certificate.
-    pub(crate) fn callers(&self, need_one: bool) -> Callers {
-        Callers { trust: Arc::clone(&self.trust), need_one }
+    /// Returns a verifier for client certificates.
+    pub(crate) fn client_verifier(&self, is_mandatory: bool) -> ClientVerifier {
+        ClientVerifier { trust: Arc::clone(&self.trust), is_mandatory }
     }
 
-    /// Takes note of a connection. None if its certificate was revoked, or its root is trusted no more since the handshake began.
+    /// Registers a connection. Returns `None` if its certificate is revoked, or its root stopped being
+    /// trusted during the handshake.
     pub(crate) fn admit(
         self: &Arc<Self>,
         owner: Owner,
         certificate: &CertificateDer<'_>,
-        trusted: &Arc<Trusted>,
-    ) -> Option<Admitted> {
+        trusted: &Arc<TrustedRoots>,
+    ) -> Option<Registration> {
         let (issued_at, certificate) = (owner.issued_at, certificate.clone().into_owned());
-        let mut known = self.known.lock();
-        if known.is_revoked(&owner) {
+        let mut state = self.state.lock();
+        if state.is_revoked(&owner) {
             return None;
         }
-        let (number, cut) = (known.next, CancellationToken::new());
-        known.next += 1;
-        known
-            .connected
-            .insert(number, Connected { owner, certificate: certificate.clone(), cut: cut.clone() });
-        drop(known);
-        let admitted = Admitted { register: Arc::clone(self), number, cut: Box::pin(cut.cancelled_owned()) };
-        let now = self.trust.now();
-        (Arc::ptr_eq(trusted, &now) || now.includes(&certificate, issued_at)).then_some(admitted)
+        let (id, closed) = (state.next_id, CancellationToken::new());
+        state.next_id += 1;
+        state
+            .connections
+            .insert(id, OpenConnection { owner, certificate: certificate.clone(), closed: closed.clone() });
+        drop(state);
+        let registration =
+            Registration { registry: Arc::clone(self), id, closed: Box::pin(closed.cancelled_owned()) };
+        let current = self.trust.current();
+        (Arc::ptr_eq(trusted, &current) || current.verifies(&certificate, issued_at)).then_some(registration)
     }
 
-    /// These roots are trusted, and no others; whoever is connected with a certificate of another one is cut off.
+    /// Replaces the trusted roots and closes connections whose certificate has another root.
     pub(crate) fn trust(&self, roots: &[CertificateDer<'static>]) -> Result<(), IdentityError> {
         if !self.trust.replace(roots)? {
             return Ok(());
         }
-        let now = self.trust.now();
-        // Many signatures may have to be checked: not under the lock that all new connections need.
-        let connected: Vec<Connected> = self.known.lock().connected.values().cloned().collect();
-        for Connected { owner, certificate, cut } in connected {
-            if !now.includes(&certificate, owner.issued_at) {
-                tracing::info!(identity = %owner.identity, "cut off: the root of its certificate is trusted no more");
-                cut.cancel();
+        let current = self.trust.current();
+        // Verify outside the lock: there may be many signatures, and every new connection needs the lock.
+        let connections: Vec<OpenConnection> = self.state.lock().connections.values().cloned().collect();
+        for OpenConnection { owner, certificate, closed } in connections {
+            if !current.verifies(&certificate, owner.issued_at) {
+                tracing::info!(identity = %owner.identity, "closing connection: the root of its certificate is no longer trusted");
+                closed.cancel();
             }
         }
         Ok(())
     }
 
-    /// These are revoked, and no others; whoever is connected with such a certificate is cut off.
+    /// Replaces the revocation list and closes connections whose certificate is revoked.
     pub(crate) fn revoke(&self, revoked: BTreeMap<String, SystemTime>) {
-        let mut known = self.known.lock();
-        known.revoked = revoked;
-        for Connected { owner, cut, .. } in known.connected.values() {
-            if known.is_revoked(owner) {
-                tracing::warn!(identity = %owner.identity, "cut off: its certificate was revoked");
-                cut.cancel();
+        let mut state = self.state.lock();
+        state.revoked = revoked;
+        for OpenConnection { owner, closed, .. } in state.connections.values() {
+            if state.is_revoked(owner) {
+                tracing::warn!(identity = %owner.identity, "closing connection: its certificate was revoked");
+                closed.cancel();
             }
         }
     }
 }
 
-/// A connection that is taken note of as long as this lives.
-pub(crate) struct Admitted {
-    register: Arc<Register>,
-    number: u64,
-    cut: Pin<Box<WaitForCancellationFutureOwned>>,
+/// A connection's registration, removed on drop.
+pub(crate) struct Registration {
+    registry: Arc<TrustRegistry>,
+    id: u64,
+    closed: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-impl std::fmt::Debug for Admitted {
+impl std::fmt::Debug for Registration {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Admitted").field("number", &self.number).finish_non_exhaustive()
+        f.debug_struct("Admitted").field("id", &self.id).finish_non_exhaustive()
     }
 }
 
-impl Admitted {
-    /// Ready once the connection is to end.
-    pub(crate) fn poll_cut(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.cut.as_mut().poll(cx)
+impl Registration {
+    /// Resolves when the connection must be closed.
+    pub(crate) fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.closed.as_mut().poll(cx)
     }
 }
 
-impl Drop for Admitted {
+impl Drop for Registration {
     fn drop(&mut self) {
-        self.register.known.lock().connected.remove(&self.number);
+        self.registry.state.lock().connections.remove(&self.id);
     }
 }

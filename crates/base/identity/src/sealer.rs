@@ -1,21 +1,21 @@
-//! Secrets that lie where others can read: in the log and the snapshots of all masters, and in every copy of those.
+//! Encrypts secrets that are stored in the Raft log, snapshots and backups.
 
-use crate::authority::Authority;
+use crate::authority::CertificateAuthority;
 use crate::error::IdentityError;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 use std::sync::Arc;
 
-/// What the key is derived for.
+/// Key derivation label.
 const PURPOSE: &[u8] = b"barque sealed secrets 1";
 
-/// Encrypts secrets with a key that all masters have and no copy of their state.
+/// Encrypts secrets with a key that all masters have, but that is not part of the replicated state.
 pub struct Sealer(Key);
 
 enum Key {
-    /// Derived each time: the authority may have another key by then.
-    OfAuthority(Arc<Authority>),
-    Own(Box<LessSafeKey>),
+    /// The key is derived on each use, because the CA may have been rotated.
+    FromCa(Arc<CertificateAuthority>),
+    Fixed(Box<LessSafeKey>),
 }
 
 impl std::fmt::Debug for Sealer {
@@ -25,40 +25,41 @@ impl std::fmt::Debug for Sealer {
 }
 
 impl Sealer {
-    /// With a key derived from an authority's. What was sealed can be read as long as the authority's file has that key; under another
-    /// authority it cannot.
+    /// Creates a sealer whose key is derived from the CA's key. Sealed data stays readable as long as the CA
+    /// file contains that key.
     #[must_use]
-    pub fn of_authority(authority: &Arc<Authority>) -> Self {
-        Self(Key::OfAuthority(Arc::clone(authority)))
+    pub fn from_ca(ca: &Arc<CertificateAuthority>) -> Self {
+        Self(Key::FromCa(Arc::clone(ca)))
     }
 
-    /// With a key derived from a secret that all masters are configured with.
+    /// Creates a sealer whose key is derived from a secret configured on all masters.
     ///
     /// # Errors
-    /// If the cipher takes no such key.
-    pub fn of_secret(secret: &[u8]) -> Result<Self, IdentityError> {
-        Ok(Self(Key::Own(Box::new(key(secret)?))))
+    ///
+    /// Returns an error if the cipher rejects the derived key.
+    pub fn from_secret(secret: &[u8]) -> Result<Self, IdentityError> {
+        Ok(Self(Key::Fixed(Box::new(key(secret)?))))
     }
 
-    /// The secret of `owner`, encrypted. Never the same text twice.
+    /// Encrypts `secret` with a random nonce, binding it to `owner`.
     ///
     /// # Errors
-    /// If the secret is larger than the cipher takes.
+    ///
+    /// Returns an error if the secret is too large for the cipher.
     pub fn seal(&self, owner: &str, secret: &[u8]) -> Result<Vec<u8>, IdentityError> {
         match &self.0 {
-            Key::OfAuthority(authority) => seal(&authority.derive(key)?, owner, secret),
-            Key::Own(key) => seal(key, owner, secret),
+            Key::FromCa(ca) => seal(&ca.derive(key)?, owner, secret),
+            Key::Fixed(key) => seal(key, owner, secret),
         }
     }
 
-    /// What was sealed for `owner`. `None` if it was not, or with another key.
+    /// Decrypts data sealed for `owner`. Returns `None` if it is corrupt or was sealed for another owner or
+    /// with another key.
     #[must_use]
     pub fn open(&self, owner: &str, sealed: &[u8]) -> Option<Vec<u8>> {
         match &self.0 {
-            Key::OfAuthority(authority) => {
-                authority.find_ever(|secret| open(&key(secret).ok()?, owner, sealed))
-            }
-            Key::Own(key) => open(key, owner, sealed),
+            Key::FromCa(ca) => ca.find_map_keys(|secret| open(&key(secret).ok()?, owner, sealed)),
+            Key::Fixed(key) => open(key, owner, sealed),
         }
     }
 }
@@ -91,19 +92,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_read_by_who_has_the_key_and_for_its_owner_only() {
-        let authority = Arc::new(Authority::generate().unwrap());
-        let sealer = Sealer::of_authority(&authority);
+    fn opens_only_with_same_key_and_owner() {
+        let ca = Arc::new(CertificateAuthority::generate().unwrap());
+        let sealer = Sealer::from_ca(&ca);
         let sealed = sealer.seal("AKIA1", b"secret").unwrap();
         assert!(!sealed.windows(6).any(|part| part == b"secret"));
         assert_ne!(sealed, sealer.seal("AKIA1", b"secret").unwrap());
-        // Another master has the same file.
-        let same = Sealer::of_authority(&Arc::new(Authority::read(&authority.to_pem()).unwrap()));
+        // Another master has the same CA file.
+        let same = Sealer::from_ca(&Arc::new(CertificateAuthority::from_pem(&ca.to_pem()).unwrap()));
         assert_eq!(same.open("AKIA1", &sealed).as_deref(), Some(b"secret".as_slice()));
         assert_eq!(same.open("AKIA2", &sealed), None);
         assert_eq!(same.open("AKIA1", &sealed[..sealed.len() - 1]), None);
         assert_eq!(same.open("AKIA1", b""), None);
-        let other = Sealer::of_authority(&Arc::new(Authority::generate().unwrap()));
+        let other = Sealer::from_ca(&Arc::new(CertificateAuthority::generate().unwrap()));
         assert_eq!(other.open("AKIA1", &sealed), None);
     }
 }

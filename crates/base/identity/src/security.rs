@@ -1,17 +1,17 @@
-//! How this process listens and connects: with TLS and its certificate, or plainly, which is for loopback.
+//! Transport security for inbound and outbound connections: mutual TLS, or plaintext on loopback.
 
 use crate::acceptor::{Acceptor, Clients};
-use crate::authority::{Authority, MASTER_HOST};
+use crate::authority::{CertificateAuthority, MASTER_HOST};
 use crate::connection::{Caller, Connection, Peer, Socket};
 use crate::credentials::Credentials;
 use crate::crypto::{TLS13_ONLY, provider};
-use crate::current::Current;
+use crate::current_certificate::CurrentCertificate;
 use crate::error::IdentityError;
 use crate::name::{Identity, Owner, Role};
 use crate::resolver;
-use crate::revocation::Register;
+use crate::revocation::TrustRegistry;
 use crate::token::JoinToken;
-use crate::trust::Trust;
+use crate::trust::TrustStore;
 use futures::future::BoxFuture;
 use futures::{Stream as Incoming, StreamExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
@@ -27,17 +27,17 @@ use tokio_rustls::TlsConnector;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-/// After a failed accept (out of descriptors) it is tried again so much later, instead of at once and for ever.
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
-/// Deadline of a TCP handshake with one address. It leaves room for one retransmission at a round trip of 600 ms.
+/// Delay after a failed accept (for example, out of file descriptors), to avoid a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout of a TCP handshake with one address. It allows one retransmission at a round-trip time of 600 ms.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Deadline of the TLS handshake that follows.
+/// Timeout of the subsequent TLS handshake.
 const TLS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connects to a host and port of a network that is not the machine's.
+/// Connects to a host and port on a custom network, such as a simulated one.
 pub type Dial = fn(Uri) -> BoxFuture<'static, io::Result<Connection>>;
 
-/// How this process listens and connects. The default is plain.
+/// Transport security settings of this process. The default is plaintext.
 #[derive(Debug, Clone, Default)]
 pub struct Security {
     tls: Option<Arc<Tls>>,
@@ -46,131 +46,139 @@ pub struct Security {
 
 #[derive(Debug)]
 struct Tls {
-    current: Arc<Current>,
+    current: Arc<CurrentCertificate>,
     connector: Arc<ClientConfig>,
-    register: Arc<Register>,
+    registry: Arc<TrustRegistry>,
 }
 
 impl Security {
-    /// No TLS: for loopback.
+    /// Creates plaintext settings, for loopback.
     #[must_use]
     pub const fn plain() -> Self {
         Self { tls: None, dial: None }
     }
 
-    /// No TLS, in a network of the caller's: a simulated one.
+    /// Creates plaintext settings that connect through `dial`, for simulations.
     #[must_use]
-    pub const fn over(dial: Dial) -> Self {
+    pub const fn with_dial(dial: Dial) -> Self {
         Self { tls: None, dial: Some(dial) }
     }
 
-    /// That of a master with this name, reached at these hosts.
+    /// Creates the settings for a master named `name` that is reachable at `hosts`.
     ///
     /// # Errors
-    /// If the name or a host is none.
-    pub fn of_master(
-        authority: Arc<Authority>,
+    ///
+    /// Returns an error if the name or a host is invalid.
+    pub fn for_master(
+        ca: Arc<CertificateAuthority>,
         name: &str,
         hosts: Vec<String>,
     ) -> Result<Self, IdentityError> {
-        let roots = authority.certificates();
-        let current = Current::of_master(authority, Identity::new(Role::Master, name)?, hosts)?;
+        let roots = ca.certificates();
+        let current = CurrentCertificate::for_master(ca, Identity::new(Role::Master, name)?, hosts)?;
         Self::new(&roots, current)
     }
 
-    /// That of an agent or an operator.
+    /// Creates the settings for an agent or operator.
     ///
     /// # Errors
-    /// If the key is unusable.
-    pub fn of(credentials: &Credentials) -> Result<Self, IdentityError> {
-        Self::new(credentials.authorities(), Current::given(Some(credentials))?)
+    ///
+    /// Returns an error if the key or a CA certificate is unusable.
+    pub fn from_credentials(credentials: &Credentials) -> Result<Self, IdentityError> {
+        Self::new(credentials.ca_roots(), CurrentCertificate::from_credentials(Some(credentials))?)
     }
 
-    /// That of a machine which has nothing yet but a token: it knows whom to trust, and shows nothing.
+    /// Creates the settings for a host that has only a join token. It trusts the token's CA and presents no
+    /// certificate.
     ///
     /// # Errors
-    /// If the token's certificate is unusable.
-    pub fn joining(token: &JoinToken) -> Result<Self, IdentityError> {
-        Self::new(token.authorities(), Current::given(None)?)
+    ///
+    /// Returns an error if the token's CA certificate is unusable.
+    pub fn from_join_token(token: &JoinToken) -> Result<Self, IdentityError> {
+        Self::new(token.ca_roots(), CurrentCertificate::from_credentials(None)?)
     }
 
-    fn new(roots: &[CertificateDer<'static>], current: Current) -> Result<Self, IdentityError> {
-        let (trust, current) = (Arc::new(Trust::new(roots)?), Arc::new(current));
+    fn new(roots: &[CertificateDer<'static>], current: CurrentCertificate) -> Result<Self, IdentityError> {
+        let (trust, current) = (Arc::new(TrustStore::new(roots)?), Arc::new(current));
         let mut connector = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(TLS13_ONLY)
             .map_err(|error| IdentityError::malformed("TLS", &error))?
-            // It asks rustls's own verifier for the roots of that moment.
+            // The custom verifier delegates to rustls's own verifier for the current roots.
             .dangerous()
-            .with_custom_certificate_verifier(Arc::<Trust>::clone(&trust))
-            .with_client_cert_resolver(Arc::<Current>::clone(&current));
+            .with_custom_certificate_verifier(Arc::<TrustStore>::clone(&trust))
+            .with_client_cert_resolver(Arc::<CurrentCertificate>::clone(&current));
         connector.alpn_protocols = vec![b"h2".to_vec()];
         let connector = Arc::new(connector);
-        let tls = Arc::new(Tls { current, connector, register: Arc::new(Register::new(trust)) });
+        let tls = Arc::new(Tls { current, connector, registry: Arc::new(TrustRegistry::new(trust)) });
         Ok(Self { tls: Some(tls), dial: None })
     }
 
-    /// Whose certificate is shown; none while there is none.
+    /// Returns the identity in the presented certificate, if there is one.
     #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.tls.as_ref()?.current.identity()
     }
 
-    /// Whether connections are encrypted.
+    /// Returns whether connections use TLS.
     #[must_use]
     pub const fn is_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Shows other credentials from now on, in new connections, and trusts whom they trust.
+    /// Presents `credentials` on new connections and trusts their CA roots.
     ///
     /// # Errors
-    /// If the key is unusable.
+    ///
+    /// Returns an error if the key or a CA certificate is unusable.
     pub fn replace(&self, credentials: &Credentials) -> Result<(), IdentityError> {
         let Some(tls) = &self.tls else { return Ok(()) };
         tls.current.replace(credentials)?;
-        tls.register.trust(credentials.authorities())
+        tls.registry.trust(credentials.ca_roots())
     }
 
-    /// A master goes on with what the file of its authority says now: whom it trusts, and who signs. Connections stay, but for those
-    /// whose certificate counts no more. Whether anything is new.
+    /// Applies a reloaded CA file on a master, updating the trusted roots and the signing root. Only
+    /// connections whose certificate is no longer trusted are closed. Returns whether anything changed.
     ///
     /// # Errors
-    /// If it is the authority of another installation.
-    pub fn replace_authority(&self, new: Authority) -> Result<bool, IdentityError> {
+    ///
+    /// Returns an error if the CA belongs to another installation.
+    pub fn replace_ca(&self, new: CertificateAuthority) -> Result<bool, IdentityError> {
         let Some(tls) = &self.tls else { return Ok(false) };
-        let Some(authority) = tls.current.authority() else { return Ok(false) };
-        let is_new = authority.replace(new)?;
+        let Some(ca) = tls.current.ca() else { return Ok(false) };
+        let is_new = ca.replace(new)?;
         if is_new {
             tls.current.renew()?;
-            tls.register.trust(&authority.certificates())?;
+            tls.registry.trust(&ca.certificates())?;
         }
         Ok(is_new)
     }
 
-    /// Certificates of these (`operator/ann`) that were made until then count no more, and no others are revoked. Whoever is
-    /// connected with one is cut off.
+    /// Replaces the revocation list, which maps identities (`operator/ann`) to revocation times. Certificates
+    /// issued up to that time are rejected, and their open connections are closed.
     pub fn revoke(&self, revoked: BTreeMap<String, SystemTime>) {
         if let Some(tls) = &self.tls {
-            tls.register.revoke(revoked);
+            tls.registry.revoke(revoked);
         }
     }
 
-    /// Connects to a master. Name resolution, TCP and TLS each have their own deadline here, so the endpoint should have no
-    /// `connect_timeout`: that would include the wait for the name server.
+    /// Connects to a master. Name resolution, TCP and TLS each have their own timeout here, so the endpoint
+    /// should have no `connect_timeout`, which would include the wait for the name server.
     ///
     /// # Errors
-    /// If nobody answers there, or somebody who is no master of ours.
+    ///
+    /// Returns an error if the endpoint is unreachable or is not a master of this installation.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, tonic::transport::Error> {
         endpoint.connect_with_connector(self.connector()).await
     }
 
-    /// Connects to a master when that is first needed, and again whenever the connection is lost.
+    /// Returns a channel that connects to a master on first use and reconnects when the connection is lost.
     #[must_use]
     pub fn connect_lazy(&self, endpoint: &Endpoint) -> Channel {
         endpoint.connect_with_connector_lazy(self.connector())
     }
 
-    /// Starts to resolve the names in these addresses (`host:port`), so that a later connection does not wait for the name server.
+    /// Starts resolving the names in `addresses` (`host:port`), so that a later connection does not wait for
+    /// the name server.
     pub fn prefetch(&self, addresses: &[String]) {
         if self.dial.is_none() {
             addresses.iter().for_each(|address| resolver::SYSTEM.prefetch(host_of(address)));
@@ -184,20 +192,22 @@ impl Security {
 
     async fn open(self, uri: Uri) -> io::Result<Connection> {
         if let Some(dial) = self.dial {
-            return within(CONNECT_TIMEOUT, "TCP", dial(uri)).await;
+            return with_timeout(CONNECT_TIMEOUT, "TCP", dial(uri)).await;
         }
         let socket = connect_tcp(&uri).await?;
         let address = socket.peer_addr().ok();
         match &self.tls {
-            Some(tls) => within(TLS_TIMEOUT, "TLS", connect_tls(tls, socket, address)).await,
+            Some(tls) => with_timeout(TLS_TIMEOUT, "TLS", connect_tls(tls, socket, address)).await,
             None => Ok(Connection::plain(socket, address)),
         }
     }
 
-    /// Accepts connections, for a gRPC server. One that does not get through its handshake is dropped and disturbs no other.
+    /// Returns the stream of incoming connections for a gRPC server. A failed handshake does not affect other
+    /// connections.
     ///
     /// # Errors
-    /// If there can be no such port.
+    ///
+    /// Returns an error if the TLS configuration cannot be built.
     pub fn incoming(
         &self,
         listener: TcpListener,
@@ -205,13 +215,13 @@ impl Security {
     ) -> Result<impl Incoming<Item = io::Result<Connection>> + Send + use<>, IdentityError> {
         let acceptor = self.acceptor(clients)?;
         let admitting = acceptor.clone();
-        // One at a time: a socket that waits for room is open, but not counted yet.
+        // Admit one socket at a time: a socket that waits for a slot is open but not yet counted.
         let admitted = TcpListenerStream::new(listener).then(move |accepted| {
             let acceptor = admitting.clone();
             async move {
                 if let Err(error) = &accepted {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_RETRY).await;
+                    tracing::warn!(%error, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
                 acceptor.admit(accepted?).await
             }
@@ -220,32 +230,36 @@ impl Security {
             let acceptor = acceptor.clone();
             async move { acceptor.handshake(admitted?).await }
         });
-        // The connection table bounds them. A bound here would let silent clients hold up the accept queue.
+        // The connection table bounds concurrent handshakes. A bound here would let idle clients block the
+        // accept queue.
         Ok(handshakes.buffer_unordered(usize::MAX))
     }
 
-    /// What makes connections of accepted sockets, for a server that accepts by itself.
+    /// Returns an acceptor for a server that runs its own accept loop.
     ///
     /// # Errors
-    /// If there can be no such port.
+    ///
+    /// Returns an error if the TLS configuration cannot be built.
     pub fn acceptor(&self, clients: Clients) -> Result<Acceptor, IdentityError> {
         match &self.tls {
             None => Ok(Acceptor::plain(clients)),
-            Some(tls) => {
-                Acceptor::tls(clients, Arc::<Current>::clone(&tls.current), Some(Arc::clone(&tls.register)))
-            }
+            Some(tls) => Acceptor::tls(
+                clients,
+                Arc::<CurrentCertificate>::clone(&tls.current),
+                Some(Arc::clone(&tls.registry)),
+            ),
         }
     }
 }
 
-/// Whether an address (`host:port`) stays on this machine.
+/// Returns whether `address` (`host:port`) is a loopback address.
 #[must_use]
 pub fn is_loopback(address: &str) -> bool {
     let host = host_of(address);
     host == "localhost" || host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback())
 }
 
-/// The host of `host:port`, without the brackets of an IPv6 address.
+/// Returns the host of `host:port`, without the brackets of an IPv6 address.
 fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']'])
@@ -253,7 +267,7 @@ fn host_of(address: &str) -> &str {
 
 type Connector = tower::util::BoxCloneSyncService<Uri, TokioIo<Connection>, io::Error>;
 
-async fn within<T>(
+async fn with_timeout<T>(
     timeout: Duration,
     protocol: &str,
     handshake: impl Future<Output = io::Result<T>>,
@@ -271,7 +285,7 @@ async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
     let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
     let addresses = resolver::SYSTEM.resolve(host).await.map_err(io::Error::other)?;
     for address in addresses {
-        result = within(CONNECT_TIMEOUT, "TCP", TcpStream::connect((address, port))).await;
+        result = with_timeout(CONNECT_TIMEOUT, "TCP", TcpStream::connect((address, port))).await;
         if result.is_ok() {
             break;
         }
@@ -282,18 +296,18 @@ async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
 }
 
 async fn connect_tls(tls: &Tls, socket: TcpStream, address: Option<SocketAddr>) -> io::Result<Connection> {
-    // Wherever it is: what counts is that the authority calls it a master.
+    // Verify the name shared by all masters, regardless of the address.
     let master = ServerName::try_from(MASTER_HOST).map_err(io::Error::other)?;
-    let trusted = tls.register.trusted();
+    let trusted = tls.registry.trusted();
     let stream = TlsConnector::from(Arc::clone(&tls.connector)).connect(master, socket).await?;
-    let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let shown = shown.ok_or_else(|| io::Error::other("it has shown no certificate"))?;
-    let owner = Owner::of(shown).map_err(io::Error::other)?;
+    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let certificate = certificate.ok_or_else(|| io::Error::other("the server presented no certificate"))?;
+    let owner = Owner::parse(certificate).map_err(io::Error::other)?;
     let identity = owner.identity.clone();
-    let admitted = tls.register.admit(owner, shown, &trusted);
+    let admitted = tls.registry.admit(owner, certificate, &trusted);
     if admitted.is_none() {
         return Err(io::Error::other(format!("the certificate of {identity} was revoked")));
     }
-    let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Known(identity));
-    Ok(Connection { stream, peer: Peer { address, caller }, admitted, greeting: None, slot: None })
+    let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Authenticated(identity));
+    Ok(Connection { stream, peer: Peer { address, caller }, admitted, preamble: None, slot: None })
 }

@@ -1,4 +1,4 @@
-//! A certificate of somebody else's authority, for clients that know only that one.
+//! A server certificate from an external CA, for clients that trust only that CA.
 
 use crate::credentials::validity;
 use crate::crypto::provider;
@@ -13,101 +13,109 @@ use std::time::SystemTime;
 use std::{fs, io};
 use thiserror::Error;
 
-/// Why files cannot be shown as a certificate.
+/// An error loading a server certificate.
 #[derive(Debug, Error)]
 pub enum ServerCertificateError {
     /// A file cannot be read.
     #[error("{path}: {error}")]
     File {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A file is damaged.
-    #[error("{path} is no whole PEM file: {why}")]
+    /// A file is not valid PEM.
+    #[error("{path} is not a valid PEM file: {cause}")]
     Malformed {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What is wrong in it.
-        why: pem::Error,
+        /// The parse error.
+        cause: pem::Error,
     },
-    /// There is none in the file.
+    /// The file contains no certificate.
     #[error(
-        "{0} has no certificate: put the one of this master there (PEM), and after it those between it and its authority"
+        "{0} has no certificate: the file must contain this master's certificate (PEM), followed by \
+         any intermediate certificates"
     )]
     NoCertificate(PathBuf),
-    /// There is none in the file, or none that can be read without a passphrase.
+    /// The file contains no unencrypted private key.
     #[error(
-        "{0} has no private key, or only one with a passphrase: `openssl pkey -in FILE -out KEY` takes that off"
+        "{0} has no private key, or only one with a passphrase: remove the passphrase with `openssl \
+         pkey -in FILE -out KEY`"
     )]
     NoKey(PathBuf),
-    /// The key is another certificate's.
+    /// The key does not match the certificate.
     #[error(
-        "the key in {key} is not that of the first certificate in {certificate}: the one of this master has to be the first"
+        "the key in {key} does not match the first certificate in {certificate}: this master's \
+         certificate must come first"
     )]
-    OtherKey {
-        /// The file of the certificates.
+    KeyMismatch {
+        /// Path of the certificate file.
         certificate: PathBuf,
-        /// The file of the key.
+        /// Path of the key file.
         key: PathBuf,
     },
-    /// TLS cannot do anything with it.
-    #[error("{path} cannot be used for TLS: {why}")]
+    /// The TLS library rejected the certificate or key.
+    #[error("{path} cannot be used for TLS: {cause}")]
     Unusable {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
-        why: String,
+        /// The TLS library's error message.
+        cause: String,
     },
 }
 
-/// A certificate with its key, in files that may be renewed at any time.
+/// A certificate and key, loaded from files that may be renewed at any time.
 #[derive(Debug)]
 pub struct ServerCertificate {
     certificate: PathBuf,
     key: PathBuf,
-    shown: RwLock<Arc<CertifiedKey>>,
+    active: RwLock<Arc<CertifiedKey>>,
 }
 
 impl ServerCertificate {
-    /// The one in these files (PEM), which may be the same: the server's certificate, those between it and its authority, the key.
+    /// Loads a certificate chain (server certificate first) and its key from PEM files, which may be the same
+    /// file.
     ///
     /// # Errors
-    /// What is wrong with them.
+    ///
+    /// Returns an error if a file is unreadable or malformed, or if the key does not match the certificate.
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, ServerCertificateError> {
-        let shown = RwLock::new(load(certificate, key)?);
-        Ok(Self { certificate: certificate.to_owned(), key: key.to_owned(), shown })
+        let active = RwLock::new(load(certificate, key)?);
+        Ok(Self { certificate: certificate.to_owned(), key: key.to_owned(), active })
     }
 
-    /// Shows what the files say now, in new connections. Whether that is another certificate.
+    /// Reloads the files for use in new connections. Returns whether the certificate changed.
     ///
     /// # Errors
-    /// What is wrong with them; then the last good one is shown on.
-    pub fn reread(&self) -> Result<bool, ServerCertificateError> {
+    ///
+    /// Same as [`Self::read`]. The previous certificate then stays in use.
+    pub fn reload(&self) -> Result<bool, ServerCertificateError> {
         let new = load(&self.certificate, &self.key)?;
-        let is_new = self.shown.read().cert != new.cert;
+        let is_new = self.active.read().cert != new.cert;
         if is_new {
-            *self.shown.write() = new;
+            *self.active.write() = new;
         }
         Ok(is_new)
     }
 
-    /// Until when it is good.
+    /// Returns when the certificate expires.
     ///
     /// # Errors
-    /// If the certificate does not say it.
+    ///
+    /// Returns an error if the certificate's validity period cannot be parsed.
     pub fn expires_at(&self) -> Result<SystemTime, ServerCertificateError> {
-        let unusable = |why: String| ServerCertificateError::Unusable { path: self.certificate.clone(), why };
-        let shown = Arc::clone(&self.shown.read());
-        let own = shown.end_entity_cert().map_err(|error| unusable(error.to_string()))?;
-        Ok(validity(own).map_err(|error| unusable(error.to_string()))?.end)
+        let unusable =
+            |cause: String| ServerCertificateError::Unusable { path: self.certificate.clone(), cause };
+        let active = Arc::clone(&self.active.read());
+        let leaf = active.end_entity_cert().map_err(|error| unusable(error.to_string()))?;
+        Ok(validity(leaf).map_err(|error| unusable(error.to_string()))?.end)
     }
 }
 
 impl ResolvesServerCert for ServerCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.shown.read()))
+        Some(Arc::clone(&self.active.read()))
     }
 }
 
@@ -115,25 +123,25 @@ fn load(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, ServerCerti
     let read = |path: &Path| {
         fs::read(path).map_err(|error| ServerCertificateError::File { path: path.to_owned(), error })
     };
-    let malformed = |path: &Path, why| ServerCertificateError::Malformed { path: path.to_owned(), why };
+    let malformed = |path: &Path, cause| ServerCertificateError::Malformed { path: path.to_owned(), cause };
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(certificate)?).collect();
-    let chain = chain.map_err(|why| malformed(certificate, why))?;
+    let chain = chain.map_err(|cause| malformed(certificate, cause))?;
     if chain.is_empty() {
         return Err(ServerCertificateError::NoCertificate(certificate.to_owned()));
     }
-    let private = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|why| {
-        if matches!(why, pem::Error::NoItemsFound) {
+    let private = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|cause| {
+        if matches!(cause, pem::Error::NoItemsFound) {
             ServerCertificateError::NoKey(key.to_owned())
         } else {
-            malformed(key, why)
+            malformed(key, cause)
         }
     })?;
     let certified = CertifiedKey::from_der(chain, private, &provider()).map_err(|error| {
         if matches!(error, rustls::Error::InconsistentKeys(_)) {
-            ServerCertificateError::OtherKey { certificate: certificate.to_owned(), key: key.to_owned() }
+            ServerCertificateError::KeyMismatch { certificate: certificate.to_owned(), key: key.to_owned() }
         } else {
             let path = if matches!(error, rustls::Error::InvalidCertificate(_)) { certificate } else { key };
-            ServerCertificateError::Unusable { path: path.to_owned(), why: error.to_string() }
+            ServerCertificateError::Unusable { path: path.to_owned(), cause: error.to_string() }
         }
     })?;
     Ok(Arc::new(certified))

@@ -1,6 +1,6 @@
-//! Join tokens: how a new machine knows whom to trust, and the masters know that it may join.
+//! Join tokens, which give a new host the CA to trust and prove to the masters that it may join.
 
-use crate::authority::Authority;
+use crate::authority::CertificateAuthority;
 use crate::error::IdentityError;
 use crate::name::Role;
 use base64::Engine;
@@ -9,24 +9,24 @@ use ring::hmac;
 use rustls::pki_types::CertificateDer;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How tokens begin, and what the keys of their proofs are derived for. People should see what they have found.
+/// Prefix and key derivation label for each kind of token. The prefix makes a leaked token recognizable.
 const KINDS: [(Role, &str, &[u8]); 2] = [
     (Role::Agent, "barque-join-", b"barque join token 1"),
     (Role::Master, "barque-master-", b"barque master token 1"),
 ];
 const EXPIRY_BYTES: usize = 8;
 const PROOF_BYTES: usize = 32;
-/// The end of the year 9999: later there are no dates.
+/// The end of the year 9999, the latest representable date.
 const LATEST_S: u64 = 253_402_300_799;
 
-/// Lets machines join until it expires: as agents, or as masters. It holds the whole certificates of the authority, so that a machine that has
-/// nothing else checks the first master it meets as it will check all later ones.
+/// Allows hosts to join as agents or masters until it expires. It embeds the CA certificates, so that a new
+/// host verifies the first master it contacts in the same way as all later ones.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
     role: Role,
     expires_at_s: u64,
     proof: [u8; PROOF_BYTES],
-    authorities: Vec<CertificateDer<'static>>,
+    ca_roots: Vec<CertificateDer<'static>>,
 }
 
 impl std::fmt::Debug for JoinToken {
@@ -40,62 +40,69 @@ impl std::fmt::Debug for JoinToken {
 }
 
 impl JoinToken {
-    /// A token for agents that is good for so long.
+    /// Creates an agent token that is valid for `lifetime`.
     #[must_use]
-    pub fn new(authority: &Authority, lasts: Duration) -> Self {
-        Self::of(Role::Agent, authority, lasts)
+    pub fn new(ca: &CertificateAuthority, lifetime: Duration) -> Self {
+        Self::issue(Role::Agent, ca, lifetime)
     }
 
-    /// A token for masters that is good for so long. They get the authority itself for it: it is as secret as that.
+    /// Creates a master token that is valid for `lifetime`. It can be exchanged for the CA key and must be
+    /// kept equally secret.
     #[must_use]
-    pub fn for_masters(authority: &Authority, lasts: Duration) -> Self {
-        Self::of(Role::Master, authority, lasts)
+    pub fn for_masters(ca: &CertificateAuthority, lifetime: Duration) -> Self {
+        Self::issue(Role::Master, ca, lifetime)
     }
 
-    fn of(role: Role, authority: &Authority, lasts: Duration) -> Self {
-        let expires_at_s = seconds(SystemTime::now() + lasts);
+    fn issue(role: Role, ca: &CertificateAuthority, lifetime: Duration) -> Self {
+        let expires_at_s = seconds(SystemTime::now() + lifetime);
         let mut proof = [0; PROOF_BYTES];
-        let key = authority.derive_lasting(|secret| key(role, secret));
+        let key = ca.derive_from_newest(|secret| key(role, secret));
         proof.copy_from_slice(hmac::sign(&key, &expires_at_s.to_be_bytes()).as_ref());
-        Self { role, expires_at_s, proof, authorities: authority.certificates() }
+        Self { role, expires_at_s, proof, ca_roots: ca.certificates() }
     }
 
-    /// Reads what [`Display`](std::fmt::Display) prints.
+    /// Parses the [`Display`](std::fmt::Display) format.
     ///
     /// # Errors
-    /// If the text is no token, or not a whole one.
-    pub fn read(text: &str) -> Result<Self, IdentityError> {
-        let malformed = || IdentityError::Malformed("the join token is not whole: copy all of it".to_owned());
-        let of_kind = |(role, prefix, _): (Role, &str, _)| Some((role, text.trim().strip_prefix(prefix)?));
-        let (role, encoded) = KINDS.into_iter().find_map(of_kind).ok_or_else(malformed)?;
+    ///
+    /// Returns an error if the text is not a complete token.
+    pub fn parse(text: &str) -> Result<Self, IdentityError> {
+        let malformed = || {
+            IdentityError::Malformed("the join token is malformed or incomplete: copy all of it".to_owned())
+        };
+        let strip_kind = |(role, prefix, _): (Role, &str, _)| Some((role, text.trim().strip_prefix(prefix)?));
+        let (role, encoded) = KINDS.into_iter().find_map(strip_kind).ok_or_else(malformed)?;
         let bytes = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| malformed())?;
         let (expiry, rest) = bytes.split_first_chunk::<EXPIRY_BYTES>().ok_or_else(malformed)?;
         let (proof, mut rest) = rest.split_first_chunk::<PROOF_BYTES>().ok_or_else(malformed)?;
-        let mut authorities = Vec::new();
-        while authorities.is_empty() || !rest.is_empty() {
+        let mut ca_roots = Vec::new();
+        while ca_roots.is_empty() || !rest.is_empty() {
             let (after, _) = x509_parser::parse_x509_certificate(rest).map_err(|_| malformed())?;
-            let (one, _) = rest.split_at(rest.len() - after.len());
-            authorities.push(CertificateDer::from(one.to_vec()));
+            let (root, _) = rest.split_at(rest.len() - after.len());
+            ca_roots.push(CertificateDer::from(root.to_vec()));
             rest = after;
         }
-        Ok(Self { role, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, authorities })
+        Ok(Self { role, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, ca_roots })
     }
 
-    /// Whether this authority made it for those who are to be `role`, and it is still good.
+    /// Verifies that the CA issued this token for `role` and that it has not expired.
     ///
     /// # Errors
-    /// What is wrong with it.
-    pub(crate) fn check(&self, authority: &Authority, role: Role) -> Result<(), IdentityError> {
+    ///
+    /// Returns an error if the token is for another role or installation, or has expired.
+    pub(crate) fn verify(&self, ca: &CertificateAuthority, role: Role) -> Result<(), IdentityError> {
         if self.role != role {
-            let (made, wanted) = (self.role.with_article(), role.with_article());
+            let (actual, expected) = (self.role.with_article(), role.with_article());
             return Err(IdentityError::Malformed(format!(
-                "the join token is for {made}, and not for {wanted}"
+                "the join token is for {actual}, not for {expected}"
             )));
         }
         let expiry = self.expires_at_s.to_be_bytes();
-        let is_ours = |secret: &[u8]| hmac::verify(&key(role, secret), &expiry, &self.proof).is_ok();
-        if !authority.has_trusted(is_ours) {
-            return Err(IdentityError::Malformed("the join token is of another installation".to_owned()));
+        let is_signed_by = |secret: &[u8]| hmac::verify(&key(role, secret), &expiry, &self.proof).is_ok();
+        if !ca.any_trusted_key(is_signed_by) {
+            return Err(IdentityError::Malformed(
+                "the join token belongs to another installation".to_owned(),
+            ));
         }
         if self.expires_at_s <= seconds(SystemTime::now()) {
             return Err(IdentityError::Expired("the join token"));
@@ -103,22 +110,22 @@ impl JoinToken {
         Ok(())
     }
 
-    /// Until when machines can join with it.
+    /// Returns when the token expires.
     #[must_use]
     pub fn expires_at(&self) -> SystemTime {
-        // Whoever made the token wrote the number.
+        // The value is untrusted input.
         UNIX_EPOCH + Duration::from_secs(self.expires_at_s.min(LATEST_S))
     }
 
-    pub(crate) fn authorities(&self) -> &[CertificateDer<'static>] {
-        &self.authorities
+    pub(crate) fn ca_roots(&self) -> &[CertificateDer<'static>] {
+        &self.ca_roots
     }
 }
 
 impl std::fmt::Display for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let authorities: Vec<u8> = self.authorities.iter().flat_map(|root| root.to_vec()).collect();
-        let bytes = [self.expires_at_s.to_be_bytes().as_slice(), &self.proof, &authorities].concat();
+        let ca_roots: Vec<u8> = self.ca_roots.iter().flat_map(|root| root.to_vec()).collect();
+        let bytes = [self.expires_at_s.to_be_bytes().as_slice(), &self.proof, &ca_roots].concat();
         f.write_str(kind(self.role).0)?;
         f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
     }

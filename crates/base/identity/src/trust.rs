@@ -1,4 +1,4 @@
-//! Whose certificates count: asked at each handshake, so that a root comes and goes without a restart.
+//! Trusted CA roots. They are consulted at each handshake, so roots can change without a restart.
 
 use crate::crypto::provider;
 use crate::error::IdentityError;
@@ -13,62 +13,64 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The roots that are trusted now, and no others.
+/// The replaceable set of trusted roots.
 #[derive(Debug)]
-pub(crate) struct Trust(RwLock<Arc<Trusted>>);
+pub(crate) struct TrustStore(RwLock<Arc<TrustedRoots>>);
 
-/// Those of a moment, with rustls's own verifiers for them.
+/// An immutable set of roots with their rustls verifiers.
 #[derive(Debug)]
-pub(crate) struct Trusted {
+pub(crate) struct TrustedRoots {
     roots: Vec<CertificateDer<'static>>,
-    masters: Arc<WebPkiServerVerifier>,
-    callers: Arc<dyn ClientCertVerifier>,
+    server_verifier: Arc<WebPkiServerVerifier>,
+    client_verifier: Arc<dyn ClientCertVerifier>,
 }
 
-impl Trusted {
+impl TrustedRoots {
     fn new(roots: &[CertificateDer<'static>]) -> Result<Self, IdentityError> {
-        let broken = |error: &dyn std::fmt::Display| IdentityError::malformed("authority", error);
+        let malformed =
+            |error: &dyn std::fmt::Display| IdentityError::malformed("certificate authority", error);
         let mut store = RootCertStore::empty();
         for root in roots {
-            store.add(root.clone()).map_err(|error| broken(&error))?;
+            store.add(root.clone()).map_err(|error| malformed(&error))?;
         }
         let store = Arc::new(store);
-        let masters = WebPkiServerVerifier::builder_with_provider(Arc::clone(&store), provider()).build();
-        let callers = WebPkiClientVerifier::builder_with_provider(store, provider()).build();
+        let server_verifier =
+            WebPkiServerVerifier::builder_with_provider(Arc::clone(&store), provider()).build();
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(store, provider()).build();
         Ok(Self {
             roots: roots.to_vec(),
-            masters: masters.map_err(|error| broken(&error))?,
-            callers: callers.map_err(|error| broken(&error))?,
+            server_verifier: server_verifier.map_err(|error| malformed(&error))?,
+            client_verifier: client_verifier.map_err(|error| malformed(&error))?,
         })
     }
 
-    /// Whether one of them has signed a certificate, which was good at that time.
-    pub(crate) fn includes(&self, certificate: &CertificateDer<'_>, at: SystemTime) -> bool {
+    /// Returns whether `certificate` is signed by one of the roots and was valid at `at`.
+    pub(crate) fn verifies(&self, certificate: &CertificateDer<'_>, at: SystemTime) -> bool {
         let at = UnixTime::since_unix_epoch(at.duration_since(UNIX_EPOCH).unwrap_or_default());
-        self.callers.verify_client_cert(certificate, &[], at).is_ok()
+        self.client_verifier.verify_client_cert(certificate, &[], at).is_ok()
     }
 }
 
-impl Trust {
+impl TrustStore {
     pub(crate) fn new(roots: &[CertificateDer<'static>]) -> Result<Self, IdentityError> {
-        Ok(Self(RwLock::new(Arc::new(Trusted::new(roots)?))))
+        Ok(Self(RwLock::new(Arc::new(TrustedRoots::new(roots)?))))
     }
 
-    pub(crate) fn now(&self) -> Arc<Trusted> {
+    pub(crate) fn current(&self) -> Arc<TrustedRoots> {
         Arc::clone(&self.0.read())
     }
 
-    /// Trusts these from now on. Whether they are others than before.
+    /// Replaces the trusted roots. Returns whether they changed.
     pub(crate) fn replace(&self, roots: &[CertificateDer<'static>]) -> Result<bool, IdentityError> {
-        let is_new = self.now().roots != roots;
+        let is_new = self.current().roots != roots;
         if is_new {
-            *self.0.write() = Arc::new(Trusted::new(roots)?);
+            *self.0.write() = Arc::new(TrustedRoots::new(roots)?);
         }
         Ok(is_new)
     }
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for TrustStore {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -77,7 +79,13 @@ impl ServerCertVerifier for Trust {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.now().masters.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        self.current().server_verifier.verify_server_cert(
+            end_entity,
+            intermediates,
+            server_name,
+            ocsp_response,
+            now,
+        )
     }
 
     fn verify_tls12_signature(
@@ -86,7 +94,7 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.now().masters.verify_tls12_signature(message, certificate, signed)
+        self.current().server_verifier.verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -95,28 +103,29 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.now().masters.verify_tls13_signature(message, certificate, signed)
+        self.current().server_verifier.verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.now().masters.supported_verify_schemes()
+        self.current().server_verifier.supported_verify_schemes()
     }
 }
 
-/// Asks callers for a certificate of a trusted root. That of an agent may have expired: it is let in to get a new one.
+/// Verifies client certificates against the trusted roots. Accepts an expired agent certificate, so that the
+/// agent can renew it.
 #[derive(Debug)]
-pub(crate) struct Callers {
-    pub(crate) trust: Arc<Trust>,
-    /// Whether those without one stay outside.
-    pub(crate) need_one: bool,
+pub(crate) struct ClientVerifier {
+    pub(crate) trust: Arc<TrustStore>,
+    /// Whether clients without a certificate are rejected.
+    pub(crate) is_mandatory: bool,
 }
 
-impl ClientCertVerifier for Callers {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.need_one
+        self.is_mandatory
     }
 
-    /// None: whoever has several certificates knows which one is for us.
+    /// Sends no hints: a client with several certificates knows which one to use.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -127,8 +136,8 @@ impl ClientCertVerifier for Callers {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let at = Owner::of(end_entity).map_or(now, |owner| owner.checked_at(now));
-        self.trust.now().callers.verify_client_cert(end_entity, intermediates, at)
+        let at = Owner::parse(end_entity).map_or(now, |owner| owner.verification_time(now));
+        self.trust.current().client_verifier.verify_client_cert(end_entity, intermediates, at)
     }
 
     fn verify_tls12_signature(
@@ -137,7 +146,7 @@ impl ClientCertVerifier for Callers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.now().callers.verify_tls12_signature(message, certificate, signed)
+        self.trust.current().client_verifier.verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -146,10 +155,10 @@ impl ClientCertVerifier for Callers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.now().callers.verify_tls13_signature(message, certificate, signed)
+        self.trust.current().client_verifier.verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.now().callers.supported_verify_schemes()
+        self.trust.current().client_verifier.supported_verify_schemes()
     }
 }

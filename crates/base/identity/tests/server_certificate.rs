@@ -1,5 +1,5 @@
-//! What web clients are shown, where an operator has a certificate of his own.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests of an operator-supplied certificate for web clients.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use barque_identity::{Acceptor, ServerCertificate};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
@@ -14,7 +14,7 @@ use tokio_rustls::TlsConnector;
 
 const HOST: &str = "ecs.example.com";
 
-/// Somebody's authority.
+/// An external CA.
 struct Ca {
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
@@ -30,15 +30,15 @@ impl Ca {
         Self { certificate, issuer }
     }
 
-    /// A certificate and its key.
+    /// Issues a certificate and its key.
     fn issue(&self) -> [String; 2] {
         let (params, key) =
             (CertificateParams::new(vec![HOST.to_owned()]).unwrap(), KeyPair::generate().unwrap());
         [params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem()]
     }
 
-    /// Whether a client that trusts nobody else connects.
-    async fn is_shown_at(&self, address: &str) -> bool {
+    /// Returns whether a client that trusts only this CA can connect.
+    async fn is_trusted_at(&self, address: &str) -> bool {
         let mut roots = RootCertStore::empty();
         roots.add(self.certificate.clone()).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -50,7 +50,7 @@ impl Ca {
     }
 }
 
-/// The files of a certificate and of a key.
+/// Writes a certificate file and a key file.
 fn files(dir: &TempDir, [certificate, key]: &[String; 2]) -> [PathBuf; 2] {
     let paths = ["certificate.pem", "key.pem"].map(|name| dir.path().join(name));
     fs::write(&paths[0], certificate).unwrap();
@@ -59,11 +59,11 @@ fn files(dir: &TempDir, [certificate, key]: &[String; 2]) -> [PathBuf; 2] {
 }
 
 #[tokio::test]
-async fn clients_that_know_only_the_operators_authority_are_let_in_and_see_each_new_certificate() {
+async fn serves_external_certificate_and_reloads_it() {
     let (dir, first, second) = (tempfile::tempdir().unwrap(), Ca::new(), Ca::new());
     let [certificate, key] = files(&dir, &first.issue());
-    let shown = Arc::new(ServerCertificate::read(&certificate, &key).unwrap());
-    let acceptor = Acceptor::showing(Arc::clone(&shown)).unwrap();
+    let server_certificate = Arc::new(ServerCertificate::read(&certificate, &key).unwrap());
+    let acceptor = Acceptor::with_server_certificate(Arc::clone(&server_certificate)).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -71,32 +71,34 @@ async fn clients_that_know_only_the_operators_authority_are_let_in_and_see_each_
             let _ = acceptor.accept(listener.accept().await.unwrap().0).await;
         }
     });
-    assert!(first.is_shown_at(&address).await && !second.is_shown_at(&address).await);
-    assert!(!shown.reread().unwrap(), "nothing is new");
+    assert!(first.is_trusted_at(&address).await && !second.is_trusted_at(&address).await);
+    assert!(!server_certificate.reload().unwrap(), "the certificate should be unchanged");
 
-    // Whoever renews them writes one file after the other.
+    // A renewal writes the two files one after the other.
     let [new_certificate, new_key] = second.issue();
     fs::write(&certificate, new_certificate).unwrap();
-    assert!(shown.reread().unwrap_err().to_string().contains("is not that of the first certificate"));
-    assert!(first.is_shown_at(&address).await);
+    assert!(
+        server_certificate.reload().unwrap_err().to_string().contains("does not match the first certificate")
+    );
+    assert!(first.is_trusted_at(&address).await);
     fs::write(&key, new_key).unwrap();
-    assert!(shown.reread().unwrap());
-    assert!(second.is_shown_at(&address).await && !first.is_shown_at(&address).await);
+    assert!(server_certificate.reload().unwrap());
+    assert!(second.is_trusted_at(&address).await && !first.is_trusted_at(&address).await);
 }
 
 #[test]
-fn what_is_wrong_with_a_file_is_said() {
+fn errors_describe_invalid_files() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), Ca::new());
     let ([certificate, key], [_, other_key]) = (ca.issue(), ca.issue());
     let locked = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
     let both = [certificate.as_str(), &key].concat();
     let junk = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".to_owned();
     for (certificate, key, expected) in [
-        (&certificate, &other_key, "key.pem is not that of the first certificate in"),
+        (&certificate, &other_key, "key.pem does not match the first certificate in"),
         (&certificate, &locked, "key.pem has no private key, or only one with a passphrase"),
         (&key, &key, "certificate.pem has no certificate"),
         (&junk, &key, "certificate.pem cannot be used for TLS"),
-        (&both[..both.len() - 9].to_owned(), &key, "certificate.pem is no whole PEM file"),
+        (&both[..both.len() - 9].to_owned(), &key, "certificate.pem is not a valid PEM file"),
     ] {
         let [certificate, key] = files(&dir, &[certificate.clone(), key.clone()]);
         let error = ServerCertificate::read(&certificate, &key).unwrap_err().to_string();

@@ -1,7 +1,7 @@
 use barque_model::{AccountSetting, AccountSettingName};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, word};
+use crate::convert::{FromProto, ToProto, parse_enum};
 use crate::error::DecodeError;
 
 impl ToProto for AccountSetting {
@@ -18,6 +18,6 @@ impl FromProto for AccountSetting {
 
     fn from_proto(proto: wire::AccountSetting) -> Result<Self, DecodeError> {
         let wire::AccountSetting { name, principal, value } = proto;
-        Ok(Self { name: word(&name, "name", AccountSettingName::parse)?, principal, value })
+        Ok(Self { name: parse_enum(&name, "name", AccountSettingName::parse)?, principal, value })
     }
 }

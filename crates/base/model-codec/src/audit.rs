@@ -59,5 +59,5 @@ impl FromProto for ChainedRecord {
 }
 
 fn digest(bytes: &[u8], field: &'static str) -> Result<[u8; 32], DecodeError> {
-    bytes.try_into().map_err(|_| DecodeError::corrupt(field, "it has not 32 bytes"))
+    bytes.try_into().map_err(|_| DecodeError::corrupt(field, "expected 32 bytes"))
 }

@@ -6,7 +6,7 @@ use std::iter::Peekable;
 /// Upper bound of the tag and length prefix of one element of a repeated field.
 const FRAMING_BYTES: usize = 8;
 
-/// Bytes that a message takes as an element of a repeated field, at most.
+/// Returns an upper bound of the encoded size of `message` as an element of a repeated field, in bytes.
 #[must_use]
 pub fn element_bytes(message: &impl Message) -> usize {
     message.encoded_len() + FRAMING_BYTES
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_stay_within_the_limit_and_an_oversized_item_travels_alone() {
+    fn batches_respect_limit_and_isolate_oversized_item() {
         let items = [30, 30, 30, 500, 30].map(|length| "x".repeat(length));
         let counts: Vec<usize> = split(items, 100).iter().map(Vec::len).collect();
         assert_eq!(counts, [2, 1, 1, 1]);

@@ -5,7 +5,7 @@ use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto, required};
 use crate::error::DecodeError;
-use crate::id::{id, texts};
+use crate::id::{id, to_strings};
 
 impl ToProto for CapacityProvider {
     type Proto = wire::CapacityProvider;
@@ -19,7 +19,7 @@ impl ToProto for CapacityProvider {
             tags: tags.to_proto(),
             fleet_size: fleet.size,
             scaled_at_ms: fleet.scaled_at.0,
-            leaving: texts(&fleet.leaving),
+            leaving: to_strings(&fleet.leaving),
             version: *version,
             machine: machine.to_proto(),
         }
@@ -63,7 +63,7 @@ impl FromProto for Machine {
     }
 }
 
-/// Ids of instances that leave.
+/// Parses the IDs of the instances that are leaving a fleet.
 pub fn instances(texts: &[String]) -> Result<Vec<InstanceId>, DecodeError> {
     texts.iter().map(|text| id(text, "leaving")).collect()
 }

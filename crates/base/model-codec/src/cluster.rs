@@ -3,9 +3,9 @@ use barque_model::status::ExecuteCommandLogging;
 use barque_model::{Cluster, ClusterCapacity, ClusterSettings, ContainerInsights, Timestamp};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required};
 use crate::error::DecodeError;
-use crate::id::{id, texts};
+use crate::id::{id, to_strings};
 
 impl ToProto for Cluster {
     type Proto = wire::Cluster;
@@ -60,17 +60,17 @@ impl FromProto for ClusterSettings {
     }
 }
 
-/// `containerInsights`: empty if it is not set.
+/// Encodes `containerInsights`, using the empty string if it is unset.
 pub fn insights_to_proto(insights: Option<ContainerInsights>) -> String {
     insights.map(|insights| insights.as_str().to_owned()).unwrap_or_default()
 }
 
-/// The reverse of [`insights_to_proto`].
+/// The inverse of [`insights_to_proto`].
 pub fn insights_from_proto(text: &str) -> Result<Option<ContainerInsights>, DecodeError> {
     if text.is_empty() {
         Ok(None)
     } else {
-        word(text, "container_insights", ContainerInsights::parse).map(Some)
+        parse_enum(text, "container_insights", ContainerInsights::parse).map(Some)
     }
 }
 
@@ -79,7 +79,7 @@ impl ToProto for ClusterCapacity {
 
     fn to_proto(&self) -> wire::ClusterCapacity {
         wire::ClusterCapacity {
-            providers: texts(&self.providers),
+            providers: to_strings(&self.providers),
             default_strategy: self.default_strategy.to_proto(),
         }
     }
@@ -114,7 +114,7 @@ impl FromProto for ExecuteCommandConfiguration {
     fn from_proto(proto: wire::ExecuteCommandConfiguration) -> Result<Self, DecodeError> {
         Ok(Self {
             kms_key_id: proto.kms_key_id,
-            logging: word(&proto.logging, "logging", ExecuteCommandLogging::parse)?,
+            logging: parse_enum(&proto.logging, "logging", ExecuteCommandLogging::parse)?,
             log: Option::from_proto(proto.log)?,
         })
     }

@@ -1,4 +1,4 @@
-//! Container definitions. One file for each concern, as in the model.
+//! Encoding of container definitions. The submodules mirror those of the model.
 
 mod linux;
 mod log;
@@ -11,57 +11,57 @@ use barque_model::container_definition::{
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, same_fields, word};
+use crate::convert::{FromProto, ToProto, parse_enum, same_fields};
 use crate::error::DecodeError;
 
 impl ToProto for ContainerDefinition {
     type Proto = wire::ContainerDefinition;
 
     fn to_proto(&self) -> wire::ContainerDefinition {
-        let of = self.clone();
+        let definition = self.clone();
         wire::ContainerDefinition {
-            name: of.name,
-            image: of.image,
-            cpu_units: of.cpu_units,
-            memory_mib: of.memory_mib,
-            memory_reservation_mib: of.memory_reservation_mib,
-            essential: of.essential,
-            port_mappings: of.port_mappings.to_proto(),
-            entry_point: of.entry_point,
-            command: of.command,
-            environment: of.environment,
-            working_directory: of.working_directory,
-            user: of.user,
-            hostname: of.hostname,
-            readonly_root_filesystem: of.readonly_root_filesystem,
-            privileged: of.privileged,
-            docker_labels: of.docker_labels,
-            depends_on: of.depends_on.to_proto(),
-            start_timeout_s: of.start_timeout_s,
-            stop_timeout_s: of.stop_timeout_s,
-            health_check: of.health_check.to_proto(),
-            repository_credentials: of.repository_credentials,
-            version_consistency: of.version_consistency,
-            resource_requirements: of.resource_requirements.to_proto(),
-            restart_policy: of.restart_policy.to_proto(),
-            environment_files: of.environment_files,
-            secrets: of.secrets.to_proto(),
-            docker_security_options: of.docker_security_options,
-            credential_specs: of.credential_specs,
-            interactive: of.interactive,
-            pseudo_terminal: of.pseudo_terminal,
-            links: of.links,
-            disable_networking: of.disable_networking,
-            dns_servers: of.dns_servers,
-            dns_search_domains: of.dns_search_domains,
-            extra_hosts: of.extra_hosts.to_proto(),
-            mount_points: of.mount_points.to_proto(),
-            volumes_from: of.volumes_from.to_proto(),
-            linux_parameters: of.linux_parameters.to_proto(),
-            ulimits: of.ulimits.to_proto(),
-            system_controls: of.system_controls.to_proto(),
-            log_configuration: of.log_configuration.to_proto(),
-            firelens_configuration: of.firelens_configuration.to_proto(),
+            name: definition.name,
+            image: definition.image,
+            cpu_units: definition.cpu_units,
+            memory_mib: definition.memory_mib,
+            memory_reservation_mib: definition.memory_reservation_mib,
+            essential: definition.essential,
+            port_mappings: definition.port_mappings.to_proto(),
+            entry_point: definition.entry_point,
+            command: definition.command,
+            environment: definition.environment,
+            working_directory: definition.working_directory,
+            user: definition.user,
+            hostname: definition.hostname,
+            readonly_root_filesystem: definition.readonly_root_filesystem,
+            privileged: definition.privileged,
+            docker_labels: definition.docker_labels,
+            depends_on: definition.depends_on.to_proto(),
+            start_timeout_s: definition.start_timeout_s,
+            stop_timeout_s: definition.stop_timeout_s,
+            health_check: definition.health_check.to_proto(),
+            repository_credentials: definition.repository_credentials,
+            version_consistency: definition.version_consistency,
+            resource_requirements: definition.resource_requirements.to_proto(),
+            restart_policy: definition.restart_policy.to_proto(),
+            environment_files: definition.environment_files,
+            secrets: definition.secrets.to_proto(),
+            docker_security_options: definition.docker_security_options,
+            credential_specs: definition.credential_specs,
+            interactive: definition.interactive,
+            pseudo_terminal: definition.pseudo_terminal,
+            links: definition.links,
+            disable_networking: definition.disable_networking,
+            dns_servers: definition.dns_servers,
+            dns_search_domains: definition.dns_search_domains,
+            extra_hosts: definition.extra_hosts.to_proto(),
+            mount_points: definition.mount_points.to_proto(),
+            volumes_from: definition.volumes_from.to_proto(),
+            linux_parameters: definition.linux_parameters.to_proto(),
+            ulimits: definition.ulimits.to_proto(),
+            system_controls: definition.system_controls.to_proto(),
+            log_configuration: definition.log_configuration.to_proto(),
+            firelens_configuration: definition.firelens_configuration.to_proto(),
         }
     }
 }
@@ -142,7 +142,7 @@ impl FromProto for ContainerDependency {
     fn from_proto(proto: wire::ContainerDependency) -> Result<Self, DecodeError> {
         Ok(Self {
             container_name: proto.container_name,
-            condition: word(&proto.condition, "condition", DependencyCondition::parse)?,
+            condition: parse_enum(&proto.condition, "condition", DependencyCondition::parse)?,
         })
     }
 }
@@ -164,7 +164,7 @@ impl FromProto for ResourceRequirement {
 
     fn from_proto(proto: wire::ResourceRequirement) -> Result<Self, DecodeError> {
         Ok(Self {
-            kind: word(&proto.r#type, "type", ResourceType::parse)?,
+            kind: parse_enum(&proto.r#type, "type", ResourceType::parse)?,
             value: proto.value,
             sharing: Option::from_proto(proto.sharing)?,
         })

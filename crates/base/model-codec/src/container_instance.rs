@@ -1,7 +1,7 @@
 use barque_model::{ContainerInstance, InstanceStatus, Timestamp};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required};
 use crate::error::DecodeError;
 use crate::id::id;
 
@@ -37,7 +37,7 @@ impl FromProto for ContainerInstance {
             id: id(&proto.id, "instance")?,
             cluster: id(&proto.cluster, "cluster")?,
             name: proto.name,
-            status: word(&proto.status, "status", InstanceStatus::parse)?,
+            status: parse_enum(&proto.status, "status", InstanceStatus::parse)?,
             connected: proto.connected,
             connectivity_changed_at: Timestamp(proto.connectivity_changed_at_ms),
             registered: required(proto.registered, "registered")?,

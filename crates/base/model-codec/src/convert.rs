@@ -1,4 +1,4 @@
-//! The two directions between the model and its messages.
+//! Conversion traits between model types and protobuf messages.
 
 use barque_model::Timestamp;
 
@@ -12,24 +12,25 @@ use crate::error::DecodeError;
 #[derive(Debug)]
 pub enum Model {}
 
-/// A value that has a message.
+/// A value that can be converted to a protobuf message.
 pub trait ToProto<Marker = Model> {
-    /// The message.
+    /// The protobuf message type.
     type Proto;
 
-    /// The value as its message.
+    /// Converts the value to its message.
     fn to_proto(&self) -> Self::Proto;
 }
 
-/// A value that can be read from a message.
+/// A value that can be decoded from a protobuf message.
 pub trait FromProto<Marker = Model>: Sized {
-    /// The message.
+    /// The protobuf message type.
     type Proto;
 
-    /// The value of a message.
+    /// Converts a message to a value.
     ///
     /// # Errors
-    /// [`DecodeError`] that names the field which is missing, malformed or not known to this release.
+    ///
+    /// Returns a [`DecodeError`] naming the field that is missing, malformed or unknown to this release.
     fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError>;
 }
 
@@ -65,7 +66,7 @@ impl<Marker, T: FromProto<Marker>> FromProto<Marker> for Option<T> {
     }
 }
 
-/// A message that must be there.
+/// Decodes a required message field.
 pub fn required<Marker, T: FromProto<Marker>>(
     proto: Option<T::Proto>,
     field: &'static str,
@@ -73,25 +74,25 @@ pub fn required<Marker, T: FromProto<Marker>>(
     T::from_proto(proto.ok_or(DecodeError::Missing { field })?)
 }
 
-/// One word of an enumeration of ECS.
-pub fn word<T>(
+/// Parses an ECS enum value.
+pub fn parse_enum<T>(
     text: &str,
     field: &'static str,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<T, DecodeError> {
-    parse(text).ok_or_else(|| DecodeError::UnknownWord { field, word: text.to_owned() })
+    parse(text).ok_or_else(|| DecodeError::UnknownValue { field, value: text.to_owned() })
 }
 
-/// One word of an enumeration of ECS, or none if it is empty.
-pub fn maybe_word<T>(
+/// Parses an ECS enum value; the empty string decodes to `None`.
+pub fn parse_optional_enum<T>(
     text: &str,
     field: &'static str,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, DecodeError> {
-    if text.is_empty() { Ok(None) } else { word(text, field, parse).map(Some) }
+    if text.is_empty() { Ok(None) } else { parse_enum(text, field, parse).map(Some) }
 }
 
-/// Both directions for a value whose message has the same fields of the same types.
+/// Implements both conversions for a type whose message has identical field names and types.
 macro_rules! same_fields {
     ($name:ident { $($field:ident),+ $(,)? }) => {
         impl $crate::convert::ToProto for $name {
@@ -115,12 +116,13 @@ macro_rules! same_fields {
 }
 pub(crate) use same_fields;
 
-/// Milliseconds, 0 for "not yet". A point in time of exactly 0 is therefore "not yet" too: the log knows no 1970.
+/// Encodes a time in milliseconds, with 0 for `None`. A timestamp of exactly 0 therefore decodes to `None`;
+/// the log never contains one.
 pub fn time_to_proto(time: Option<Timestamp>) -> u64 {
     time.map_or(0, |time| time.0)
 }
 
-/// The reverse of [`time_to_proto`].
+/// The inverse of [`time_to_proto`].
 pub fn time_from_proto(ms: u64) -> Option<Timestamp> {
     (ms != 0).then_some(Timestamp(ms))
 }

@@ -5,7 +5,7 @@ use barque_model::{
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, time_from_proto, time_to_proto, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required, time_from_proto, time_to_proto};
 use crate::error::DecodeError;
 use crate::id;
 
@@ -30,7 +30,7 @@ impl FromProto for CircuitBreaker {
         let threshold = if proto.threshold_type.is_empty() {
             Threshold::default()
         } else {
-            let kind = word(&proto.threshold_type, "threshold_type", ThresholdType::parse)?;
+            let kind = parse_enum(&proto.threshold_type, "threshold_type", ThresholdType::parse)?;
             Threshold { kind, value: proto.threshold_value }
         };
         Ok(Self {
@@ -50,7 +50,7 @@ impl ToProto for ServiceSettingsChange {
             health_check_grace_period_s: self.health_check_grace_period_s,
             enable_execute_command: self.enable_execute_command,
             enable_managed_tags: self.enable_managed_tags,
-            propagate_tags: self.propagate_tags.map(|whose| whose.as_str().to_owned()),
+            propagate_tags: self.propagate_tags.map(|source| source.as_str().to_owned()),
             availability_zone_rebalancing: self.availability_zone_rebalancing,
         }
     }
@@ -60,12 +60,12 @@ impl FromProto for ServiceSettingsChange {
     type Proto = wire::ServiceSettings;
 
     fn from_proto(proto: wire::ServiceSettings) -> Result<Self, DecodeError> {
-        let whose = |text: String| word(&text, "propagate_tags", PropagateTags::parse);
+        let parse_source = |text: String| parse_enum(&text, "propagate_tags", PropagateTags::parse);
         Ok(Self {
             health_check_grace_period_s: proto.health_check_grace_period_s,
             enable_execute_command: proto.enable_execute_command,
             enable_managed_tags: proto.enable_managed_tags,
-            propagate_tags: proto.propagate_tags.map(whose).transpose()?,
+            propagate_tags: proto.propagate_tags.map(parse_source).transpose()?,
             availability_zone_rebalancing: proto.availability_zone_rebalancing,
         })
     }
@@ -111,7 +111,7 @@ impl FromProto for ServiceRevision {
         Ok(Self {
             id: DeploymentId(proto.id),
             definition: id::task_definition(&proto.family, proto.revision)?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             created_at: Timestamp(proto.created_at_ms),
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             network: Option::from_proto(proto.network)?,
@@ -138,7 +138,7 @@ impl ToProto for ServiceDeployment {
             created_at_ms: self.created_at.0,
             updated_at_ms: self.updated_at.0,
             finished_at_ms: time_to_proto(self.finished_at),
-            former_alarms: self.former_alarms.clone(),
+            former_alarms: self.preexisting_alarms.clone(),
             triggered_alarms: self.triggered_alarms.clone(),
             progress: self.progress.to_proto(),
         }
@@ -151,7 +151,7 @@ impl FromProto for ServiceDeployment {
     fn from_proto(proto: wire::ServiceDeployment) -> Result<Self, DecodeError> {
         Ok(Self {
             id: DeploymentId(proto.id),
-            status: word(&proto.status, "status", ServiceDeploymentStatus::parse)?,
+            status: parse_enum(&proto.status, "status", ServiceDeploymentStatus::parse)?,
             status_reason: proto.status_reason,
             sources: proto.sources.into_iter().map(DeploymentId).collect(),
             target: DeploymentId(proto.target),
@@ -163,7 +163,7 @@ impl FromProto for ServiceDeployment {
             created_at: Timestamp(proto.created_at_ms),
             updated_at: Timestamp(proto.updated_at_ms),
             finished_at: time_from_proto(proto.finished_at_ms),
-            former_alarms: proto.former_alarms,
+            preexisting_alarms: proto.former_alarms,
             triggered_alarms: proto.triggered_alarms,
             progress: Option::from_proto(proto.progress)?,
         })

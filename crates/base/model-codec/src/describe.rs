@@ -1,4 +1,4 @@
-//! Tags and attributes.
+//! Encoding of tags and attributes.
 
 use barque_model::{Attribute, Tag};
 use barque_proto::types::v1 as wire;

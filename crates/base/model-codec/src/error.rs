@@ -1,68 +1,68 @@
-//! What can be wrong with bytes or messages.
+//! Decoding errors.
 
 use thiserror::Error;
 
-/// Bytes or a message that cannot be read.
+/// An error decoding bytes or a message.
 ///
-/// In the log or a snapshot every one of them means that this master must halt: the bytes were written by a later
-/// release ([`needs_upgrade`](Self::needs_upgrade)) or they are damaged. In a request of a caller they mean that the
-/// request is malformed; the text names the field.
+/// In the log or a snapshot, any of these errors halts the master: the bytes either come from a later release
+/// ([`needs_upgrade`](Self::needs_upgrade)) or are corrupt. In an RPC, they mean that the request is
+/// malformed; the message names the field.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// An entry of the log without a command that this release knows.
-    #[error("the entry holds a command that this release does not know")]
+    /// A log entry contains no command known to this release.
+    #[error("the log entry contains a command unknown to this release")]
     UnknownCommand,
-    /// A choice between messages without one that this release knows.
-    #[error("{field} holds nothing that this release knows")]
-    UnknownChoice {
-        /// Name of the choice.
+    /// A `oneof` contains no variant known to this release.
+    #[error("{field} contains no variant known to this release")]
+    UnknownVariant {
+        /// Name of the `oneof`.
         field: &'static str,
     },
-    /// A word that this release does not know.
-    #[error("{field}: '{word}' is not a known value")]
-    UnknownWord {
-        /// The field.
+    /// An enum value is unknown to this release.
+    #[error("{field}: '{value}' is not a known value")]
+    UnknownValue {
+        /// Name of the field.
         field: &'static str,
-        /// What it holds.
-        word: String,
+        /// The unknown value.
+        value: String,
     },
-    /// Fields that this release does not know, or an encoding that is not ours.
-    #[error("{what} holds fields that this release does not know")]
+    /// A message has fields unknown to this release, or a non-canonical encoding.
+    #[error("{message_name} contains fields unknown to this release")]
     UnknownField {
-        /// What was read.
-        what: &'static str,
+        /// Name of the message being decoded.
+        message_name: &'static str,
     },
-    /// A field that must be there is not.
+    /// A required field is missing.
     #[error("{field} is missing")]
     Missing {
-        /// The field.
+        /// Name of the field.
         field: &'static str,
     },
-    /// A field whose value has not the form it must have.
-    #[error("{field}: {why}")]
+    /// A field has a malformed value.
+    #[error("{field}: {reason}")]
     Corrupt {
-        /// The field.
+        /// Name of the field.
         field: &'static str,
-        /// What is wrong with it.
-        why: String,
+        /// Why the value is malformed.
+        reason: String,
     },
-    /// Not protobuf.
-    #[error("not a protobuf message: {0}")]
+    /// The bytes are not valid protobuf.
+    #[error("invalid protobuf message: {0}")]
     Malformed(#[from] prost::DecodeError),
 }
 
 impl DecodeError {
-    pub fn corrupt(field: &'static str, why: impl ToString) -> Self {
-        Self::Corrupt { field, why: why.to_string() }
+    pub fn corrupt(field: &'static str, reason: impl ToString) -> Self {
+        Self::Corrupt { field, reason: reason.to_string() }
     }
 
-    /// Whether a later release would understand it. Otherwise the bytes are damaged.
+    /// Returns whether a later release may be able to decode the input. If not, the input is corrupt.
     #[must_use]
     pub const fn needs_upgrade(&self) -> bool {
         match self {
             Self::UnknownCommand
-            | Self::UnknownChoice { .. }
-            | Self::UnknownWord { .. }
+            | Self::UnknownVariant { .. }
+            | Self::UnknownValue { .. }
             | Self::UnknownField { .. } => true,
             Self::Missing { .. } | Self::Corrupt { .. } | Self::Malformed(_) => false,
         }

@@ -1,4 +1,4 @@
-//! Ids, names and 128-bit numbers in text and byte fields.
+//! Encoding of IDs, names and 128-bit numbers in string and bytes fields.
 
 use std::str::FromStr;
 
@@ -11,12 +11,12 @@ use barque_proto::snapshot::v1 as wire;
 use crate::convert::{FromProto, ToProto};
 use crate::error::DecodeError;
 
-/// An id or a name in its text form.
+/// Parses an ID or name.
 pub fn id<T: FromStr<Err = Invalid>>(text: &str, field: &'static str) -> Result<T, DecodeError> {
     text.parse().map_err(|invalid| DecodeError::corrupt(field, invalid))
 }
 
-/// An id or a name that may be absent; then its text is empty.
+/// Parses an optional ID or name; the empty string decodes to `None`.
 pub fn optional<T: FromStr<Err = Invalid>>(
     text: &str,
     field: &'static str,
@@ -24,67 +24,70 @@ pub fn optional<T: FromStr<Err = Invalid>>(
     if text.is_empty() { Ok(None) } else { id(text, field).map(Some) }
 }
 
-/// The reverse of [`optional`].
+/// The inverse of [`optional`].
 pub fn optional_text<T: ToString>(id: Option<&T>) -> String {
     id.map(ToString::to_string).unwrap_or_default()
 }
 
-/// Ids of tasks.
+/// Parses a list of task IDs.
 pub fn tasks(texts: &[String], field: &'static str) -> Result<Vec<TaskId>, DecodeError> {
     ids(texts, field)
 }
 
-/// Ids of one kind.
+/// Parses a list of IDs.
 pub fn ids<T: FromStr<Err = Invalid>>(texts: &[String], field: &'static str) -> Result<Vec<T>, DecodeError> {
     texts.iter().map(|text| id(text, field)).collect()
 }
 
-/// Ids in their text form.
-pub fn texts<T: ToString>(ids: &[T]) -> Vec<String> {
+/// Formats a list of IDs.
+pub fn to_strings<T: ToString>(ids: &[T]) -> Vec<String> {
     ids.iter().map(T::to_string).collect()
 }
 
-/// A family with a revision.
+/// Parses a task definition ID from its family and revision.
 pub fn task_definition(family: &str, revision: u32) -> Result<TaskDefinitionId, DecodeError> {
     Ok(TaskDefinitionId { family: id::<Family>(family, "family")?, revision })
 }
 
-/// A family with a revision, or none: then the family is empty and the revision 0.
+/// Parses an optional task definition ID; an empty family with revision 0 decodes to `None`.
 pub fn maybe_task_definition(family: &str, revision: u32) -> Result<Option<TaskDefinitionId>, DecodeError> {
     if (family, revision) == ("", 0) { Ok(None) } else { task_definition(family, revision).map(Some) }
 }
 
-/// The reverse of [`maybe_task_definition`].
+/// The inverse of [`maybe_task_definition`].
 pub fn family_and_revision(definition: Option<&TaskDefinitionId>) -> (String, u32) {
     definition.map(|id| (id.family.to_string(), id.revision)).unwrap_or_default()
 }
 
-/// A cluster with the name of a service in it.
+/// Parses a service key from its cluster and service names.
 pub fn service_key(cluster: &str, name: &str) -> Result<ServiceKey, DecodeError> {
     Ok(ServiceKey { cluster: id::<ClusterName>(cluster, "cluster")?, name: id(name, "name")? })
 }
 
-/// The service and deployment that a task belongs to: an empty name and 0 if it belongs to none.
-pub fn of_service(name: &str, deployment: u64) -> Result<Option<(ServiceName, DeploymentId)>, DecodeError> {
+/// Parses the service and deployment that own a task; an empty name with deployment 0 decodes to `None`.
+pub fn owning_service(
+    name: &str,
+    deployment: u64,
+) -> Result<Option<(ServiceName, DeploymentId)>, DecodeError> {
     match (name, deployment) {
         ("", 0) => Ok(None),
-        ("", _) => Err(DecodeError::corrupt("service", "a deployment without its service")),
+        ("", _) => Err(DecodeError::corrupt("service", "a deployment is set without a service")),
         (name, number) => Ok(Some((id(name, "service")?, DeploymentId(number)))),
     }
 }
 
-/// 16 bytes, the most significant first.
+/// Decodes a big-endian 128-bit number.
 pub fn number(bytes: &[u8], field: &'static str) -> Result<u128, DecodeError> {
     let bytes = bytes
         .try_into()
-        .map_err(|_| DecodeError::corrupt(field, format_args!("{} bytes in place of 16", bytes.len())))?;
+        .map_err(|_| DecodeError::corrupt(field, format_args!("expected 16 bytes, found {}", bytes.len())))?;
     Ok(u128::from_be_bytes(bytes))
 }
 
-/// A port or another number that must fit 16 bits.
+/// Narrows a port or other number to 16 bits.
 pub fn port(number: u32, field: &'static str) -> Result<u16, DecodeError> {
     u16::try_from(number)
-        .map_err(|_| DecodeError::corrupt(field, format_args!("{number} is above {}", u16::MAX)))
+        .map_err(|_| DecodeError::corrupt(field, format_args!("{number} exceeds {}", u16::MAX)))
 }
 
 impl ToProto for TaskDefinitionId {

@@ -6,15 +6,15 @@ use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto};
 use crate::error::DecodeError;
-use crate::id::{id, ids, texts};
+use crate::id::{id, ids, to_strings};
 
 impl ToProto for NetworkConfiguration {
     type Proto = wire::NetworkConfiguration;
 
     fn to_proto(&self) -> wire::NetworkConfiguration {
         wire::NetworkConfiguration {
-            subnets: texts(&self.subnets),
-            security_groups: texts(&self.security_groups),
+            subnets: to_strings(&self.subnets),
+            security_groups: to_strings(&self.security_groups),
             assign_public_ip: self.assign_public_ip,
         }
     }
@@ -64,7 +64,7 @@ impl ToProto for Network {
     fn to_proto(&self) -> wire::Network {
         let subnets = self.subnets().iter().map(|subnet| wire::Subnet {
             zone: subnet.zone.clone(),
-            last_given: subnet.last_given.to_string(),
+            last_given: subnet.last_allocated.to_string(),
         });
         wire::Network { range: self.range().to_string(), subnets: subnets.collect() }
     }
@@ -78,7 +78,7 @@ impl FromProto for Network {
         let network = Self::new(id(&proto.range, "range")?, zones);
         let mut network = network.map_err(|invalid| DecodeError::corrupt("range", invalid))?;
         for subnet in &proto.subnets {
-            network.gave(SubnetId::of(&subnet.zone), address(&subnet.last_given, "last_given")?);
+            network.record_allocation(SubnetId::of(&subnet.zone), address(&subnet.last_given, "last_given")?);
         }
         Ok(network)
     }

@@ -1,7 +1,7 @@
-//! Constraints and strategies.
+//! Encoding of placement constraints and strategies.
 //!
-//! Read here and not by the model's `parse`: that one holds the rules for what callers may say, which may grow
-//! stricter, while everything that was ever logged must stay readable.
+//! Decoding does not use the model's `parse`, which validates user input and may become stricter. Everything
+//! ever written to the log must remain decodable.
 
 use barque_model::placement::{BinpackField, SpreadField};
 use barque_model::{PlacementConstraint, PlacementStrategy};
@@ -34,7 +34,7 @@ impl FromProto for PlacementConstraint {
             "memberOf" => Ok(Self::MemberOf(proto.expression)),
             "distinctInstance" if proto.expression.is_empty() => Ok(Self::DistinctInstance),
             "distinctInstance" => Err(DecodeError::corrupt(field, "distinctInstance takes no expression")),
-            _ => Err(DecodeError::UnknownWord { field, word: proto.r#type }),
+            _ => Err(DecodeError::UnknownValue { field, value: proto.r#type }),
         }
     }
 }
@@ -59,7 +59,7 @@ impl FromProto for PlacementStrategy {
     type Proto = wire::PlacementStrategy;
 
     fn from_proto(proto: wire::PlacementStrategy) -> Result<Self, DecodeError> {
-        let unknown = |word: String| DecodeError::UnknownWord { field: "placement_strategy", word };
+        let unknown = |word: String| DecodeError::UnknownValue { field: "placement_strategy", value: word };
         let field = proto.field.as_str();
         match proto.r#type.as_str() {
             "random" if field.is_empty() => Ok(Self::Random),

@@ -1,7 +1,7 @@
-//! What a program says of itself in its own file: its version, and the feature levels that it can run at.
+//! The release stamp embedded in each binary: its version and supported feature levels.
 //!
-//! It stands there as a text, so that anybody can read it without running the program: whoever is about to put the program in the
-//! place of a master, on a machine of another kind. The program itself reads its levels there too, so the two cannot differ.
+//! The stamp is plain text so that an upgrade can inspect a binary without running it, even one built for
+//! another architecture. The binary reads its own levels from the same stamp, so the two cannot differ.
 
 use std::hint::black_box;
 use std::ops::RangeInclusive;
@@ -35,50 +35,54 @@ pub enum UpgradeError {
     },
 }
 
-/// How the text begins. What follows tells it from this very constant, which is in the file as well.
-const BEGINNING: &str = "barque release ";
-/// What stands before the levels.
-const LEVELS: &str = " runs at feature levels ";
-/// The text is shorter.
+/// Prefix of the stamp. This constant is also in the binary; the text that follows distinguishes the stamp
+/// from it.
+const STAMP_PREFIX: &str = "barque release ";
+/// Separator between the version and the levels.
+const LEVELS_SEPARATOR: &str = " runs at feature levels ";
+/// Upper bound of the stamp's length, in bytes.
 const LENGTH_MAX: usize = 128;
 
 /// The levels end with that of `barque_codec::FEATURE_LEVEL`; a test compares them.
 static STAMP: &str =
     concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 3.");
 
-static OWN: LazyLock<Release> = LazyLock::new(|| {
-    // What stands in the file counts, not what the compiler knows: tests make an earlier release of a program by writing there.
-    Release::read(black_box(STAMP).as_bytes()).expect("it is written above, and a test reads it")
+static CURRENT: LazyLock<Release> = LazyLock::new(|| {
+    // Read the stamp at run time, without constant folding: tests simulate an earlier release by patching it
+    // in the binary.
+    Release::parse_stamp(black_box(STAMP).as_bytes()).expect("the embedded stamp should be well-formed")
 });
 
-/// A release of this program.
+/// A Barque release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Release {
-    /// Its version.
+    /// The release version.
     pub version: String,
-    /// The levels of the state that it can run at.
+    /// The feature levels that the release supports.
     pub levels: RangeInclusive<u32>,
 }
 
 impl Release {
-    /// The one that runs.
+    /// Returns the release of the running binary.
     #[must_use]
-    pub fn own() -> &'static Self {
-        &OWN
+    pub fn current() -> &'static Self {
+        &CURRENT
     }
 
-    /// That of the program with these bytes; `None` if it is none of ours.
+    /// Extracts the release from the contents of a binary. Returns `None` if it is not a Barque binary.
     #[must_use]
-    pub fn of_program(bytes: &[u8]) -> Option<Self> {
-        memchr::memmem::find_iter(bytes, BEGINNING)
-            .find_map(|at| Self::read(bytes.get(at..)?.get(..LENGTH_MAX).or_else(|| bytes.get(at..))?))
+    pub fn from_binary(bytes: &[u8]) -> Option<Self> {
+        memchr::memmem::find_iter(bytes, STAMP_PREFIX).find_map(|offset| {
+            Self::parse_stamp(bytes.get(offset..)?.get(..LENGTH_MAX).or_else(|| bytes.get(offset..))?)
+        })
     }
 
-    /// Whether masters whose state is at `level` may go over to this release. It need not be a later one: until the level is raised there
-    /// is a way back.
+    /// Checks that masters at feature level `level` can switch to this release. This may be a downgrade,
+    /// which is possible until the level is raised.
     ///
     /// # Errors
-    /// Why not, and what to do.
+    ///
+    /// Returns a message for the operator if this release is too old for `level` or too far ahead of it.
     pub fn check_upgrade(&self, level: u32) -> Result<(), UpgradeError> {
         let level = level.max(1);
         let (first, last) = (*self.levels.start(), *self.levels.end());
@@ -91,11 +95,12 @@ impl Release {
         Ok(())
     }
 
-    fn read(stamp: &[u8]) -> Option<Self> {
-        let text = stamp.strip_prefix(BEGINNING.as_bytes())?;
+    fn parse_stamp(stamp: &[u8]) -> Option<Self> {
+        let text = stamp.strip_prefix(STAMP_PREFIX.as_bytes())?;
         let length = text.iter().position(|byte| !byte.is_ascii()).unwrap_or(text.len());
-        let (version, levels) = std::str::from_utf8(text.get(..length)?).ok()?.split_once(LEVELS)?;
-        // Another such beginning may stand before the text.
+        let (version, levels) =
+            std::str::from_utf8(text.get(..length)?).ok()?.split_once(LEVELS_SEPARATOR)?;
+        // A bare prefix may precede the real stamp, so validate the version.
         let is_version = |version: &str| {
             version.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-+".contains(&byte))
         };
@@ -110,26 +115,30 @@ impl Release {
 mod tests {
     use super::*;
 
-    /// What a release of these levels answers to masters at 1, 2 and 3: `.` for yes, `<` for too old, `>` for too new.
-    fn answers(levels: RangeInclusive<u32>) -> String {
+    /// Summarizes `check_upgrade` for masters at levels 1, 2 and 3: `.` for allowed, `<` for too old, `>` for
+    /// too new.
+    fn upgrade_outcomes(levels: RangeInclusive<u32>) -> String {
         let release = Release { version: "x".into(), levels };
-        let answer = |level| match release.check_upgrade(level) {
+        let outcome = |level| match release.check_upgrade(level) {
             Ok(()) => '.',
             Err(UpgradeError::Downgrade { .. }) => '<',
             Err(UpgradeError::SkipsLevel { .. }) => '>',
         };
-        (1..=3).map(answer).collect()
+        (1..=3).map(outcome).collect()
     }
 
     #[test]
-    fn masters_go_one_level_at_a_time_and_never_below_the_one_in_force() {
-        assert_eq!([1..=1, 1..=2, 1..=3, 2..=3, 3..=4].map(answers), [".<<", "..<", ">..", ">..", ">>."]);
+    fn upgrade_cannot_skip_levels_or_go_below_current() {
+        assert_eq!(
+            [1..=1, 1..=2, 1..=3, 2..=3, 3..=4].map(upgrade_outcomes),
+            [".<<", "..<", ">..", ">..", ">>."]
+        );
     }
 
     #[test]
-    fn it_is_found_among_all_else_that_a_file_holds() {
+    fn finds_stamp_in_binary() {
         let file = |text: &str| [b"\x7fELF barque release \xff", text.as_bytes(), &[0; 200]].concat();
-        let found = |text: &str| Release::of_program(&file(text));
+        let found = |text: &str| Release::from_binary(&file(text));
         let later = Release { version: "2.0.0".into(), levels: 3..=12 };
         assert_eq!(
             found("barque release \u{1}barque release 2.0.0 runs at feature levels 3 to 12.x"),

@@ -1,10 +1,10 @@
-//! What agents say of tasks: the same in the log and in the agent protocol.
+//! Encoding of task reports from agents, shared by the log and the agent protocol.
 
 use barque_model::{ContainerReport, HealthStatus, TaskReport, TaskStatus};
 use barque_proto::log::v1 as log;
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, time_from_proto, time_to_proto, word};
+use crate::convert::{FromProto, ToProto, parse_enum, time_from_proto, time_to_proto};
 use crate::error::DecodeError;
 use crate::id::id;
 use crate::task::{stop_code_from_proto, stop_code_to_proto};
@@ -34,9 +34,9 @@ impl FromProto for TaskReport {
     fn from_proto(proto: log::TaskReport) -> Result<Self, DecodeError> {
         Ok(Self {
             task: id(&proto.task, "task")?,
-            last_status: word(&proto.last_status, "last_status", TaskStatus::parse)?,
+            last_status: parse_enum(&proto.last_status, "last_status", TaskStatus::parse)?,
             containers: Vec::from_proto(proto.containers)?,
-            health: word(&proto.health, "health", HealthStatus::parse)?,
+            health: parse_enum(&proto.health, "health", HealthStatus::parse)?,
             stop_code: stop_code_from_proto(&proto.stop_code)?,
             reason: proto.reason,
             pull_started_at: time_from_proto(proto.pull_started_at_ms),
@@ -70,16 +70,16 @@ impl ToProto for ContainerReport {
 impl FromProto for ContainerReport {
     type Proto = wire::ContainerState;
 
-    /// The image is the definition's business: an agent that names one anyway is not believed.
+    /// Ignores any image that the agent reports: the task definition is authoritative.
     fn from_proto(proto: wire::ContainerState) -> Result<Self, DecodeError> {
         Ok(Self {
             name: proto.name,
-            last_status: word(&proto.last_status, "last_status", TaskStatus::parse)?,
+            last_status: parse_enum(&proto.last_status, "last_status", TaskStatus::parse)?,
             runtime_id: proto.runtime_id,
             image_digest: proto.image_digest,
             exit_code: proto.exit_code,
             reason: proto.reason,
-            health: word(&proto.health, "health", HealthStatus::parse)?,
+            health: parse_enum(&proto.health, "health", HealthStatus::parse)?,
             network_bindings: Vec::from_proto(proto.network_bindings)?,
             restart_count: proto.restart_count,
             is_from_registry: proto.is_from_registry,

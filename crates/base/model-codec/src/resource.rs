@@ -1,11 +1,11 @@
-//! Amounts, ports and devices.
+//! Encoding of resource amounts, ports and devices.
 
 use barque_model::container_definition::ResourceType;
 use barque_model::device::{Device, DeviceShare};
 use barque_model::{Port, Protocol, Resources};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required};
 use crate::error::DecodeError;
 use crate::id::port;
 
@@ -55,7 +55,7 @@ impl FromProto for Device {
     type Proto = wire::InstanceDevice;
 
     fn from_proto(proto: wire::InstanceDevice) -> Result<Self, DecodeError> {
-        Ok(Self { kind: word(&proto.kind, "kind", ResourceType::parse)?, id: proto.id })
+        Ok(Self { kind: parse_enum(&proto.kind, "kind", ResourceType::parse)?, id: proto.id })
     }
 }
 
@@ -83,9 +83,9 @@ impl FromProto for DeviceShare {
     }
 }
 
-/// A transport protocol by its name.
+/// Parses a transport protocol name.
 pub(crate) fn protocol(text: &str) -> Result<Protocol, DecodeError> {
-    word(text, "protocol", |text| match text {
+    parse_enum(text, "protocol", |text| match text {
         "tcp" => Some(Protocol::Tcp),
         "udp" => Some(Protocol::Udp),
         _ => None,

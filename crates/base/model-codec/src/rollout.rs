@@ -5,7 +5,7 @@ use barque_model::{
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, word};
+use crate::convert::{FromProto, ToProto, parse_enum};
 use crate::error::DecodeError;
 use crate::task_set::share;
 
@@ -17,7 +17,7 @@ impl ToProto for RolloutChange {
             strategy: self.strategy.map(|strategy| strategy.as_str().to_owned()),
             linear: self.linear.to_proto(),
             canary: self.canary.to_proto(),
-            bake_min: self.bake_min,
+            bake_min: self.bake_minutes,
             hooks: self.hooks.as_ref().map(|hooks| wire::LifecycleHooks { items: hooks.to_proto() }),
             alarms: self.alarms.to_proto(),
             early_success: self.early_success.to_proto(),
@@ -29,12 +29,12 @@ impl FromProto for RolloutChange {
     type Proto = wire::Rollout;
 
     fn from_proto(proto: wire::Rollout) -> Result<Self, DecodeError> {
-        let strategy = |text: String| word(&text, "strategy", DeploymentStrategy::parse);
+        let strategy = |text: String| parse_enum(&text, "strategy", DeploymentStrategy::parse);
         Ok(Self {
             strategy: proto.strategy.map(strategy).transpose()?,
             linear: Option::from_proto(proto.linear)?,
             canary: Option::from_proto(proto.canary)?,
-            bake_min: proto.bake_min,
+            bake_minutes: proto.bake_min,
             hooks: Option::from_proto(proto.hooks.map(|hooks| hooks.items))?,
             alarms: Option::from_proto(proto.alarms)?,
             early_success: Option::from_proto(proto.early_success)?,
@@ -42,7 +42,7 @@ impl FromProto for RolloutChange {
     }
 }
 
-/// All of it is written, also steps that its strategy does not have: what encodes must decode to the same.
+/// Encodes every field, including steps that the strategy does not use, so that the value round-trips.
 impl ToProto for Rollout {
     type Proto = wire::Rollout;
 
@@ -61,7 +61,7 @@ impl FromProto for Rollout {
         Ok(Self {
             strategy: change.strategy.ok_or_else(|| missing("strategy"))?,
             steps: change.linear.ok_or_else(|| missing("linear"))?,
-            bake_min: change.bake_min.ok_or_else(|| missing("bake_min"))?,
+            bake_minutes: change.bake_minutes.ok_or_else(|| missing("bake_min"))?,
             hooks: change.hooks.ok_or_else(|| missing("hooks"))?,
             alarms: change.alarms.ok_or_else(|| missing("alarms"))?,
             early_success: change.early_success.unwrap_or_default(),
@@ -73,7 +73,7 @@ impl ToProto for Steps {
     type Proto = wire::TrafficSteps;
 
     fn to_proto(&self) -> wire::TrafficSteps {
-        wire::TrafficSteps { share_thousandths: self.share.thousandths(), bake_min: self.bake_min }
+        wire::TrafficSteps { share_thousandths: self.share.thousandths(), bake_min: self.bake_minutes }
     }
 }
 
@@ -81,7 +81,7 @@ impl FromProto for Steps {
     type Proto = wire::TrafficSteps;
 
     fn from_proto(proto: wire::TrafficSteps) -> Result<Self, DecodeError> {
-        Ok(Self { share: share(proto.share_thousandths, "share_thousandths")?, bake_min: proto.bake_min })
+        Ok(Self { share: share(proto.share_thousandths, "share_thousandths")?, bake_minutes: proto.bake_min })
     }
 }
 
@@ -91,7 +91,7 @@ impl ToProto for LifecycleHook {
     fn to_proto(&self) -> wire::LifecycleHook {
         wire::LifecycleHook {
             stages: self.stages.iter().map(|stage| stage.as_str().to_owned()).collect(),
-            timeout_min: self.timeout_min,
+            timeout_min: self.timeout_minutes,
             timeout_action: self.timeout_action.as_str().to_owned(),
         }
     }
@@ -101,11 +101,11 @@ impl FromProto for LifecycleHook {
     type Proto = wire::LifecycleHook;
 
     fn from_proto(proto: wire::LifecycleHook) -> Result<Self, DecodeError> {
-        let stages = proto.stages.iter().map(|stage| word(stage, "stages", LifecycleStage::parse));
+        let stages = proto.stages.iter().map(|stage| parse_enum(stage, "stages", LifecycleStage::parse));
         Ok(Self {
             stages: stages.collect::<Result<_, _>>()?,
-            timeout_min: proto.timeout_min,
-            timeout_action: word(&proto.timeout_action, "timeout_action", HookAction::parse)?,
+            timeout_minutes: proto.timeout_min,
+            timeout_action: parse_enum(&proto.timeout_action, "timeout_action", HookAction::parse)?,
         })
     }
 }
@@ -140,7 +140,11 @@ impl FromProto for EarlySuccess {
 
     fn from_proto(proto: wire::EarlySuccess) -> Result<Self, DecodeError> {
         let wire::EarlySuccess { enable, healthy_percent, cleanup } = proto;
-        Ok(Self { enable, healthy_percent, cleanup: word(&cleanup, "cleanup", RevisionCleanup::parse)? })
+        Ok(Self {
+            enable,
+            healthy_percent,
+            cleanup: parse_enum(&cleanup, "cleanup", RevisionCleanup::parse)?,
+        })
     }
 }
 
@@ -155,7 +159,7 @@ impl ToProto for Progress {
             base: self.base.map_or(0, |base| base.0),
             production_thousandths: self.production.thousandths(),
             test_thousandths: self.test.thousandths(),
-            is_directed: self.is_directed,
+            is_directed: self.is_traffic_shifted,
             pauses: self.pauses.to_proto(),
         }
     }
@@ -166,12 +170,12 @@ impl FromProto for Progress {
 
     fn from_proto(proto: wire::DeploymentProgress) -> Result<Self, DecodeError> {
         Ok(Self {
-            stage: word(&proto.stage, "stage", LifecycleStage::parse)?,
+            stage: parse_enum(&proto.stage, "stage", LifecycleStage::parse)?,
             entered_at: Timestamp(proto.entered_at_ms),
             base: proto.has_base.then_some(DeploymentId(proto.base)),
             production: share(proto.production_thousandths, "production_thousandths")?,
             test: share(proto.test_thousandths, "test_thousandths")?,
-            is_directed: proto.is_directed,
+            is_traffic_shifted: proto.is_directed,
             pauses: Vec::from_proto(proto.pauses)?,
         })
     }
@@ -197,10 +201,10 @@ impl FromProto for Pause {
     fn from_proto(proto: wire::DeploymentPause) -> Result<Self, DecodeError> {
         Ok(Self {
             id: proto.id,
-            stage: word(&proto.stage, "stage", LifecycleStage::parse)?,
-            status: word(&proto.status, "status", HookStatus::parse)?,
+            stage: parse_enum(&proto.stage, "stage", LifecycleStage::parse)?,
+            status: parse_enum(&proto.status, "status", HookStatus::parse)?,
             expires_at: Timestamp(proto.expires_at_ms),
-            timeout_action: word(&proto.timeout_action, "timeout_action", HookAction::parse)?,
+            timeout_action: parse_enum(&proto.timeout_action, "timeout_action", HookAction::parse)?,
         })
     }
 }
@@ -224,7 +228,7 @@ impl FromProto for Alarm {
     fn from_proto(proto: wire::Alarm) -> Result<Self, DecodeError> {
         Ok(Self {
             name: proto.name,
-            state: word(&proto.state, "state", AlarmState::parse)?,
+            state: parse_enum(&proto.state, "state", AlarmState::parse)?,
             reason: proto.reason,
             changed_at: Timestamp(proto.changed_at_ms),
         })

@@ -5,7 +5,7 @@ use barque_model::{
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required};
 use crate::error::DecodeError;
 use crate::id;
 
@@ -48,19 +48,19 @@ impl FromProto for Service {
     fn from_proto(proto: wire::Service) -> Result<Self, DecodeError> {
         Ok(Self {
             key: id::service_key(&proto.cluster, &proto.name)?,
-            status: word(&proto.status, "status", ServiceStatus::parse)?,
-            scheduling_strategy: word(
+            status: parse_enum(&proto.status, "status", ServiceStatus::parse)?,
+            scheduling_strategy: parse_enum(
                 &proto.scheduling_strategy,
                 "scheduling_strategy",
                 SchedulingStrategy::parse,
             )?,
-            controller: word(&proto.controller, "controller", DeploymentController::parse)?,
+            controller: parse_enum(&proto.controller, "controller", DeploymentController::parse)?,
             definition: id::maybe_task_definition(&proto.family, proto.revision)?,
             desired_count: proto.desired_count,
             deployment_configuration: required(proto.deployment_configuration, "deployment_configuration")?,
             placement_constraints: Vec::from_proto(proto.placement_constraints)?,
             placement_strategy: Vec::from_proto(proto.placement_strategy)?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             tags: Vec::from_proto(proto.tags)?,
             deployments: Vec::from_proto(proto.deployments)?,
             events: Vec::from_proto(proto.events)?,
@@ -103,11 +103,11 @@ impl FromProto for Deployment {
     fn from_proto(proto: wire::Deployment) -> Result<Self, DecodeError> {
         Ok(Self {
             id: DeploymentId(proto.id),
-            status: word(&proto.status, "status", DeploymentStatus::parse)?,
+            status: parse_enum(&proto.status, "status", DeploymentStatus::parse)?,
             definition: id::task_definition(&proto.family, proto.revision)?,
             desired_count: proto.desired_count,
             failed_tasks: proto.failed_tasks,
-            rollout_state: word(&proto.rollout_state, "rollout_state", RolloutState::parse)?,
+            rollout_state: parse_enum(&proto.rollout_state, "rollout_state", RolloutState::parse)?,
             rollout_state_reason: proto.rollout_state_reason,
             created_at: Timestamp(proto.created_at_ms),
             updated_at: Timestamp(proto.updated_at_ms),

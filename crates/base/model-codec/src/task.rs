@@ -1,11 +1,11 @@
 use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::{
-    ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementWish, StopCode, Task,
+    ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementRules, StopCode, Task,
     TaskOverride, TaskStatus, Timestamp,
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, required, same_fields, time_from_proto, time_to_proto, word};
+use crate::convert::{FromProto, ToProto, parse_enum, required, same_fields, time_from_proto, time_to_proto};
 use crate::error::DecodeError;
 use crate::id::{self, id, port};
 use crate::resource::protocol;
@@ -74,10 +74,10 @@ impl FromProto for Task {
             overrides: required(proto.overrides, "overrides")?,
             group: proto.group,
             started_by: proto.started_by,
-            service: id::of_service(&proto.service, proto.deployment)?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            service: id::owning_service(&proto.service, proto.deployment)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             capacity_provider: id::optional(&proto.capacity_provider, "capacity_provider")?,
-            placement: PlacementWish {
+            placement: PlacementRules {
                 constraints: Vec::from_proto(proto.placement_constraints)?,
                 strategy: Vec::from_proto(proto.placement_strategy)?,
             },
@@ -85,9 +85,9 @@ impl FromProto for Task {
             enable_execute_command: proto.enable_execute_command,
             reserved: required(proto.reserved, "reserved")?,
             ports: Vec::from_proto(proto.ports)?,
-            desired_status: word(&proto.desired_status, "desired_status", DesiredStatus::parse)?,
-            last_status: word(&proto.last_status, "last_status", TaskStatus::parse)?,
-            health: word(&proto.health, "health", HealthStatus::parse)?,
+            desired_status: parse_enum(&proto.desired_status, "desired_status", DesiredStatus::parse)?,
+            last_status: parse_enum(&proto.last_status, "last_status", TaskStatus::parse)?,
+            health: parse_enum(&proto.health, "health", HealthStatus::parse)?,
             health_changed_at: Timestamp(proto.health_changed_at_ms),
             containers: Vec::from_proto(proto.containers)?,
             generation: proto.generation,
@@ -127,7 +127,7 @@ impl ToProto for ContainerState {
             health: self.health.as_str().to_owned(),
             network_bindings: self.network_bindings.to_proto(),
             restart_count: self.restart_count,
-            // Of reports only.
+            // This field is set only in agent reports.
             is_from_registry: false,
         }
     }
@@ -142,10 +142,10 @@ impl FromProto for ContainerState {
             image: proto.image,
             image_digest: proto.image_digest,
             runtime_id: proto.runtime_id,
-            last_status: word(&proto.last_status, "last_status", TaskStatus::parse)?,
+            last_status: parse_enum(&proto.last_status, "last_status", TaskStatus::parse)?,
             exit_code: proto.exit_code,
             reason: proto.reason,
-            health: word(&proto.health, "health", HealthStatus::parse)?,
+            health: parse_enum(&proto.health, "health", HealthStatus::parse)?,
             network_bindings: Vec::from_proto(proto.network_bindings)?,
             restart_count: proto.restart_count,
         })
@@ -263,7 +263,7 @@ impl FromProto for ContainerOverride {
     }
 }
 
-/// The service and deployment of a task: an empty name and 0 if it belongs to none.
+/// Encodes the service and deployment that own a task, using an empty name and 0 for a standalone task.
 pub fn service_to_proto(
     service: Option<&(barque_model::ServiceName, barque_model::DeploymentId)>,
 ) -> (String, u64) {
@@ -275,5 +275,5 @@ pub(crate) fn stop_code_to_proto(code: Option<StopCode>) -> String {
 }
 
 pub(crate) fn stop_code_from_proto(text: &str) -> Result<Option<StopCode>, DecodeError> {
-    if text.is_empty() { Ok(None) } else { word(text, "stop_code", StopCode::parse).map(Some) }
+    if text.is_empty() { Ok(None) } else { parse_enum(text, "stop_code", StopCode::parse).map(Some) }
 }

@@ -6,7 +6,8 @@ use barque_model::{TaskDefinition, TaskDefinitionStatus, Timestamp};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{
-    FromProto, ToProto, maybe_word, required, same_fields, time_from_proto, time_to_proto, word,
+    FromProto, ToProto, parse_enum, parse_optional_enum, required, same_fields, time_from_proto,
+    time_to_proto,
 };
 use crate::error::DecodeError;
 use crate::id;
@@ -46,7 +47,7 @@ impl FromProto for TaskDefinitionSpec {
         Ok(Self {
             family: id::id(&proto.family, "family")?,
             containers: Vec::from_proto(proto.containers)?,
-            network_mode: word(&proto.network_mode, "network_mode", NetworkMode::parse)?,
+            network_mode: parse_enum(&proto.network_mode, "network_mode", NetworkMode::parse)?,
             network_mode_given: proto.network_mode_given,
             cpu_units: proto.cpu_units,
             memory_mib: proto.memory_mib,
@@ -55,8 +56,8 @@ impl FromProto for TaskDefinitionSpec {
             placement_constraints: Vec::from_proto(proto.placement_constraints)?,
             requires_compatibilities: proto.requires_compatibilities,
             volumes: Vec::from_proto(proto.volumes)?,
-            pid_mode: maybe_word(&proto.pid_mode, "pid_mode", PidMode::parse)?,
-            ipc_mode: maybe_word(&proto.ipc_mode, "ipc_mode", IpcMode::parse)?,
+            pid_mode: parse_optional_enum(&proto.pid_mode, "pid_mode", PidMode::parse)?,
+            ipc_mode: parse_optional_enum(&proto.ipc_mode, "ipc_mode", IpcMode::parse)?,
             proxy_configuration: Option::from_proto(proto.proxy_configuration)?,
             ephemeral_storage_gib: proto.ephemeral_storage_gib,
             runtime_platform: Option::from_proto(proto.runtime_platform)?,
@@ -87,8 +88,8 @@ impl FromProto for RuntimePlatform {
     fn from_proto(proto: wire::RuntimePlatform) -> Result<Self, DecodeError> {
         let (architecture, system) = (&proto.cpu_architecture, &proto.operating_system_family);
         Ok(Self {
-            cpu_architecture: maybe_word(architecture, "cpu_architecture", CpuArchitecture::parse)?,
-            operating_system_family: maybe_word(
+            cpu_architecture: parse_optional_enum(architecture, "cpu_architecture", CpuArchitecture::parse)?,
+            operating_system_family: parse_optional_enum(
                 system,
                 "operating_system_family",
                 OperatingSystemFamily::parse,
@@ -113,7 +114,7 @@ impl FromProto for TrustedExecution {
 
     fn from_proto(proto: wire::TrustedExecution) -> Result<Self, DecodeError> {
         Ok(Self {
-            isolation_mode: word(&proto.isolation_mode, "isolation_mode", IsolationMode::parse)?,
+            isolation_mode: parse_enum(&proto.isolation_mode, "isolation_mode", IsolationMode::parse)?,
             attestation_policy: proto.attestation_policy,
         })
     }
@@ -145,7 +146,7 @@ impl FromProto for TaskDefinition {
         Ok(Self {
             id: id::task_definition(&proto.family, proto.revision)?,
             spec: required(proto.spec, "spec")?,
-            status: word(&proto.status, "status", TaskDefinitionStatus::parse)?,
+            status: parse_enum(&proto.status, "status", TaskDefinitionStatus::parse)?,
             registered_at: Timestamp(proto.registered_at_ms),
             registered_by: proto.registered_by,
             deregistered_at: time_from_proto(proto.deregistered_at_ms),

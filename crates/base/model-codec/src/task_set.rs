@@ -1,7 +1,7 @@
 use barque_model::{LaunchType, Share, TaskSet};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, word};
+use crate::convert::{FromProto, ToProto, parse_enum};
 use crate::error::DecodeError;
 
 impl ToProto for TaskSet {
@@ -27,7 +27,7 @@ impl FromProto for TaskSet {
         Ok(Self {
             external_id: proto.external_id,
             scale: share(proto.scale_thousandths, "scale_thousandths")?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             network: Option::from_proto(proto.network_configuration)?,
             tags: Vec::from_proto(proto.tags)?,
@@ -35,7 +35,7 @@ impl FromProto for TaskSet {
     }
 }
 
-/// A part of a whole.
+/// Decodes a fraction given in thousandths.
 pub fn share(thousandths: u32, field: &'static str) -> Result<Share, DecodeError> {
     Share::from_thousandths(thousandths).map_err(|invalid| DecodeError::corrupt(field, invalid))
 }

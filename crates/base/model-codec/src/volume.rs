@@ -6,7 +6,7 @@ use barque_model::volume::{
 use barque_proto::types::v1 as wire;
 use barque_proto::types::v1::volume::Source;
 
-use crate::convert::{FromProto, ToProto, maybe_word, same_fields};
+use crate::convert::{FromProto, ToProto, parse_optional_enum, same_fields};
 use crate::error::DecodeError;
 
 impl ToProto for Volume {
@@ -58,7 +58,7 @@ impl FromProto for DockerVolume {
 
     fn from_proto(proto: wire::DockerVolume) -> Result<Self, DecodeError> {
         let wire::DockerVolume { scope, autoprovision, driver, driver_options, labels } = proto;
-        let scope = maybe_word(&scope, "scope", VolumeScope::parse)?;
+        let scope = parse_optional_enum(&scope, "scope", VolumeScope::parse)?;
         Ok(Self { scope, autoprovision, driver, driver_options, labels })
     }
 }

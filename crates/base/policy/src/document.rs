@@ -1,4 +1,4 @@
-//! A policy document, checked: nothing in it is passed over when it is judged.
+//! Parses and validates policy documents, so that evaluation ignores no part of them.
 
 use crate::json::Unique;
 use crate::key::{self, ConditionError};
@@ -7,27 +7,28 @@ use barque_model::user::validate_document_size;
 use iam_rs::{IAMOperator, IAMPolicy, Validate};
 use serde_json::{Map, Value};
 
-/// Since when variables are more than text.
+/// The policy language version that introduced variables.
 const VERSION: &str = "2012-10-17";
 const VERSION_WITHOUT_VARIABLES: &str = "2008-10-17";
 
-/// Why a text is no policy that can be honoured here.
+/// The reason a policy document is invalid or unsupported.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("Malformed policy document: {0}.")]
 pub struct Malformed(pub(crate) String);
 
-/// A policy document.
+/// A validated policy document.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Document {
-    /// Statements as `iam-rs` reads them, with variables in them.
+    /// Statements in the form that `iam-rs` reads, with variables not yet substituted.
     pub(crate) statements: Vec<Value>,
 }
 
 impl Document {
-    /// Reads one.
+    /// Parses and validates a policy document.
     ///
     /// # Errors
-    /// If it is too large, no policy of a user, or names what is not known here.
+    ///
+    /// Returns an error if the text is too large, is not a valid user policy, or uses an unsupported element.
     pub fn parse(text: &str) -> Result<Self, Malformed> {
         validate_document_size(text).map_err(|invalid| Malformed(invalid.to_string()))?;
         let Unique(value) = serde_json::from_str(text).map_err(|error| Malformed(error.to_string()))?;
@@ -38,7 +39,7 @@ impl Document {
             return Err(Malformed(format!("Version must be {VERSION}")));
         }
         if version == Some(VERSION_WITHOUT_VARIABLES) && text.contains("${") {
-            return Err(Malformed(format!("variables need the Version {VERSION}")));
+            return Err(Malformed(format!("variables require Version {VERSION}")));
         }
         let statements = match document.remove("Statement") {
             Some(Value::Array(statements)) => statements,
@@ -52,27 +53,27 @@ impl Document {
         Ok(document)
     }
 
-    /// These statements, ready to be judged.
+    /// Builds an `iam-rs` policy from `statements`.
     pub(crate) fn policy(&self, statements: Vec<Value>) -> Result<IAMPolicy, Malformed> {
         let document = serde_json::json!({"Version": VERSION, "Statement": statements});
         serde_json::from_value(document).map_err(|error| Malformed(error.to_string()))
     }
 }
 
-/// An object that has no other members than these.
-fn object(value: Value, what: &str, known: &[&str]) -> Result<Map<String, Value>, Malformed> {
-    let Value::Object(members) = value else { return Err(Malformed(format!("{what} must be an object"))) };
+/// Returns the members of a JSON object, rejecting any that are not in `known`.
+fn object(value: Value, element: &str, known: &[&str]) -> Result<Map<String, Value>, Malformed> {
+    let Value::Object(members) = value else { return Err(Malformed(format!("{element} must be an object"))) };
     match members.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(members),
-        Some(name) => Err(Malformed(format!("{what} cannot have '{name}'"))),
+        Some(name) => Err(Malformed(format!("{element} cannot contain '{name}'"))),
     }
 }
 
 fn statement(value: Value) -> Result<Value, Malformed> {
     const KNOWN: [&str; 7] = ["Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"];
-    let mut statement = object(value, "a statement of a user's policy", &KNOWN)?;
+    let mut statement = object(value, "a user policy statement", &KNOWN)?;
     for name in ["Resource", "NotResource"] {
-        for resource in statement.get(name).into_iter().flat_map(texts) {
+        for resource in statement.get(name).into_iter().flat_map(strings) {
             check_variables(resource).map_err(|error| Malformed(format!("{resource}: {error}")))?;
             if resource.split(':').nth(2).is_some_and(|service| service.contains(['*', '?'])) {
                 return Err(Malformed(format!("{resource}: the service of an ARN cannot have wildcards")));
@@ -85,29 +86,28 @@ fn statement(value: Value) -> Result<Value, Malformed> {
     Ok(statement.into())
 }
 
-/// The conditions of a statement with operators that mean here what those written mean on AWS.
+/// Validates a statement's conditions and rewrites their operators so that `iam-rs` evaluates them as AWS
+/// does.
 fn conditions(value: Value) -> Result<Value, Malformed> {
     let Value::Object(blocks) = value else { return Err(Malformed("Condition must be an object".into())) };
     let mut conditions: Map<String, Value> = Map::new();
     for (operator, keys) in blocks {
-        let given: IAMOperator =
-            operator.parse().map_err(|_| Malformed(format!("the operator {operator} is not known here")))?;
+        let parsed: IAMOperator =
+            operator.parse().map_err(|_| Malformed(format!("the operator {operator} is not supported")))?;
         let Value::Object(keys) = keys else {
             return Err(Malformed(format!("{operator} must be an object")));
         };
         for (name, value) in keys {
-            let refused = |why: ConditionError| Malformed(format!("condition {operator} of {name}: {why}"));
-            let key = key::find(&name).ok_or_else(|| {
-                Malformed(format!(
-                    "the condition key {name} is not known here, so the policy cannot be honoured"
-                ))
-            })?;
-            let meant = key.operator(&given).map_err(refused)?;
-            let value = condition_value(key, &given, value).map_err(refused)?;
-            let same = conditions.entry(meant.as_str()).or_insert_with(|| Map::new().into());
-            let same = same.as_object_mut().ok_or_else(|| refused(ConditionError::NotAnObject))?;
-            if same.insert(name.clone(), value).is_some() {
-                return Err(refused(ConditionError::DuplicateOperator));
+            let invalid =
+                |reason: ConditionError| Malformed(format!("condition {operator} on {name}: {reason}"));
+            let key = key::find(&name)
+                .ok_or_else(|| Malformed(format!("the condition key {name} is not supported")))?;
+            let normalized = key.operator(&parsed).map_err(invalid)?;
+            let value = condition_value(key, &parsed, value).map_err(invalid)?;
+            let block = conditions.entry(normalized.as_str()).or_insert_with(|| Map::new().into());
+            let block = block.as_object_mut().ok_or_else(|| invalid(ConditionError::NotAnObject))?;
+            if block.insert(name.clone(), value).is_some() {
+                return Err(invalid(ConditionError::DuplicateOperator));
             }
         }
     }
@@ -131,18 +131,18 @@ fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Resul
         } else if value.contains("${") && key.takes_variables() {
             check_variables(value)
                 .map_err(|source| ConditionError::Variable { text: value.clone(), source })?;
-        } else if !key.admits(value) {
+        } else if !key.accepts(value) {
             return Err(ConditionError::InvalidValue(value.clone()));
         }
     }
-    // One value is written as one: some operators take no list.
+    // Unwrap a single value, because some operators do not accept a list.
     Ok(match <[String; 1]>::try_from(values) {
         Ok([value]) => value.into(),
         Err(values) => values.into(),
     })
 }
 
-/// Whether the text has only variables that have a value before a call comes.
+/// Checks that `text` uses only variables whose values are known before a call is made.
 fn check_variables(text: &str) -> Result<(), VariableError> {
     for part in variable::parts(text)? {
         let Part::Variable { name, default } = part else { continue };
@@ -156,8 +156,8 @@ fn check_variables(text: &str) -> Result<(), VariableError> {
     Ok(())
 }
 
-/// The texts of a text or a list of texts.
-fn texts(value: &Value) -> Vec<&str> {
+/// Returns the strings in a value that is a string or a list of strings.
+fn strings(value: &Value) -> Vec<&str> {
     let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     values.iter().filter_map(Value::as_str).collect()
 }

@@ -1,10 +1,11 @@
-//! JSON in which no name stands twice: the parser would keep the last, and a condition would be gone.
+//! JSON parsing that rejects duplicate keys. The default parser keeps the last one, which would silently drop
+//! a condition.
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 use std::fmt;
 
-/// A document without repeated names.
+/// A JSON value without duplicate keys.
 pub(crate) struct Unique(pub(crate) Value);
 
 impl<'de> Deserialize<'de> for Unique {
@@ -58,7 +59,7 @@ impl<'de> Visitor<'de> for UniqueVisitor {
         let mut map = Map::new();
         while let Some((name, Unique(value))) = members.next_entry::<String, Unique>()? {
             if map.contains_key(&name) {
-                return Err(A::Error::custom(format!("'{name}' stands twice")));
+                return Err(A::Error::custom(format!("duplicate key '{name}'")));
             }
             map.insert(name, value);
         }

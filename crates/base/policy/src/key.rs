@@ -1,4 +1,4 @@
-//! Condition keys that calls here have a value for, or of which it is known that they have none.
+//! Supported condition keys: those that requests have a value for, or are known never to have.
 
 use crate::variable::VariableError;
 use iam_rs::{IAMOperator, OperatorType};
@@ -26,7 +26,7 @@ pub(crate) enum ConditionError {
     Variable { text: String, source: VariableError },
 }
 
-/// What kind of value a key has.
+/// The value type of a condition key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Text,
@@ -38,19 +38,19 @@ enum Kind {
     Arn,
 }
 
-/// A known key.
+/// A supported condition key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Key {
     kind: Kind,
-    /// Whether a call has a list of values.
+    /// Whether the key is multivalued.
     is_list: bool,
 }
 
-/// Keys by name, in small letters. What ends in a slash goes on with the key of a tag.
+/// Supported keys, in lower case. A name that ends in a slash is followed by a tag key.
 const KEYS: [(&str, Kind, bool); 39] = [
     ("aws:currenttime", Kind::Time, false),
     ("aws:epochtime", Kind::Time, false),
-    // Keys that sign requests here never come with a second factor, as long-term keys of AWS do not.
+    // Access keys never carry MFA context, like long-term AWS credentials.
     ("aws:multifactorauthage", Kind::Number, false),
     ("aws:multifactorauthpresent", Kind::Flag, false),
     ("aws:principalaccount", Kind::Text, false),
@@ -90,28 +90,29 @@ const KEYS: [(&str, Kind, bool); 39] = [
     ("iam:resourcetag/", Kind::Text, false),
 ];
 
-/// The key of this name. AWS does not tell capitals from small letters here.
+/// Looks up a key by name, ignoring case as AWS does.
 pub(crate) fn find(name: &str) -> Option<Key> {
     let name = name.to_ascii_lowercase();
-    let is_it = |known: &str| match known.strip_suffix('/') {
+    let matches_name = |known: &str| match known.strip_suffix('/') {
         None => name == known,
         Some(_) => name.len() > known.len() && name.starts_with(known),
     };
-    let found = KEYS.iter().find(|(known, ..)| is_it(known));
+    let found = KEYS.iter().find(|(known, ..)| matches_name(known));
     found.map(|(_, kind, is_list)| Key { kind: *kind, is_list: *is_list })
 }
 
 impl Key {
-    /// The operator that judges this key as AWS judges it with the one given.
+    /// Returns the operator with which `iam-rs` evaluates this key as AWS would with `given`.
     ///
     /// # Errors
-    /// Why the two do not go together.
+    ///
+    /// Returns a message if the operator does not apply to the key's type.
     pub(crate) fn operator(self, given: &IAMOperator) -> Result<IAMOperator, ConditionError> {
         let category = given.category();
         if category == OperatorType::Null {
             return Ok(given.clone());
         }
-        let fits = match self.kind {
+        let is_compatible = match self.kind {
             Kind::Text => category == OperatorType::String,
             Kind::Flag => matches!(category, OperatorType::String | OperatorType::Boolean),
             Kind::Number => matches!(category, OperatorType::String | OperatorType::Numeric),
@@ -120,13 +121,14 @@ impl Key {
             Kind::Arn => matches!(category, OperatorType::String | OperatorType::Arn),
         };
         let name = given.as_str();
-        if !fits {
+        if !is_compatible {
             return Err(ConditionError::OperatorMismatch(name));
         }
         if self.is_list && !given.is_multivalued_operator() {
             return Err(ConditionError::Multivalued(name));
         }
-        // AWS takes ArnEquals for ArnLike. Flags are texts here, so that both Bool and StringEquals find them.
+        // AWS treats ArnEquals as ArnLike. Booleans are stored as strings, so that both Bool and StringEquals
+        // match them.
         let name = name
             .replace("ArnEquals", "ArnLike")
             .replace("ArnNotEquals", "ArnNotLike")
@@ -134,21 +136,21 @@ impl Key {
         name.parse().map_err(|_| ConditionError::UnknownOperator(name))
     }
 
-    /// Whether values may have variables in them.
+    /// Returns whether values for this key may contain variables.
     pub(crate) fn takes_variables(self) -> bool {
         matches!(self.kind, Kind::Text | Kind::Arn)
     }
 
-    /// Whether this can be a value in a condition.
-    pub(crate) fn admits(self, value: &str) -> bool {
+    /// Returns whether `value` is valid for this key in a condition.
+    pub(crate) fn accepts(self, value: &str) -> bool {
         match self.kind {
             Kind::Flag => matches!(value, "true" | "false"),
             Kind::Address => {
                 value.parse::<ipnet::IpNet>().is_ok() || value.parse::<std::net::IpAddr>().is_ok()
             }
-            // What is compared with patterns part by part has all parts.
+            // ARNs are matched component by component, so all six must be present.
             Kind::Arn => value == "*" || value.starts_with("arn:") && value.split(':').count() >= 6,
-            // The operators say what else there must be.
+            // The operator validates these.
             Kind::Text | Kind::Number | Kind::Time => true,
         }
     }

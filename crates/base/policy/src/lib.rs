@@ -1,27 +1,27 @@
-//! AWS's policy documents: what may stand in one, and whether those of a user allow a call.
+//! Validation and evaluation of AWS IAM policy documents, used for the authorization of API calls.
 //!
 //! ```text
-//! JSON --Document::parse--> Document --Rights::new, once per user and change--> Rights --decide, each call--> Decision
+//! JSON --Document::parse--> Document --Permissions::new, once per user and change--> Permissions --decide, per call--> Decision
 //! ```
 //!
-//! The judgement itself is `iam-rs`'s. Here is what it leaves to its caller: a document is refused if anything in it would be
-//! passed over in silence; variables get their values before patterns are read, so that a value cannot become a pattern; and
-//! operators that AWS takes for the same are the same.
+//! `iam-rs` performs the evaluation. This crate adds what that library leaves to its caller: it rejects
+//! documents with elements that would be silently ignored, substitutes variables before patterns are parsed
+//! so that a value cannot become a pattern, and normalizes operators that AWS treats as equivalent.
 //!
 //! **Invariants**
-//! - What is not allowed is denied, and a `Deny` counts more than any `Allow`.
-//! - A document that names a condition key, an operator, a variable or an element that is not known here is refused, never read
-//!   without it.
-//! - An `Allow` whose variable has no value allows nothing.
+//! - Anything not explicitly allowed is denied, and a `Deny` overrides any `Allow`.
+//! - A document with an unknown condition key, operator, variable or element is rejected, never partially
+//!   applied.
+//! - An `Allow` with an unset variable allows nothing.
 //!
-//! **Not here**: who has which policies (`barque-state`), which action and resources a call stands for (`barque-operations` and the
-//! surfaces), policies of resources and roles.
+//! **Not here**: policy attachments (`barque-state`); the mapping of calls to actions and resources
+//! (`barque-operations` and the API crates); resource and role policies.
 
 mod document;
 mod json;
 mod key;
-mod rights;
+mod permissions;
 mod variable;
 
 pub use document::{Document, Malformed};
-pub use rights::{Decision, Fact, Facts, Principal, Rights};
+pub use permissions::{ConditionValue, Decision, Permissions, Principal, RequestContext};

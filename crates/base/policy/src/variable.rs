@@ -1,6 +1,7 @@
-//! Variables in policies: `${aws:username}`, `${aws:PrincipalTag/team, 'none'}`.
+//! Policy variables: `${aws:username}`, `${aws:PrincipalTag/team, 'none'}`.
 //!
-//! Only those that say who calls. They are the same for all calls of a user, so that they get their values once.
+//! Only variables that describe the principal are supported. They are the same for all of a user's calls, so
+//! they are substituted once.
 
 use serde_json::Value;
 
@@ -20,24 +21,25 @@ pub(crate) enum VariableError {
     Unknown(String),
 }
 
-/// Whether a variable of this name can stand in a policy.
+/// Returns whether a variable is supported.
 pub(crate) fn is_known(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     matches!(name.as_str(), "aws:username" | "aws:userid" | "aws:principalarn" | "aws:principalaccount")
         || name.len() > "aws:principaltag/".len() && name.starts_with("aws:principaltag/")
 }
 
-/// A text taken apart.
+/// A segment of a string: literal text or a variable.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Part<'t> {
     Text(&'t str),
     Variable { name: &'t str, default: Option<&'t str> },
 }
 
-/// The parts of a text.
+/// Splits a string into literal text and variables.
 ///
 /// # Errors
-/// If a variable is malformed.
+///
+/// Returns a message if a variable is malformed.
 pub(crate) fn parts(mut text: &str) -> Result<Vec<Part<'_>>, VariableError> {
     let mut parts = Vec::new();
     while let Some((before, rest)) = text.split_once("${") {
@@ -61,7 +63,7 @@ fn variable(inner: &str) -> Result<Part<'_>, VariableError> {
     }
 }
 
-/// Gives the variables in all texts of a value theirs. False if one has none.
+/// Substitutes the variables in all strings of `value`. Returns `false` if any variable is unset.
 pub(crate) fn resolve(value: &mut Value, values: &impl Fn(&str) -> Option<String>) -> bool {
     match value {
         Value::String(text) => {
@@ -76,16 +78,16 @@ pub(crate) fn resolve(value: &mut Value, values: &impl Fn(&str) -> Option<String
     }
 }
 
-/// All of them, though one may have failed already: none may be left for others to read.
+/// Resolves every part, even after a failure, so that no variable is left for `iam-rs` to interpret.
 fn resolve_all<'v>(
     parts: impl IntoIterator<Item = &'v mut Value>,
     values: &impl Fn(&str) -> Option<String>,
 ) -> bool {
-    let mut is_whole = true;
+    let mut is_resolved = true;
     for part in parts {
-        is_whole &= resolve(part, values);
+        is_resolved &= resolve(part, values);
     }
-    is_whole
+    is_resolved
 }
 
 fn resolved(text: &str, values: &impl Fn(&str) -> Option<String>) -> Option<String> {

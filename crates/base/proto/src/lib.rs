@@ -1,12 +1,12 @@
 //! Messages and services generated from `/proto`.
 //!
 //! **Invariants**
-//! - Generated at build time from the `.proto` files alone; no protoc is needed.
-//! - Maps are ordered: one value has one encoding.
+//! - Code is generated at build time from the `.proto` files alone; protoc is not required.
+//! - Maps are ordered, so each value has exactly one encoding.
 //!
-//! **Not here**: what the messages mean to the model (`barque-codec`), and any behaviour.
+//! **Not here**: conversion to model types (`barque-codec`), and any behaviour.
 
-/// Everything under `/proto`, as an encoded `FileDescriptorSet`: for server reflection and for tests.
+/// The encoded `FileDescriptorSet` of all files under `/proto`, for server reflection and tests.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
 macro_rules! package {
@@ -43,15 +43,15 @@ package!(
     control, "barque.control.v1"
 );
 package!(
-    /// The log.
+    /// Raft log entries.
     log, "barque.log.v1"
 );
 package!(
-    /// What masters say to each other beside Raft.
+    /// Master-to-master RPCs other than Raft.
     peer, "barque.peer.v1"
 );
 package!(
-    /// Raft's transport.
+    /// The Raft transport.
     raft, "barque.raft.v1"
 );
 package!(
@@ -59,6 +59,6 @@ package!(
     snapshot, "barque.snapshot.v1"
 );
 package!(
-    /// The nouns of ECS.
+    /// ECS resource types.
     types, "barque.types.v1"
 );

@@ -1,19 +1,23 @@
-//! Records that come in the order of their keys, and go in it. Those that come together are kept together, as a *bundle*: to sled a
-//! record costs about the same whatever its size, and more than all else about an entry of the log.
+//! An append-only sequence of records, trimmed from the front. Records appended together are stored as one
+//! *bundle*, because sled's cost per record is nearly independent of its size and would dominate the cost of
+//! a log entry.
 //!
-//! All keys of a series are equally long. A bundle has the key of its last record and one byte more, which counts its records. Its value
-//! is, compressed by zstd, for each of them `key, length: u32le, value`. A record that comes alone is kept as it is.
+//! All keys of a series have the same length. A bundle's key is the key of its last record plus one byte with
+//! the record count. Its value is the zstd-compressed concatenation of `key, length: u32le, value` for each
+//! record. A single record is stored as is.
 
 use crate::{Record, Records};
 use std::io;
 use std::ops::{Bound, Range, RangeInclusive};
 
-/// Some kilobytes. sled writes a value again with its neighbours, and a large one to a file of its own.
+/// Maximum records per bundle, which is a few kilobytes. sled rewrites a value together with its neighbours,
+/// and stores a large one in a separate file.
 const BUNDLE_MAX: u8 = 64;
-/// The quickest of the usual ones: records of a kind are much alike.
+/// The fastest standard level, which suffices because records are very similar.
 const COMPRESSION_LEVEL: i32 = 1;
 
-/// A range of keys that nobody else writes. Its errors are those of [`Records`], and `InvalidData` for a damaged bundle.
+/// A key range with a single writer. Methods return the errors of [`Records`], and `InvalidData` for a
+/// corrupt bundle.
 #[derive(Debug)]
 pub struct Series {
     records: Records,
@@ -22,32 +26,48 @@ pub struct Series {
 }
 
 impl Series {
-    /// The series between the least and the greatest key that it can have.
+    /// Opens the series whose keys lie in `keys`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read.
     pub fn open(records: Records, keys: RangeInclusive<Vec<u8>>) -> io::Result<Self> {
         let count = records
             .sum(keys.clone(), |key| key.get(keys.start().len()).map_or(1, |count| usize::from(*count)))?;
         Ok(Self { records, keys, count })
     }
 
-    /// How many records it has.
+    /// Returns the number of records.
     #[must_use]
     pub const fn count(&self) -> usize {
         self.count
     }
 
-    /// The key of the newest.
+    /// Returns the key of the newest record.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read or a bundle is corrupt.
     pub fn last_key(&self) -> io::Result<Option<Vec<u8>>> {
         Ok(self.last(self.keys.start()..self.keys.end(), 1)?.pop().map(|(key, _)| key))
     }
 
-    /// Adds records whose keys rise, and are above all that are there: all of them or, after a crash, none.
+    /// Atomically appends records. Their keys must be ascending and greater than all existing keys.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be written.
     pub fn append(&mut self, records: &[Record]) -> io::Result<()> {
         self.records.write(pack(records)?)?;
         self.count += records.len();
         Ok(())
     }
 
-    /// At most so many records from a key on, in their order.
+    /// Returns up to `count_max` records starting at key `from`, in ascending order.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read or a bundle is corrupt.
     pub fn first(&self, from: &[u8], count_max: usize) -> io::Result<Vec<Record>> {
         let (mut found, mut start) = (Vec::new(), Bound::Included(from.to_vec()));
         while found.len() < count_max
@@ -60,38 +80,49 @@ impl Series {
         Ok(found)
     }
 
-    /// At most so many records of a range, the last one first.
+    /// Returns up to `count_max` records of a range, in descending order.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read or a bundle is corrupt.
     pub fn last(&self, keys: Range<&[u8]>, count_max: usize) -> io::Result<Vec<Record>> {
-        let wanted = |records: Vec<Record>| {
+        let in_range = |records: Vec<Record>| {
             records.into_iter().rev().filter(|(key, _)| keys.contains(&key.as_slice()))
         };
         let (mut found, mut end) = (Vec::new(), keys.end.to_vec());
-        // The first bundle that ends behind the range may begin in it.
+        // The first bundle that ends after the range may start inside it.
         if let Some(bundle) = self.next(Bound::Included(end.clone()))? {
-            found.extend(wanted(self.unpack(bundle)?));
+            found.extend(in_range(self.unpack(bundle)?));
         }
         while found.len() < count_max
             && let Some(bundle) = self.records.last(keys.start..end.as_slice(), 1)?.pop()
         {
             end.clone_from(&bundle.0);
-            found.extend(wanted(self.unpack(bundle)?));
+            found.extend(in_range(self.unpack(bundle)?));
         }
         found.truncate(count_max);
         Ok(found)
     }
 
-    /// Takes away the first records, as long as there are too many or their keys say that they are too old.
+    /// Removes the oldest records while there are more than `count_max` or `is_old` accepts their key.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read or written, or a bundle is corrupt.
     pub fn trim(&mut self, count_max: usize, is_old: impl Fn(&[u8]) -> bool) -> io::Result<()> {
         while let Some(bundle) = self.next(Bound::Included(self.keys.start().clone()))? {
             let (key, excess) = (bundle.0.clone(), self.count.saturating_sub(count_max));
             let records = self.unpack(bundle)?;
-            let over =
-                records.iter().enumerate().take_while(|(at, (key, _))| *at < excess || is_old(key)).count();
-            if over == 0 {
+            let expired = records
+                .iter()
+                .enumerate()
+                .take_while(|(index, (key, _))| *index < excess || is_old(key))
+                .count();
+            if expired == 0 {
                 break;
             }
-            self.records.write([(key, None)].into_iter().chain(pack(&records[over..])?))?;
-            self.count = self.count.saturating_sub(over);
+            self.records.write([(key, None)].into_iter().chain(pack(&records[expired..])?))?;
+            self.count = self.count.saturating_sub(expired);
         }
         Ok(())
     }
@@ -106,7 +137,7 @@ impl Series {
             return Ok(vec![(key, value)]);
         }
         let records = zstd::decode_all(value.as_slice()).ok().and_then(|bytes| split(&bytes, key_bytes));
-        records.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a bundle of records is damaged"))
+        records.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a record bundle is corrupt"))
     }
 }
 

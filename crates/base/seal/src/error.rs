@@ -1,20 +1,20 @@
-//! Why something does not open.
+//! Decryption errors.
 
 use std::io;
 
-/// What is sealed cannot be read.
+/// An error decrypting sealed data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
-    /// Nobody gave this process a key.
-    #[error("it is encrypted, and there is no key here to open it with")]
+    /// The data is encrypted, but no key is configured.
+    #[error("the data is encrypted, but no key is configured")]
     NoKey,
-    /// The key does not fit.
-    #[error("it was encrypted with another key, or was changed since")]
+    /// Authentication failed: the key is wrong or the data was modified.
+    #[error("the data was encrypted with another key or has been modified")]
     Unreadable,
 }
 
 impl From<SealError> for io::Error {
-    /// A missing key is no damage.
+    /// Maps a missing key to `PermissionDenied`, so that it is not mistaken for corruption.
     fn from(error: SealError) -> Self {
         let kind = match error {
             SealError::NoKey => io::ErrorKind::PermissionDenied,

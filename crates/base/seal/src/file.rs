@@ -1,4 +1,4 @@
-//! Files: written from the beginning to the end, read anywhere.
+//! Encrypted files with sequential writes and random-access reads.
 
 use crate::error::SealError;
 use crate::key::{SALT_BYTES, Salt, nonce};
@@ -10,17 +10,18 @@ use std::os::unix::fs::FileExt;
 
 const MAGIC: &[u8; 8] = b"BQSEAL\0\x01";
 const PURPOSE: &[u8] = b"barque files 1";
-const HEAD_BYTES: usize = MAGIC.len() + SALT_BYTES;
-/// Text of a chunk. Whoever reads one byte decrypts as much.
+const HEADER_BYTES: usize = MAGIC.len() + SALT_BYTES;
+/// Plaintext size of a chunk, which is the unit of decryption.
 const CHUNK_BYTES: usize = 64 << 10;
 const SEALED_CHUNK_BYTES: usize = CHUNK_BYTES + MAX_TAG_LEN;
 
-/// The last chunk is of another kind, so that a file that was cut between two chunks does not open.
+/// Returns the nonce domain of a chunk. The last chunk has its own, so that truncation at a chunk boundary is
+/// detected.
 const fn kind(is_last: bool) -> u8 {
     if is_last { 2 } else { 1 }
 }
 
-/// Encrypts what is written through it. Without a key it passes everything on.
+/// A writer that encrypts its input, or passes it through if the sealer has no key.
 pub struct SealedWriter<W> {
     inner: W,
     sealing: Option<Sealing>,
@@ -39,10 +40,11 @@ impl<W> std::fmt::Debug for SealedWriter<W> {
 }
 
 impl<W: Write> SealedWriter<W> {
-    /// Begins a file.
+    /// Starts a file by writing its header.
     ///
     /// # Errors
-    /// What `inner` says.
+    ///
+    /// Returns any error from `inner`.
     pub fn new(sealer: &Sealer, mut inner: W) -> io::Result<Self> {
         let Some(data) = sealer.data_key() else { return Ok(Self { inner, sealing: None }) };
         let salt: Salt = rand::random();
@@ -52,10 +54,11 @@ impl<W: Write> SealedWriter<W> {
         Ok(Self { inner, sealing: Some(Sealing { key: data.derive(PURPOSE, &salt), chunk, number: 0 }) })
     }
 
-    /// Writes the end. A file without it does not open.
+    /// Writes the final chunk, without which the file cannot be decrypted.
     ///
     /// # Errors
-    /// What `inner` says.
+    ///
+    /// Returns any error from `inner`.
     pub fn finish(mut self) -> io::Result<W> {
         if let Some(sealing) = &mut self.sealing {
             sealing.end_chunk(&mut self.inner, true)?;
@@ -68,7 +71,7 @@ impl Sealing {
     fn end_chunk(&mut self, inner: &mut impl Write, is_last: bool) -> io::Result<()> {
         let nonce = nonce(kind(is_last), self.number);
         let sealed = self.key.seal_in_place_append_tag(nonce, Aad::empty(), &mut self.chunk);
-        sealed.expect("the cipher takes 64 GiB at once");
+        sealed.expect("the input should be below the cipher's 64 GiB limit");
         self.number += 1;
         inner.write_all(&self.chunk)?;
         self.chunk.clear();
@@ -79,34 +82,36 @@ impl Sealing {
 impl<W: Write> Write for SealedWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(sealing) = &mut self.sealing else { return self.inner.write(bytes) };
-        // Whether a full chunk is the last one shows only now.
+        // A full chunk is known not to be the last only when more data arrives.
         if sealing.chunk.len() == CHUNK_BYTES && !bytes.is_empty() {
             sealing.end_chunk(&mut self.inner, false)?;
         }
-        // After a failure the chunk is longer than any: nothing more is taken.
+        // After a failed write the buffer is oversized, so no more input is accepted.
         let count = bytes.len().min(CHUNK_BYTES.saturating_sub(sealing.chunk.len()));
         sealing.chunk.extend_from_slice(&bytes[..count]);
         Ok(count)
     }
 
-    /// What belongs to a chunk that is not full yet waits for more.
+    /// Flushes the inner writer. A partial chunk stays buffered.
     fn flush(&mut self) -> io::Result<()> {
         self.inner.flush()
     }
 }
 
-/// What can be read anywhere.
+/// A source that supports random-access reads.
 pub trait ReadAt {
-    /// How long it is.
+    /// Returns the size in bytes.
     ///
     /// # Errors
-    /// If it cannot be asked.
+    ///
+    /// Returns an error if the size cannot be determined.
     fn size_bytes(&self) -> io::Result<u64>;
 
-    /// Fills `buffer` with what stands at `offset`.
+    /// Fills `buffer` with the bytes at `offset`.
     ///
     /// # Errors
-    /// If there is less, or it cannot be read.
+    ///
+    /// Returns an error if the read fails or reaches the end of the source.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 }
 
@@ -133,7 +138,7 @@ impl ReadAt for Vec<u8> {
     }
 }
 
-/// A file as its reader sees it: as text, whether it is encrypted or not.
+/// A plaintext view of a file that may be encrypted.
 pub struct SealedFile<R = File> {
     inner: R,
     key: Option<LessSafeKey>,
@@ -148,75 +153,80 @@ impl<R> std::fmt::Debug for SealedFile<R> {
 }
 
 impl<R: ReadAt> SealedFile<R> {
-    /// Opens a file. What it says is checked as it is read.
+    /// Opens a file. Its contents are authenticated as they are read.
     ///
     /// # Errors
-    /// `PermissionDenied` if it is encrypted and there is no key, `InvalidData` if it is not whole.
+    ///
+    /// Returns `PermissionDenied` if the file is encrypted and there is no key, and `InvalidData` if it is
+    /// truncated.
     pub fn open(sealer: &Sealer, inner: R) -> io::Result<Self> {
         let size_bytes = inner.size_bytes()?;
-        let mut head = [0; HEAD_BYTES];
-        if size_bytes >= HEAD_BYTES as u64 {
-            inner.read_exact_at(&mut head, 0)?;
+        let mut header = [0; HEADER_BYTES];
+        if size_bytes >= HEADER_BYTES as u64 {
+            inner.read_exact_at(&mut header, 0)?;
         }
-        let Some(salt) = head.strip_prefix(MAGIC).and_then(|salt| salt.first_chunk()) else {
+        let Some(salt) = header.strip_prefix(MAGIC).and_then(|salt| salt.first_chunk()) else {
             return Ok(Self { inner, key: None, chunks: 0, size_bytes });
         };
         let data = sealer.data_key().ok_or(SealError::NoKey)?;
-        let sealed = size_bytes - HEAD_BYTES as u64;
+        let sealed = size_bytes - HEADER_BYTES as u64;
         let (chunk, tag) = (SEALED_CHUNK_BYTES as u64, MAX_TAG_LEN as u64);
         let chunks = sealed.div_ceil(chunk);
-        // The last one has at least its tag.
-        let whole = chunks.checked_sub(1).filter(|whole| sealed - whole * chunk >= tag);
-        let text = whole.map(|_| sealed - chunks * tag).ok_or(SealError::Unreadable)?;
+        // The last chunk must contain at least its tag.
+        let full_chunks = chunks.checked_sub(1).filter(|full_chunks| sealed - full_chunks * chunk >= tag);
+        let plaintext_bytes = full_chunks.map(|_| sealed - chunks * tag).ok_or(SealError::Unreadable)?;
         let key = data.derive(PURPOSE, salt);
-        let file = Self { inner, key: None, chunks, size_bytes: text };
-        if text == 0 {
-            // Nobody reads what is empty, so whether it was always so is checked now.
+        let file = Self { inner, key: None, chunks, size_bytes: plaintext_bytes };
+        if plaintext_bytes == 0 {
+            // An empty file is never read, so authenticate it now.
             file.chunk(&key, 0)?;
         }
         Ok(Self { key: Some(key), ..file })
     }
 
-    /// How long its text is.
+    /// Returns the plaintext size in bytes.
     pub const fn size_bytes(&self) -> u64 {
         self.size_bytes
     }
 
-    /// Reads text at `offset`: as much as there is, and as `buffer` holds.
+    /// Reads plaintext at `offset` until `buffer` is full or the file ends. Returns the number of bytes read.
     ///
     /// # Errors
-    /// `InvalidData` if it was changed or cut.
+    ///
+    /// Returns `InvalidData` if the file was modified or truncated.
     pub fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let left = usize::try_from(self.size_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
-        let wanted = buffer.len().min(left);
-        if wanted == 0 {
+        let remaining = usize::try_from(self.size_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let length = buffer.len().min(remaining);
+        if length == 0 {
             return Ok(0);
         }
-        let buffer = &mut buffer[..wanted];
+        let buffer = &mut buffer[..length];
         let Some(key) = &self.key else {
             self.inner.read_exact_at(buffer, offset)?;
-            return Ok(wanted);
+            return Ok(length);
         };
-        let mut done = 0;
-        while done < wanted {
-            let at = offset + done as u64;
-            let chunk = self.chunk(key, at / CHUNK_BYTES as u64)?;
-            let within = usize::try_from(at % CHUNK_BYTES as u64).unwrap_or(usize::MAX);
-            let part = chunk.get(within..).filter(|part| !part.is_empty()).ok_or(SealError::Unreadable)?;
-            let count = part.len().min(wanted - done);
-            buffer[done..done + count].copy_from_slice(&part[..count]);
-            done += count;
+        let mut filled = 0;
+        while filled < length {
+            let position = offset + filled as u64;
+            let chunk = self.chunk(key, position / CHUNK_BYTES as u64)?;
+            let chunk_offset = usize::try_from(position % CHUNK_BYTES as u64).unwrap_or(usize::MAX);
+            let part =
+                chunk.get(chunk_offset..).filter(|part| !part.is_empty()).ok_or(SealError::Unreadable)?;
+            let count = part.len().min(length - filled);
+            buffer[filled..filled + count].copy_from_slice(&part[..count]);
+            filled += count;
         }
-        Ok(wanted)
+        Ok(length)
     }
 
-    /// Fills `buffer` with the text at `offset`.
+    /// Fills `buffer` with the plaintext at `offset`.
     ///
     /// # Errors
-    /// As [`SealedFile::read_at`], and `UnexpectedEof` if there is less.
+    ///
+    /// Same as [`SealedFile::read_at`], and `UnexpectedEof` if the file ends first.
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let wanted = buffer.len();
-        if self.read_at(buffer, offset)? == wanted {
+        let length = buffer.len();
+        if self.read_at(buffer, offset)? == length {
             Ok(())
         } else {
             Err(io::ErrorKind::UnexpectedEof.into())
@@ -225,9 +235,10 @@ impl<R: ReadAt> SealedFile<R> {
 
     fn chunk(&self, key: &LessSafeKey, number: u64) -> io::Result<Vec<u8>> {
         let is_last = number + 1 == self.chunks;
-        let text = if is_last { self.size_bytes - number * CHUNK_BYTES as u64 } else { CHUNK_BYTES as u64 };
-        let mut chunk = vec![0; usize::try_from(text).unwrap_or(CHUNK_BYTES) + MAX_TAG_LEN];
-        self.inner.read_exact_at(&mut chunk, HEAD_BYTES as u64 + number * SEALED_CHUNK_BYTES as u64)?;
+        let plaintext_bytes =
+            if is_last { self.size_bytes - number * CHUNK_BYTES as u64 } else { CHUNK_BYTES as u64 };
+        let mut chunk = vec![0; usize::try_from(plaintext_bytes).unwrap_or(CHUNK_BYTES) + MAX_TAG_LEN];
+        self.inner.read_exact_at(&mut chunk, HEADER_BYTES as u64 + number * SEALED_CHUNK_BYTES as u64)?;
         let opened = key.open_in_place(nonce(kind(is_last), number), Aad::empty(), &mut chunk);
         let length = opened.map_err(|_| SealError::Unreadable)?.len();
         chunk.truncate(length);
@@ -240,9 +251,9 @@ mod tests {
     use super::*;
     use crate::DataKey;
 
-    fn written(sealer: &Sealer, text: &[u8]) -> Vec<u8> {
+    fn encrypt(sealer: &Sealer, text: &[u8]) -> Vec<u8> {
         let mut writer = SealedWriter::new(sealer, Vec::new()).unwrap();
-        // In pieces that meet the ends of chunks and do not.
+        // Write pieces that are not aligned with chunks.
         for piece in text.chunks(10_000) {
             writer.write_all(piece).unwrap();
         }
@@ -257,12 +268,12 @@ mod tests {
     }
 
     #[test]
-    fn files_of_every_length_come_back_and_can_be_read_anywhere() {
+    fn round_trips_and_supports_random_access() {
         let sealer = Sealer::new(DataKey::generate());
         for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES] {
-            let text: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            let text: Vec<u8> = (0..length).map(|position| (position % 251) as u8).collect();
             for sealer in [&sealer, &Sealer::default()] {
-                let file = written(sealer, &text);
+                let file = encrypt(sealer, &text);
                 assert_eq!(read(sealer, file.clone()).unwrap(), text, "{length}");
                 let file = SealedFile::open(sealer, file).unwrap();
                 let mut part = [0; 100];
@@ -274,7 +285,7 @@ mod tests {
         }
     }
 
-    /// A disk that has room for the beginning of a file only.
+    /// A disk with capacity for only the given number of bytes.
     struct Full(usize);
 
     impl Write for Full {
@@ -289,33 +300,33 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_nothing_more_is_taken() {
-        let mut writer = SealedWriter::new(&Sealer::new(DataKey::generate()), Full(HEAD_BYTES)).unwrap();
+    fn rejects_writes_after_failure() {
+        let mut writer = SealedWriter::new(&Sealer::new(DataKey::generate()), Full(HEADER_BYTES)).unwrap();
         let text = vec![7; CHUNK_BYTES + 1];
         assert_eq!(writer.write_all(&text).unwrap_err().kind(), io::ErrorKind::StorageFull);
-        // As buffers do when they are dropped.
+        // Buffered writers retry like this when dropped.
         assert_eq!(writer.write_all(&text).unwrap_err().kind(), io::ErrorKind::WriteZero);
     }
 
     #[test]
-    fn what_was_cut_changed_or_moved_does_not_open() {
+    fn rejects_truncated_modified_or_reordered_file() {
         let sealer = Sealer::new(DataKey::generate());
-        let file = written(&sealer, &[7; 3 * CHUNK_BYTES]);
-        let refused = |file: Vec<u8>| read(&sealer, file).unwrap_err().kind();
-        let between = HEAD_BYTES + 2 * SEALED_CHUNK_BYTES;
-        let empty = HEAD_BYTES + MAX_TAG_LEN;
-        for end in [file.len() - 1, between + 3, between, empty, HEAD_BYTES + 3, HEAD_BYTES] {
-            assert_eq!(refused(file[..end].to_vec()), io::ErrorKind::InvalidData, "cut at {end}");
+        let file = encrypt(&sealer, &[7; 3 * CHUNK_BYTES]);
+        let error_kind = |file: Vec<u8>| read(&sealer, file).unwrap_err().kind();
+        let between = HEADER_BYTES + 2 * SEALED_CHUNK_BYTES;
+        let empty = HEADER_BYTES + MAX_TAG_LEN;
+        for end in [file.len() - 1, between + 3, between, empty, HEADER_BYTES + 3, HEADER_BYTES] {
+            assert_eq!(error_kind(file[..end].to_vec()), io::ErrorKind::InvalidData, "truncated at {end}");
         }
         let mut changed = file.clone();
-        changed[HEAD_BYTES + CHUNK_BYTES] ^= 1;
-        assert_eq!(refused(changed), io::ErrorKind::InvalidData);
+        changed[HEADER_BYTES + CHUNK_BYTES] ^= 1;
+        assert_eq!(error_kind(changed), io::ErrorKind::InvalidData);
         let chunk = |number: usize| {
-            let begin = HEAD_BYTES + number * SEALED_CHUNK_BYTES;
+            let begin = HEADER_BYTES + number * SEALED_CHUNK_BYTES;
             &file[begin..begin + SEALED_CHUNK_BYTES]
         };
-        let swapped = [&file[..HEAD_BYTES], chunk(1), chunk(0), chunk(2)].concat();
-        assert_eq!(refused(swapped), io::ErrorKind::InvalidData);
+        let swapped = [&file[..HEADER_BYTES], chunk(1), chunk(0), chunk(2)].concat();
+        assert_eq!(error_kind(swapped), io::ErrorKind::InvalidData);
         let error = read(&Sealer::default(), file).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
     }

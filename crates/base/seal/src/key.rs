@@ -1,17 +1,17 @@
-//! The key of a disk, and what is derived from it.
+//! The data key and key derivation.
 
 use ring::aead::{AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
-/// Bytes of a key.
+/// Key length in bytes.
 pub(crate) const KEY_BYTES: usize = 32;
-/// Bytes of a salt.
+/// Salt length in bytes.
 pub(crate) const SALT_BYTES: usize = 16;
 
-/// With which a key is derived.
+/// A key derivation salt.
 pub(crate) type Salt = [u8; SALT_BYTES];
 
-/// The one key behind everything that an owner of a disk has encrypted there.
+/// The root key for all encrypted data in one data directory.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DataKey(pub(crate) [u8; KEY_BYTES]);
 
@@ -22,13 +22,13 @@ impl std::fmt::Debug for DataKey {
 }
 
 impl DataKey {
-    /// A new one.
+    /// Generates a random key.
     #[must_use]
     pub fn generate() -> Self {
         Self(rand::random())
     }
 
-    /// The key for one purpose and one salt.
+    /// Derives the key for a purpose and salt.
     pub(crate) fn derive(&self, purpose: &[u8], salt: &Salt) -> LessSafeKey {
         let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &self.0));
         context.update(purpose);
@@ -37,13 +37,13 @@ impl DataKey {
     }
 }
 
-/// The cipher with 32 bytes as its key.
+/// Creates the cipher for a 32-byte key.
 pub(crate) fn cipher(key: &[u8]) -> LessSafeKey {
     let key = UnboundKey::new(&AES_256_GCM, key);
-    LessSafeKey::new(key.expect("a SHA-256 has as many bytes as the key of this cipher"))
+    LessSafeKey::new(key.expect("a SHA-256 output should have the length of an AES-256 key"))
 }
 
-/// The nonce of a number, for ciphertexts of one kind.
+/// Builds the nonce for counter `number` in domain `kind`.
 pub(crate) fn nonce(kind: u8, number: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[0] = kind;

@@ -1,22 +1,26 @@
-//! Encryption of what lies on disks: records of a log, whole files, and the key that opens both.
+//! Encryption at rest for log records and whole files, and management of their key.
 //!
 //! ```text
-//! secret (a file, or what somebody types) --opens--> WrappedKey --> DataKey --> Sealer --> records
-//!                                                                                  '-----> files
+//! secret (key file or passphrase) --unwraps--> WrappedKey --> DataKey --> Sealer --> records
+//!                                                                            '-----> files
 //! ```
 //!
 //! **Invariants**
-//! - One [`DataKey`] for each owner of a disk. What encrypts is derived from it with a salt that is drawn anew for each run of a
-//!   process and for each file, and counts from there: no key ever meets one number twice.
-//! - A record is encrypted where it was encoded, once and without another copy ([`Sealer::seal`]).
-//! - What is sealed says so in its first bytes. Everything else is taken for what it is: it was written before there was a key.
-//! - A record is read only where it was written, a file only as a whole: what was moved, cut or changed does not open.
+//! - Each data directory has one [`DataKey`]. Encryption keys are derived from it with a fresh salt for each
+//!   process run and each file, and nonces are counters, so no key is used with the same nonce twice.
+//! - A record is encrypted once, in the buffer where it was encoded ([`Sealer::seal`]).
+//! - Sealed data starts with a magic number. Anything else is read as plaintext written before encryption was
+//!   enabled.
+//! - A record is bound to its location and a file is authenticated as a whole: moved, truncated or modified
+//!   data fails to decrypt.
 //!
-//! The cipher is AES-256-GCM. A record is `"\0BS\x01" | salt (16) | number u64le | ciphertext | tag (16)`, a file
-//! `"BQSEAL\0\x01" | salt (16) | chunks`, each chunk 65536 bytes of text (the last one fewer) and a tag (16).
+//! The cipher is AES-256-GCM. A record is `"\0BS\x01" | salt (16) | number u64le | ciphertext | tag
+//! (16)`. A file is `"BQSEAL\0\x01" | salt (16) | chunks`, where each chunk has 65536 bytes of ciphertext
+//! (fewer in the last) and a tag (16).
 //!
-//! **Not here**: what is encrypted, where secrets come from (`barque`); secrets *within* the state, which no master may read off
-//! another's disk (`barque-identity`). Whoever can write to a disk can put something unencrypted there: this is against readers.
+//! **Not here**: what to encrypt and where secrets come from (`barque`); secrets *within* the replicated
+//! state (`barque-identity`). This crate protects against attackers who can read a disk; one who can write to
+//! it can substitute plaintext.
 
 mod error;
 mod file;

@@ -1,4 +1,4 @@
-//! Records: small, many, each encrypted in the buffer that it was encoded into.
+//! In-place encryption of small records.
 
 use crate::error::SealError;
 use crate::key::{DataKey, SALT_BYTES, Salt, nonce};
@@ -8,27 +8,28 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// No encoding of ours begins so: a protobuf message never begins with 0, a time only after 590 000 years.
+/// No plaintext record starts with these bytes: a protobuf message never starts with 0, and a timestamp only
+/// after 590,000 years.
 const MAGIC: &[u8] = b"\0BS\x01";
 const PURPOSE: &[u8] = b"barque records 1";
 const NUMBER_BYTES: usize = 8;
-const HEAD_BYTES: usize = MAGIC.len() + SALT_BYTES + NUMBER_BYTES;
+const HEADER_BYTES: usize = MAGIC.len() + SALT_BYTES + NUMBER_BYTES;
 
-/// By how much a record grows when it is sealed.
-pub const OVERHEAD_BYTES: usize = HEAD_BYTES + MAX_TAG_LEN;
+/// Number of bytes that sealing adds to a record.
+pub const OVERHEAD_BYTES: usize = HEADER_BYTES + MAX_TAG_LEN;
 
-/// Encrypts and decrypts what one owner keeps on its disk. Cheap to clone. The default leaves everything as it is, and reads only
-/// what is not encrypted.
+/// Encrypts and decrypts the data of one data directory. Cheap to clone. The default has no key: it writes
+/// plaintext and reads only plaintext.
 #[derive(Clone, Default)]
 pub struct Sealer(Option<Arc<Keys>>);
 
 struct Keys {
     data: DataKey,
-    /// Of this run of the process.
+    /// Salt of the current process run.
     salt: Salt,
     key: LessSafeKey,
     next: AtomicU64,
-    /// Of the run whose records were read last.
+    /// Cached key of the earlier run whose records were read most recently.
     earlier: Mutex<Option<(Salt, Arc<LessSafeKey>)>>,
 }
 
@@ -39,7 +40,7 @@ impl std::fmt::Debug for Sealer {
 }
 
 impl Sealer {
-    /// One that has this key.
+    /// Creates a sealer with a data key.
     #[must_use]
     pub fn new(data: DataKey) -> Self {
         let salt: Salt = rand::random();
@@ -47,7 +48,7 @@ impl Sealer {
         Self(Some(Arc::new(Keys { data, salt, key, next: AtomicU64::new(0), earlier: Mutex::new(None) })))
     }
 
-    /// Whether it encrypts anything.
+    /// Returns whether this sealer encrypts.
     #[must_use]
     pub const fn has_key(&self) -> bool {
         self.0.is_some()
@@ -57,8 +58,9 @@ impl Sealer {
         self.0.as_ref().map(|keys| &keys.data)
     }
 
-    /// Appends a record to `buffer`: what `write` appends, encrypted in place. It opens only under the same `place`.
-    pub fn seal(&self, buffer: &mut Vec<u8>, place: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
+    /// Appends a record to `buffer`, encrypting in place whatever `write` appends. The record can be
+    /// decrypted only with the same `location`.
+    pub fn seal(&self, buffer: &mut Vec<u8>, location: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
         let Some(keys) = &self.0 else { return write(buffer) };
         let number = keys.next.fetch_add(1, Ordering::Relaxed);
         buffer.extend_from_slice(MAGIC);
@@ -67,35 +69,38 @@ impl Sealer {
         let begin = buffer.len();
         write(buffer);
         let text = &mut buffer[begin..];
-        let tag = keys.key.seal_in_place_separate_tag(nonce(0, number), Aad::from(place), text);
-        buffer.extend_from_slice(tag.expect("the cipher takes 64 GiB at once").as_ref());
+        let tag = keys.key.seal_in_place_separate_tag(nonce(0, number), Aad::from(location), text);
+        buffer.extend_from_slice(tag.expect("the input should be below the cipher's 64 GiB limit").as_ref());
     }
 
-    /// Decrypts a record in place, and says which part of it is the text. One that was never encrypted is all text.
+    /// Decrypts a record in place and returns the range of the plaintext. For an unencrypted record, that is
+    /// the whole record.
     ///
     /// # Errors
-    /// If the key is missing or another one, or the record is from another place.
-    pub fn open(&self, record: &mut [u8], place: &[u8]) -> Result<Range<usize>, SealError> {
+    ///
+    /// Returns an error if the key is missing or wrong, or the record was modified or sealed for another
+    /// location.
+    pub fn open(&self, record: &mut [u8], location: &[u8]) -> Result<Range<usize>, SealError> {
         if !record.starts_with(MAGIC) {
             return Ok(0..record.len());
         }
         let keys = self.0.as_ref().ok_or(SealError::NoKey)?;
-        let (head, sealed) = record.split_at_mut_checked(HEAD_BYTES).ok_or(SealError::Unreadable)?;
-        let (salt, number) = head[MAGIC.len()..].split_at(SALT_BYTES);
+        let (header, sealed) = record.split_at_mut_checked(HEADER_BYTES).ok_or(SealError::Unreadable)?;
+        let (salt, number) = header[MAGIC.len()..].split_at(SALT_BYTES);
         let number = number.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        let (nonce, place) = (nonce(0, number), Aad::from(place));
+        let (nonce, location) = (nonce(0, number), Aad::from(location));
         let text = if keys.salt == salt {
-            keys.key.open_in_place(nonce, place, sealed)
+            keys.key.open_in_place(nonce, location, sealed)
         } else {
-            keys.earlier(salt).open_in_place(nonce, place, sealed)
+            keys.earlier(salt).open_in_place(nonce, location, sealed)
         };
         let length = text.map_err(|_| SealError::Unreadable)?.len();
-        Ok(HEAD_BYTES..HEAD_BYTES + length)
+        Ok(HEADER_BYTES..HEADER_BYTES + length)
     }
 }
 
 impl Keys {
-    /// The key of another run. Records of one run stand together, so one is remembered.
+    /// Returns the key of an earlier run. Records of one run are contiguous, so caching one key suffices.
     fn earlier(&self, salt: &[u8]) -> Arc<LessSafeKey> {
         let mut earlier = self.earlier.lock();
         if let Some((_, key)) = earlier.as_ref().filter(|(known, _)| known == salt) {
@@ -112,27 +117,27 @@ impl Keys {
 mod tests {
     use super::*;
 
-    fn sealed(sealer: &Sealer, place: &[u8], text: &[u8]) -> Vec<u8> {
+    fn sealed(sealer: &Sealer, location: &[u8], text: &[u8]) -> Vec<u8> {
         let mut buffer = b"before".to_vec();
-        sealer.seal(&mut buffer, place, |buffer| buffer.extend_from_slice(text));
+        sealer.seal(&mut buffer, location, |buffer| buffer.extend_from_slice(text));
         buffer.split_off(6)
     }
 
-    fn opened(sealer: &Sealer, place: &[u8], mut record: Vec<u8>) -> Result<Vec<u8>, SealError> {
-        let text = sealer.open(&mut record, place)?;
+    fn opened(sealer: &Sealer, location: &[u8], mut record: Vec<u8>) -> Result<Vec<u8>, SealError> {
+        let text = sealer.open(&mut record, location)?;
         Ok(record[text].to_vec())
     }
 
     #[test]
-    fn a_record_opens_with_its_key_at_its_place_and_not_otherwise() {
+    fn opens_only_with_same_key_and_location() {
         let key = DataKey::generate();
         let sealer = Sealer::new(key.clone());
         let record = sealed(&sealer, b"7", b"a secret");
         assert_eq!(record.len(), 8 + OVERHEAD_BYTES);
         assert!(!record.windows(6).any(|part| part == b"secret"));
-        assert_ne!(record, sealed(&sealer, b"7", b"a secret"), "no two are alike");
+        assert_ne!(record, sealed(&sealer, b"7", b"a secret"), "each record should use a new nonce");
         assert_eq!(opened(&sealer, b"7", record.clone()).as_deref(), Ok(b"a secret".as_slice()));
-        // After a restart.
+        // Simulate a restart.
         let later = Sealer::new(key);
         for _ in 0..2 {
             assert_eq!(opened(&later, b"7", record.clone()).as_deref(), Ok(b"a secret".as_slice()));
@@ -143,13 +148,13 @@ mod tests {
             Err(SealError::Unreadable)
         );
         assert_eq!(opened(&Sealer::default(), b"7", record.clone()), Err(SealError::NoKey));
-        for cut in [record.len() - 1, HEAD_BYTES, 5] {
+        for cut in [record.len() - 1, HEADER_BYTES, 5] {
             assert_eq!(opened(&later, b"7", record[..cut].to_vec()), Err(SealError::Unreadable), "{cut}");
         }
     }
 
     #[test]
-    fn what_was_never_encrypted_is_read_as_it_is() {
+    fn reads_plaintext_records_unchanged() {
         assert_eq!(sealed(&Sealer::default(), b"7", b"plain"), b"plain");
         let sealer = Sealer::new(DataKey::generate());
         for text in [b"plain".as_slice(), b"", b"\0"] {

@@ -1,4 +1,4 @@
-//! A data key that a secret opens: what can lie beside the data.
+//! A data key wrapped with a secret, which is safe to store next to the data.
 
 use crate::error::SealError;
 use crate::key::{DataKey, KEY_BYTES, Salt, cipher, nonce};
@@ -7,42 +7,45 @@ use ring::pbkdf2::{PBKDF2_HMAC_SHA256, derive};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 
-/// What OWASP asks for since 2023 where people choose the secret: some tenths of a second for each guess.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
-/// Nobody guesses what is as long as this, and no start has to wait for it.
-const LONG_BYTES: usize = 32;
-const ITERATIONS_OF_LONG: NonZeroU32 = NonZeroU32::new(1_000).expect("it is not 0");
+/// OWASP's 2023 recommendation for user-chosen secrets. Each guess takes a few tenths of a second.
+const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("the constant is not zero");
+/// Secrets of this length are assumed to be unguessable and use fewer iterations, so that startup is not
+/// delayed.
+const LONG_SECRET_BYTES: usize = 32;
+const LONG_SECRET_ITERATIONS: NonZeroU32 = NonZeroU32::new(1_000).expect("the constant is not zero");
 const PURPOSE: &[u8] = b"barque data key 1";
 
-/// A [`DataKey`], encrypted with a secret: the contents of a key file, or a passphrase. No secret itself.
+/// A [`DataKey`] encrypted with a secret (the contents of a key file, or a passphrase). The wrapped key is
+/// not itself secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrappedKey {
-    /// Of PBKDF2 with HMAC-SHA256.
+    /// PBKDF2-HMAC-SHA256 iteration count.
     iterations: NonZeroU32,
-    /// Hexadecimal.
+    /// Hex-encoded salt.
     salt: String,
-    /// Key and tag, hexadecimal.
+    /// Hex-encoded ciphertext and tag.
     key: String,
 }
 
 impl WrappedKey {
-    /// Encrypts a key.
+    /// Wraps `key` with `secret`.
     #[must_use]
     pub fn new(key: &DataKey, secret: &[u8]) -> Self {
-        let iterations = if secret.len() < LONG_BYTES { ITERATIONS } else { ITERATIONS_OF_LONG };
+        let iterations = if secret.len() < LONG_SECRET_BYTES { ITERATIONS } else { LONG_SECRET_ITERATIONS };
         let salt: Salt = rand::random();
         let mut wrapped = key.0.to_vec();
-        // The salt is new, so this key encrypts this one message.
+        // The salt is fresh, so the derived key encrypts only this message and a fixed nonce is safe.
         let cipher = cipher(&stretch(iterations, &salt, secret));
         let sealed = cipher.seal_in_place_append_tag(nonce(0, 0), Aad::from(PURPOSE), &mut wrapped);
-        sealed.expect("the cipher takes 64 GiB at once");
+        sealed.expect("the input should be below the cipher's 64 GiB limit");
         Self { iterations, salt: hex::encode(salt), key: hex::encode(wrapped) }
     }
 
-    /// The key. Takes a while where people chose the secret.
+    /// Unwraps the key. This is deliberately slow for short secrets.
     ///
     /// # Errors
-    /// [`SealError::Unreadable`] if this is not the secret.
+    ///
+    /// Returns [`SealError::Unreadable`] if the secret is wrong or the wrapped key is corrupt.
     pub fn open(&self, secret: &[u8]) -> Result<DataKey, SealError> {
         let bytes = |text: &str| hex::decode(text).map_err(|_| SealError::Unreadable);
         let mut wrapped = bytes(&self.key)?;
@@ -64,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_secret_opens_the_key_and_nothing_else_does() {
+    fn unwraps_only_with_correct_secret() {
         let key = DataKey::generate();
         for secret in ["short", "a phrase that is longer than anybody would guess"] {
             let wrapped = WrappedKey::new(&key, secret.as_bytes());

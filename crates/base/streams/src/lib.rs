@@ -1,27 +1,27 @@
-//! What callers want of agents: streams for logs, commands in containers and image archives, and what containers use. And what they
-//! want to know of the other masters.
+//! The interface through which API handlers reach agents (streams for logs, exec and image archives, and
+//! resource usage) and query other masters.
 //!
-//! The dispatcher knows how to reach agents, the surfaces know who calls: here is what they agree on.
+//! The dispatcher implements this interface and the API crates call it.
 //!
 //! **Invariants**
-//! - From an agent come frames that end with exactly one `end` frame, whatever breaks on the way.
-//! - Both directions are bounded: a slow reader slows the writer down.
-//! - Dropping an [`AgentStream`] ends it at the agent too.
+//! - The frames from an agent end with exactly one `end` frame, even after a failure.
+//! - Both directions are bounded, so a slow reader applies backpressure to the writer.
+//! - Dropping an [`AgentStream`] also ends the stream on the agent.
 //!
-//! **Not here**: how an agent is reached (`barque-dispatcher`), who may open a stream (`barque-operations`), what is in the
-//! frames (`proto/barque/agent/v1`).
+//! **Not here**: routing to agents (`barque-dispatcher`), authorization of streams (`barque-operations`),
+//! frame contents (`proto/barque/agent/v1`).
 
 mod upload;
 
 pub use upload::{input_frames, upload};
 
 use barque_model::InstanceId;
-use barque_proto::agent::v1::{StreamFrame, TaskUsage, stream_open::Want};
+use barque_proto::agent::v1::{StreamFrame, TaskUsage, stream_open::StreamRequest};
 use std::ops::RangeInclusive;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-/// Both ends of a stream to an agent.
+/// A bidirectional stream to an agent.
 #[derive(Debug)]
 pub struct AgentStream {
     /// Frames to the agent.
@@ -30,46 +30,52 @@ pub struct AgentStream {
     pub from_agent: mpsc::Receiver<StreamFrame>,
 }
 
-/// No master holds a session of this instance's agent, or it did not attach in time.
+/// No master has a session with this instance's agent, or the agent did not attach in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("The agent of container instance {0} is not connected to any master: try again when it is back.")]
+#[error(
+    "The agent of container instance {0} is not connected to any master: try again when it has reconnected."
+)]
 pub struct NotConnected(pub InstanceId);
 
-/// Which program a master is.
+/// The release that a master runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MasterRelease {
-    /// Raft id of the master.
+    /// Raft node ID of the master.
     pub node_id: u64,
-    /// Version of the program.
+    /// Version of the binary.
     pub version: String,
-    /// The feature levels that it can run at.
+    /// Feature levels that the binary supports.
     pub levels: RangeInclusive<u32>,
-    /// SHA-256 of its file, hexadecimal, if that was asked for.
+    /// Hex-encoded SHA-256 of the binary, if requested.
     pub sha256: String,
-    /// How the last update ended by which the master changed its program: `UPDATED` or `FAILED`, its id, and why it failed.
+    /// Outcome of the master's last binary update: `UPDATED` or `FAILED`, the update's ID, and the failure
+    /// reason.
     pub last_update: String,
 }
 
-/// Reaches agents, whichever master their session is on.
+/// Access to agents, regardless of which master holds their session.
 #[async_trait::async_trait]
 pub trait Streams: Send + Sync + 'static {
-    /// Asks the agent of `instance` to attach for `want`, and waits until it has.
+    /// Requests a stream for `request` from the agent of `instance` and waits for it to attach.
     ///
     /// # Errors
-    /// [`NotConnected`] if nobody can reach it.
-    async fn open(&self, instance: InstanceId, want: Want) -> Result<AgentStream, NotConnected>;
+    ///
+    /// Returns [`NotConnected`] if no master can reach the agent.
+    async fn open(&self, instance: InstanceId, request: StreamRequest) -> Result<AgentStream, NotConnected>;
 
-    /// What agents have said last of what their containers use. What cannot be heard now is left out.
+    /// Returns the container resource usage most recently reported by agents, omitting what is currently
+    /// unreachable.
     async fn usage(&self) -> Vec<TaskUsage> {
         Vec::new()
     }
 
-    /// Problems with agents that need an operator, one sentence each.
+    /// Returns agent problems that need an operator's attention, one sentence each.
     fn alarms(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Which program each master is, if asked for with the digest of it. Those that do not answer now are left out.
+    /// Returns the release of each master, optionally with the digest of its binary. Masters that do not
+    /// respond are omitted.
     async fn releases(&self, _with_digests: bool) -> Vec<MasterRelease> {
         Vec::new()
     }

@@ -1,38 +1,40 @@
-//! Files and other input on their way to an agent.
+//! Uploads files and other input to an agent.
 
 use barque_proto::agent::v1::{InputEnd, StreamFrame, stream_frame::Frame};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 
-/// Bytes of one input frame: small enough that other frames get between.
+/// Maximum size of an input frame, small enough to interleave with other frames.
 const INPUT_BYTES_MAX: usize = 256 * 1024;
 
-/// Input in frames of bounded size.
+/// Splits input into frames of bounded size.
 pub fn input_frames(mut input: Bytes) -> impl Iterator<Item = StreamFrame> {
     std::iter::from_fn(move || {
-        let piece = input.split_to(input.len().min(INPUT_BYTES_MAX));
-        (!piece.is_empty()).then(|| StreamFrame { frame: Some(Frame::Input(piece)) })
+        let chunk = input.split_to(input.len().min(INPUT_BYTES_MAX));
+        (!chunk.is_empty()).then(|| StreamFrame { frame: Some(Frame::Input(chunk)) })
     })
 }
 
-/// Sends all pieces to an agent, then the end of input. An agent that takes no more of them is about to say why: that is no error.
+/// Sends all chunks to an agent, followed by the end of input. It is not an error if the agent stops reading,
+/// because the agent then reports its reason.
 ///
 /// # Errors
-/// That of the first piece which cannot be had; then no end of input is sent.
+///
+/// Returns the first error from `chunks`, without sending the end of input.
 pub async fn upload<E>(
     to_agent: &mpsc::Sender<StreamFrame>,
-    pieces: impl Stream<Item = Result<Bytes, E>>,
+    chunks: impl Stream<Item = Result<Bytes, E>>,
 ) -> Result<(), E> {
-    let mut pieces = std::pin::pin!(pieces);
-    while let Some(piece) = pieces.next().await {
-        for frame in input_frames(piece?) {
+    let mut chunks = std::pin::pin!(chunks);
+    while let Some(chunk) = chunks.next().await {
+        for frame in input_frames(chunk?) {
             if to_agent.send(frame).await.is_err() {
                 return Ok(());
             }
         }
     }
-    // A failure means that the agent has ended the stream already.
+    // A failure means that the agent has already ended the stream.
     let _ = to_agent.send(StreamFrame { frame: Some(Frame::InputEnd(InputEnd {})) }).await;
     Ok(())
 }
@@ -42,15 +44,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn pieces_are_cut_to_size_and_an_end_comes_only_after_all_of_them() {
+    async fn splits_chunks_and_sends_end_only_on_success() {
         let (to_agent, mut frames) = mpsc::channel(16);
-        let pieces = [Ok(Bytes::from(vec![1; INPUT_BYTES_MAX + 1])), Ok(Bytes::new()), Err("gone")];
-        assert_eq!(upload(&to_agent, futures::stream::iter(pieces.clone())).await, Err("gone"));
-        assert_eq!(upload(&to_agent, futures::stream::iter(pieces.into_iter().take(2))).await, Ok(()));
+        let chunks = [Ok(Bytes::from(vec![1; INPUT_BYTES_MAX + 1])), Ok(Bytes::new()), Err("gone")];
+        assert_eq!(upload(&to_agent, futures::stream::iter(chunks.clone())).await, Err("gone"));
+        assert_eq!(upload(&to_agent, futures::stream::iter(chunks.into_iter().take(2))).await, Ok(()));
         drop(to_agent);
         let mut sizes = Vec::new();
         while let Some(StreamFrame { frame: Some(frame) }) = frames.recv().await {
-            sizes.push(if let Frame::Input(piece) = frame { Some(piece.len()) } else { None });
+            sizes.push(if let Frame::Input(chunk) = frame { Some(chunk.len()) } else { None });
         }
         let whole = [Some(INPUT_BYTES_MAX), Some(1)];
         assert_eq!(sizes, [&whole[..], &whole[..], &[None]].concat());

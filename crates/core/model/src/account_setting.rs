@@ -1,7 +1,7 @@
-//! Account settings: what ECS lets each principal, and the root user for all others, choose.
+//! ECS account settings, per principal, with the root user's as defaults.
 //!
-//! A value that this installation could not honour is refused with the reason. A value whose wish is granted anyway is
-//! kept: nobody retires tasks here, so every period to wait for that is kept to.
+//! A value that this installation cannot honour is rejected with a reason. A value that is trivially
+//! satisfied is accepted: tasks are never retired here, so any retirement wait period is honoured.
 
 use crate::error::Invalid;
 use crate::status::wire_enum;
@@ -9,49 +9,49 @@ use alloc::format;
 use alloc::string::String;
 
 wire_enum!(
-    /// `name` of an account setting, in the order in which they are listed.
+    /// The `name` of an account setting. Variants are in listing order.
     AccountSettingName {
-        /// Whether containers may have more network interfaces than their machine.
+        /// Whether tasks may use more network interfaces than their host has.
         AwsvpcTrunking = "awsvpcTrunking",
-        /// What new clusters collect.
+        /// Container Insights default for new clusters.
         ContainerInsights = "containerInsights",
-        /// The format of container instances' ARNs.
+        /// ARN format of container instances.
         ContainerInstanceLongArnFormat = "containerInstanceLongArnFormat",
-        /// What containers do when their log driver is behind.
+        /// Container behaviour when the log driver falls behind.
         DefaultLogDriverMode = "defaultLogDriverMode",
-        /// Whether tasks are retired in windows only.
+        /// Whether tasks are retired only during event windows.
         FargateEventWindows = "fargateEventWindows",
-        /// Whether cryptography keeps to FIPS 140.
+        /// Whether cryptography complies with FIPS 140.
         FargateFipsMode = "fargateFIPSMode",
         /// Days to wait before tasks are retired.
         FargateTaskRetirementWaitPeriod = "fargateTaskRetirementWaitPeriod",
-        /// Whether a scanner of AWS looks into containers.
+        /// Whether GuardDuty monitors containers.
         GuardDutyActivate = "guardDutyActivate",
-        /// The format of services' ARNs.
+        /// ARN format of services.
         ServiceLongArnFormat = "serviceLongArnFormat",
-        /// Whether tags need a permission of their own when something is created.
+        /// Whether tagging on creation requires its own permission.
         TagResourceAuthorization = "tagResourceAuthorization",
-        /// The format of tasks' ARNs.
+        /// ARN format of tasks.
         TaskLongArnFormat = "taskLongArnFormat",
     }
 );
 
-/// A setting that somebody has set.
+/// An explicitly set account setting.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccountSetting {
-    /// Which one.
+    /// Setting name.
     pub name: AccountSettingName,
-    /// Whom it concerns: an ARN. The root user stands for all who have set nothing themselves.
+    /// ARN of the principal. The root user's settings are the default for all principals.
     pub principal: String,
-    /// Its value.
+    /// The value.
     pub value: String,
 }
 
-/// What the only ARNs of this installation mean for the settings of their format, in ECS's words.
+/// ECS's error message for disabling long ARNs, the only format that this installation supports.
 const LONG_ARNS: &str = "You can no longer disable Long Arn settings";
 
 impl AccountSettingName {
-    /// What is in force where nobody has set anything.
+    /// Returns the value that applies if the setting is unset.
     #[must_use]
     pub const fn default_value(self) -> &'static str {
         match self {
@@ -68,18 +68,19 @@ impl AccountSettingName {
         }
     }
 
-    /// Whether AWS sets it and nobody else.
+    /// Returns whether only AWS can change the setting.
     #[must_use]
     pub fn is_managed(self) -> bool {
         self == Self::GuardDutyActivate
     }
 
-    /// Checks a value that somebody wishes.
+    /// Checks a requested value.
     ///
     /// # Errors
-    /// `InvalidParameterException` if the setting has no such value, or if nothing here could honour it.
+    ///
+    /// Returns `InvalidParameterException` if the value is unknown or unsupported.
     pub fn check(self, value: &str) -> Result<(), Invalid> {
-        let refused = match (self, value) {
+        let reason = match (self, value) {
             (Self::GuardDutyActivate, _) => "It cannot be changed by callers.",
             (
                 Self::ServiceLongArnFormat | Self::TaskLongArnFormat | Self::ContainerInstanceLongArnFormat,
@@ -99,6 +100,6 @@ impl AccountSettingName {
             | (Self::DefaultLogDriverMode, "non-blocking") => return Ok(()),
             _ => "It has no such value.",
         };
-        Err(Invalid::parameter(format!("Account setting {self} cannot be '{value}'. {refused}")))
+        Err(Invalid::parameter(format!("Account setting {self} cannot be '{value}'. {reason}")))
     }
 }

@@ -1,18 +1,18 @@
-//! Alarms, as far as deployments ask for them: by name, with a state that somebody else finds out.
+//! Named alarms that deployments monitor. An external system reports their states.
 
 use crate::status::AlarmState;
 use crate::time::Timestamp;
 use alloc::string::String;
 
-/// An alarm that somebody has told us of.
+/// An alarm whose state is reported by an external system.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alarm {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Whether it is on.
+    /// Current state.
     pub state: AlarmState,
-    /// Why, for people.
+    /// Human-readable reason.
     pub reason: String,
-    /// When its state changed last.
+    /// Time of the last state change.
     pub changed_at: Timestamp,
 }

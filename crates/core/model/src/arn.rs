@@ -1,134 +1,142 @@
-//! Amazon Resource Names in the long format, and the short forms that callers may use in their place.
+//! Amazon Resource Names in the long format, and the short forms that callers may use instead.
 
 use crate::error::Invalid;
 use crate::id::{
     CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, ServiceKey, ServiceName,
     TaskDefinitionId, TaskId,
 };
-use crate::tag::Tagged;
+use crate::tag::TaggedResource;
 use alloc::format;
 use alloc::string::String;
 use core::fmt::{self, Write as _};
 
-/// The region and account that all names of an installation carry.
+/// The region and account in all ARNs of an installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
-    /// Such as `us-east-1`.
+    /// Region, such as `us-east-1`.
     pub region: String,
-    /// Twelve digits.
+    /// Account ID: twelve digits.
     pub account: String,
 }
 
 impl Scope {
     fn arn(&self, resource: fmt::Arguments<'_>) -> String {
-        // Room for most at once: lists have a hundred of them.
+        // Large enough for most ARNs, to avoid reallocation when a list formats a hundred of them.
         let mut arn = String::with_capacity(128);
         // Writing to a String cannot fail.
         let _ = write!(arn, "arn:aws:ecs:{}:{}:{resource}", self.region, self.account);
         arn
     }
 
-    /// `cluster/NAME`.
+    /// Returns the ARN ending in `cluster/NAME`.
     #[must_use]
     pub fn cluster(&self, name: &ClusterName) -> String {
         self.arn(format_args!("cluster/{name}"))
     }
 
-    /// `service/CLUSTER/NAME`.
+    /// Returns the ARN ending in `service/CLUSTER/NAME`.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> String {
         self.arn(format_args!("service/{}/{}", key.cluster, key.name))
     }
 
-    /// `capacity-provider/NAME`.
+    /// Returns the ARN ending in `capacity-provider/NAME`.
     #[must_use]
     pub fn capacity_provider(&self, name: &CapacityProviderName) -> String {
         self.arn(format_args!("capacity-provider/{name}"))
     }
 
-    /// Reads a capacity provider's name or ARN.
+    /// Parses a capacity provider's name or ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed name or a foreign ARN.
+    ///
+    /// Returns `InvalidParameterException` for a malformed name or an ARN outside this scope.
     pub fn parse_capacity_provider(&self, text: &str) -> Result<CapacityProviderName, Invalid> {
         CapacityProviderName::new(self.resource("capacity-provider", text)?)
     }
 
-    /// `task/CLUSTER/ID`.
+    /// Returns the ARN ending in `task/CLUSTER/ID`.
     #[must_use]
     pub fn task(&self, cluster: &ClusterName, id: TaskId) -> String {
         self.arn(format_args!("task/{cluster}/{id}"))
     }
 
-    /// `container-instance/CLUSTER/ID`.
+    /// Returns the ARN ending in `container-instance/CLUSTER/ID`.
     #[must_use]
     pub fn instance(&self, cluster: &ClusterName, id: InstanceId) -> String {
         self.arn(format_args!("container-instance/{cluster}/{id}"))
     }
 
-    /// `container/CLUSTER/TASK/ID`; the container's id is derived from its place in the task.
+    /// Returns the ARN ending in `container/CLUSTER/TASK/ID`. The container ID is derived from its position
+    /// in the task.
     #[must_use]
     pub fn container(&self, cluster: &ClusterName, task: TaskId, container: &str) -> String {
         self.arn(format_args!("container/{cluster}/{task}/{container}"))
     }
 
-    /// `task-definition/FAMILY:REVISION`.
+    /// Returns the ARN ending in `task-definition/FAMILY:REVISION`.
     #[must_use]
     pub fn task_definition(&self, id: &TaskDefinitionId) -> String {
         self.arn(format_args!("task-definition/{id}"))
     }
 
-    /// `service-deployment/CLUSTER/SERVICE/DIGITS`.
+    /// Returns the ARN ending in `service-deployment/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_deployment(&self, key: &ServiceKey, id: DeploymentId) -> String {
         self.arn(format_args!("service-deployment/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
-    /// `service-revision/CLUSTER/SERVICE/DIGITS`.
+    /// Returns the ARN ending in `service-revision/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_revision(&self, key: &ServiceKey, id: DeploymentId) -> String {
         self.arn(format_args!("service-revision/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
-    /// `task-set/CLUSTER/SERVICE/ecs-svc/DIGITS`.
+    /// Returns the ARN ending in `task-set/CLUSTER/SERVICE/ecs-svc/DIGITS`.
     #[must_use]
     pub fn task_set(&self, key: &ServiceKey, id: DeploymentId) -> String {
         self.arn(format_args!("task-set/{}/{}/{id}", key.cluster, key.name))
     }
 
-    /// Reads the id or the ARN of a task set of this service.
+    /// Parses the ID or ARN of a task set of the service `key`.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed id, a foreign ARN or another service's.
+    ///
+    /// Returns `InvalidParameterException` for a malformed ID or an ARN of another scope or service.
     pub fn parse_task_set(&self, key: &ServiceKey, text: &str) -> Result<DeploymentId, Invalid> {
         let resource = self.resource("task-set", text)?;
         let service = format!("{}/{}/", key.cluster, key.name);
         resource.strip_prefix(&service).unwrap_or(resource).parse()
     }
 
-    /// The ARN of something that can carry tags.
+    /// Returns the ARN of a taggable resource.
     #[must_use]
-    pub fn tagged(&self, resource: &Tagged) -> String {
+    pub fn tagged(&self, resource: &TaggedResource) -> String {
         self.arn(format_args!("{resource}"))
     }
 
-    /// Reads the ARN of something that can carry tags.
+    /// Parses the ARN of a taggable resource.
     ///
     /// # Errors
-    /// `InvalidParameterException` if it is no long ARN of this region and account, or of something without tags.
-    pub fn parse_tagged(&self, arn: &str) -> Result<Tagged, Invalid> {
+    ///
+    /// Returns `InvalidParameterException` unless it is a long ARN of a taggable resource in this region and
+    /// account.
+    pub fn parse_tagged(&self, arn: &str) -> Result<TaggedResource, Invalid> {
         let resource = arn.strip_prefix(&self.arn(format_args!("")));
         resource
             .ok_or_else(|| {
-                Invalid::parameter(format!("Invalid identifier: {arn} is no ARN of this region and account"))
+                Invalid::parameter(format!(
+                    "Invalid identifier: {arn} is not an ARN of this region and account"
+                ))
             })?
             .parse()
     }
 
-    /// The part after `TYPE/` of an ARN of this scope, or the text itself if it is no ARN.
+    /// Returns the part of an ARN after `TYPE/`, or `text` itself if it is not an ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` if it is an ARN of another type, region or account.
+    ///
+    /// Returns `InvalidParameterException` for an ARN of another type, region or account.
     pub fn resource<'a>(&self, kind: &str, text: &'a str) -> Result<&'a str, Invalid> {
         if !text.starts_with("arn:") {
             return Ok(text);
@@ -136,37 +144,41 @@ impl Scope {
         let mut parts = text.splitn(6, ':');
         let (_, _, service) = (parts.next(), parts.next(), parts.next());
         let (region, account, resource) = (parts.next(), parts.next(), parts.next().unwrap_or_default());
-        let ours = service == Some("ecs") && region == Some(&self.region) && account == Some(&self.account);
+        let is_in_scope =
+            service == Some("ecs") && region == Some(&self.region) && account == Some(&self.account);
         match resource.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')) {
-            Some(rest) if ours && !rest.is_empty() => Ok(rest),
+            Some(rest) if is_in_scope && !rest.is_empty() => Ok(rest),
             _ => Err(Invalid::parameter(format!(
-                "Invalid identifier: {text} is no {kind} ARN of this region and account"
+                "Invalid identifier: {text} is not a {kind} ARN of this region and account"
             ))),
         }
     }
 
-    /// Reads a cluster's name or ARN; nothing means `default`.
+    /// Parses a cluster's name or ARN. `None` means `default`.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed name or a foreign ARN.
+    ///
+    /// Returns `InvalidParameterException` for a malformed name or an ARN outside this scope.
     pub fn parse_cluster(&self, text: Option<&str>) -> Result<ClusterName, Invalid> {
         ClusterName::new(self.resource("cluster", text.unwrap_or("default"))?)
     }
 
-    /// Reads a service's name or ARN (old format too); the cluster in an ARN must be `cluster`.
+    /// Parses a service's name or ARN, in the long or the old format.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed name, a foreign ARN or another cluster's.
+    ///
+    /// Returns `InvalidParameterException` for a malformed name or an ARN of another scope or cluster.
     pub fn parse_service(&self, cluster: &ClusterName, text: &str) -> Result<ServiceName, Invalid> {
         ServiceName::new(in_cluster(cluster, self.resource("service", text)?)?)
     }
 
-    /// Reads the ARN of a part of a service (`service-deployment`, `service-revision`), or `CLUSTER/SERVICE/DIGITS`.
+    /// Parses a `service-deployment` or `service-revision` ARN, or `CLUSTER/SERVICE/DIGITS`.
     ///
     /// # Errors
-    /// `InvalidParameterException` for anything else or a foreign ARN.
-    pub fn parse_part(&self, kind: &str, text: &str) -> Result<(ServiceKey, DeploymentId), Invalid> {
-        let malformed = || Invalid::parameter(format!("Invalid identifier: {text} is no {kind} ARN"));
+    ///
+    /// Returns `InvalidParameterException` for any other text or an ARN outside this scope.
+    pub fn parse_service_child(&self, kind: &str, text: &str) -> Result<(ServiceKey, DeploymentId), Invalid> {
+        let malformed = || Invalid::parameter(format!("Invalid identifier: {text} is not a {kind} ARN"));
         let mut parts = self.resource(kind, text)?.splitn(3, '/');
         let (Some(cluster), Some(name), Some(digits)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(malformed());
@@ -177,26 +189,29 @@ impl Scope {
         Ok((key, DeploymentId(number)))
     }
 
-    /// Reads a task's id or ARN.
+    /// Parses a task's ID or ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed id, a foreign ARN or another cluster's.
+    ///
+    /// Returns `InvalidParameterException` for a malformed ID or an ARN of another scope or cluster.
     pub fn parse_task(&self, cluster: &ClusterName, text: &str) -> Result<TaskId, Invalid> {
         in_cluster(cluster, self.resource("task", text)?)?.parse()
     }
 
-    /// Reads a container instance's id or ARN.
+    /// Parses a container instance's ID or ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed id, a foreign ARN or another cluster's.
+    ///
+    /// Returns `InvalidParameterException` for a malformed ID or an ARN of another scope or cluster.
     pub fn parse_instance(&self, cluster: &ClusterName, text: &str) -> Result<InstanceId, Invalid> {
         in_cluster(cluster, self.resource("container-instance", text)?)?.parse()
     }
 
-    /// Reads `family`, `family:revision` or their ARN; no revision means the latest ACTIVE one.
+    /// Parses `family`, `family:revision` or the ARN of either. No revision means the latest ACTIVE one.
     ///
     /// # Errors
-    /// `ClientException` if the revision is no positive number or the family malformed.
+    ///
+    /// Returns `ClientException` if the revision is not a positive number or the family is malformed.
     pub fn parse_task_definition(&self, text: &str) -> Result<(Family, Option<u32>), Invalid> {
         let name = self.resource("task-definition", text)?;
         let (family, revision) = match name.split_once(':') {
@@ -210,13 +225,13 @@ impl Scope {
     }
 }
 
-/// `CLUSTER/REST` where the cluster must be `cluster`, or `REST` alone.
+/// Strips an optional `CLUSTER/` prefix, which must match `cluster`.
 fn in_cluster<'a>(cluster: &ClusterName, text: &'a str) -> Result<&'a str, Invalid> {
     match text.split_once('/') {
         None => Ok(text),
-        Some((named, rest)) if named == cluster.as_str() => Ok(rest),
-        Some((named, _)) => {
-            Err(Invalid::parameter(format!("Identifier is for {named}. Cluster is {cluster}.")))
+        Some((arn_cluster, rest)) if arn_cluster == cluster.as_str() => Ok(rest),
+        Some((arn_cluster, _)) => {
+            Err(Invalid::parameter(format!("Identifier is for {arn_cluster}. Cluster is {cluster}.")))
         }
     }
 }

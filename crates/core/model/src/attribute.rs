@@ -1,71 +1,74 @@
-//! Attributes of container instances: what `memberOf` asks for and what task definitions require.
+//! Container instance attributes, which `memberOf` expressions query and task definitions require.
 
 use crate::error::Invalid;
 use crate::limits;
 use alloc::format;
 use alloc::string::String;
 
-/// Zone of an instance, built in.
+/// Built-in attribute: availability zone.
 pub const AVAILABILITY_ZONE: &str = "ecs.availability-zone";
-/// `linux` or `windows`, built in.
+/// Built-in attribute: `linux` or `windows`.
 pub const OS_TYPE: &str = "ecs.os-type";
-/// `x86_64` or `arm64`, built in.
+/// Built-in attribute: `x86_64` or `arm64`.
 pub const CPU_ARCHITECTURE: &str = "ecs.cpu-architecture";
-/// Instance type, built in.
+/// Built-in attribute: instance type.
 pub const INSTANCE_TYPE: &str = "ecs.instance-type";
 
-/// `LINUX` or a release of Windows, built in.
+/// Built-in attribute: `LINUX` or a Windows release.
 pub const OS_FAMILY: &str = "ecs.os-family";
-/// The instance group (what AWS calls an Auto Scaling group) that the machine belongs to, built in.
+/// Built-in attribute: the host's instance group (an Auto Scaling group in AWS).
 pub const INSTANCE_GROUP: &str = "barque.instance-group";
-/// How many tasks with an interface of their own the machine can have, built in.
+/// Built-in attribute: maximum number of `awsvpc` tasks on the host.
 pub const NETWORK_INTERFACES: &str = "barque.network-interfaces";
 
-/// Address at which other machines reach this one, built in. Without it, its tasks with an interface of their own meet
-/// only each other.
+/// Built-in attribute: the address at which other hosts reach this one. Without it, the host's `awsvpc` tasks
+/// can reach only each other.
 pub const ADDRESS: &str = "barque.address";
 
-/// A directory on a disk of the machine that is nearly full, built in. While an instance has it, no more tasks are placed there.
+/// Built-in attribute: a directory on a nearly full disk of the host. No tasks are placed on an instance that
+/// has it.
 pub const FULL_DISK: &str = "barque.full-disk";
 
-/// How the last update of the agent went, built in: `UPDATED` or `FAILED` (as in ECS's `agentUpdateStatus`), the update's id, and why.
+/// Built-in attribute: outcome of the last agent update, as `UPDATED` or `FAILED` (as in ECS's
+/// `agentUpdateStatus`), the update ID and the reason.
 pub const AGENT_UPDATE: &str = "barque.agent-update";
 
-/// Identifies the boot of the machine and the data directory of the agent that holds the instance, built in. A restart or an upgrade
-/// of the agent keeps it; a reboot or a copy changes it.
+/// Built-in attribute: identifies the host's boot and the agent's data directory. It survives an agent
+/// restart or upgrade, and changes with a reboot or a copy of the directory.
 pub const INCARNATION: &str = "barque.incarnation";
 
-/// How names begin that agents give; nobody else may set them.
-const BUILT_IN: [&str; 3] = ["ecs.", "com.amazonaws.ecs.", "barque."];
+/// Prefixes of attribute names that only agents may set.
+const BUILT_IN_PREFIXES: [&str; 3] = ["ecs.", "com.amazonaws.ecs.", "barque."];
 
-/// Whether an attribute of this name is the agent's to give.
+/// Returns whether only agents may set the attribute `name`.
 #[must_use]
 pub fn is_built_in(name: &str) -> bool {
-    BUILT_IN.iter().any(|prefix| name.starts_with(prefix))
+    BUILT_IN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// A name with an optional value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Attribute {
-    /// 1 to 128 of letters, digits, `-`, `_`, `/`, `\` and `.`.
+    /// 1 to 128 letters, digits, `-`, `_`, `/`, `\` and `.`.
     pub name: String,
-    /// 1 to 128 of the same with `@`, `:` and inner spaces.
+    /// 1 to 128 of the characters allowed in names, plus `@`, `:` and inner spaces.
     pub value: Option<String>,
 }
 
 impl Attribute {
-    /// Checks name and value.
+    /// Validates the name and the value.
     ///
     /// # Errors
-    /// `InvalidParameterException` that names the attribute.
+    ///
+    /// Returns `InvalidParameterException`, naming the attribute, if either is malformed.
     pub fn validate(&self) -> Result<(), Invalid> {
-        let within = |text: &str| (1..=limits::ATTRIBUTE_LENGTH_MAX).contains(&text.len());
-        if !within(&self.name) || !self.name.bytes().all(is_name_byte) {
+        let has_valid_length = |text: &str| (1..=limits::ATTRIBUTE_LENGTH_MAX).contains(&text.len());
+        if !has_valid_length(&self.name) || !self.name.bytes().all(is_name_byte) {
             return Err(Invalid::parameter(format!("Invalid attribute name: '{}'", self.name)));
         }
         let Some(value) = &self.value else { return Ok(()) };
-        let inner = value.bytes().all(|b| is_name_byte(b) || matches!(b, b'@' | b':' | b' '));
-        if !within(value) || !inner || value.trim() != value {
+        let has_valid_bytes = value.bytes().all(|b| is_name_byte(b) || matches!(b, b'@' | b':' | b' '));
+        if !has_valid_length(value) || !has_valid_bytes || value.trim() != value {
             return Err(Invalid::parameter(format!("Invalid value of attribute '{}': '{value}'", self.name)));
         }
         Ok(())

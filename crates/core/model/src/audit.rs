@@ -1,48 +1,49 @@
-//! The audit trail: calls that change something, each chained to the one before by a digest.
+//! The audit trail: a hash chain of mutating calls.
 //!
-//! Whoever takes a record away, adds one or changes a character of one breaks the chain from there on, and the newest digest is in
-//! every master's state.
+//! Removing, inserting or modifying a record breaks the chain from that point on. The newest digest is part
+//! of the replicated state.
 
 use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 use sha2::{Digest as _, Sha256};
 
-/// A call that changed something, or was to.
+/// A mutating call, whether or not it succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AuditRecord {
-    /// When it was answered, by the clock of the master that was asked.
+    /// Response time, by the clock of the master that served the call.
     pub at: Timestamp,
-    /// Who asked: an ARN; empty if he did not show who he is.
+    /// ARN of the caller; empty if unauthenticated.
     pub principal: String,
-    /// The address he asked from; empty if unknown.
+    /// Source address; empty if unknown.
     pub source: String,
-    /// What he asked for, as policies name it: `ecs:DeleteService`.
+    /// The action as named in policies, such as `ecs:DeleteService`.
     pub action: String,
-    /// ARNs of what it concerns, with spaces between; may be empty.
+    /// Space-separated ARNs of the affected resources; may be empty.
     pub resources: String,
     /// `OK`, or the type of the error.
     pub outcome: String,
-    /// The name of the master that was asked.
+    /// Name of the master that served the call.
     pub master: String,
-    /// How many such calls there were within a moment: refused ones can be many.
+    /// Number of identical calls coalesced into this record; rejected calls can come in bursts.
     pub count: u32,
 }
 
-/// How far the trail goes.
+/// The head of the audit trail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AuditHead {
-    /// How many records there are; the newest one has this number.
+    /// Number of records, which is also the sequence number of the newest.
     pub count: u64,
-    /// Digest of the newest record; zeros before the first.
+    /// Digest of the newest record; zeros for an empty trail.
     pub digest: [u8; 32],
 }
 
 impl AuditHead {
-    /// The head after one more record.
+    /// Returns the head after appending `record`.
     ///
-    /// The digest is SHA-256 over the digest before, the record's number, its time and its count, each as 8 bytes with the most
-    /// significant first, and its texts in the order of [`AuditRecord`], each after its length as 8 bytes.
+    /// The digest is SHA-256 over the previous digest; the record's number, time and count, each as 8
+    /// big-endian bytes; and its strings in the field order of [`AuditRecord`], each prefixed with its length
+    /// as 8 bytes.
     #[must_use]
     pub fn after(&self, record: &AuditRecord) -> Self {
         let AuditRecord { at, principal, source, action, resources, outcome, master, count } = record;
@@ -59,7 +60,7 @@ impl AuditHead {
         Self { count: number, digest: hash.finalize().into() }
     }
 
-    /// These records, chained to what is there.
+    /// Chains `records` onto this head.
     #[must_use]
     pub fn chain(self, records: Vec<AuditRecord>) -> Vec<ChainedRecord> {
         let mut head = self;
@@ -72,19 +73,19 @@ impl AuditHead {
     }
 }
 
-/// A record in its place.
+/// An audit record with its position in the chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChainedRecord {
-    /// From 1 on, without gaps.
+    /// Sequence number, starting at 1, without gaps.
     pub number: u64,
-    /// Digest of the record before; zeros for the first.
+    /// Digest of the previous record; zeros for the first.
     pub previous: [u8; 32],
     /// The record.
     pub record: AuditRecord,
 }
 
 impl ChainedRecord {
-    /// The head that it makes.
+    /// Returns the head of the trail that ends with this record.
     #[must_use]
     pub fn head(&self) -> AuditHead {
         AuditHead { count: self.number.saturating_sub(1), digest: self.previous }.after(&self.record)
@@ -110,12 +111,12 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_was_changed_moved_or_cut_out_changes_every_digest_after_it() {
+    fn tampering_changes_head_digest() {
         let head =
             |records: &[AuditRecord]| AuditHead::default().chain(records.to_vec()).last().unwrap().head();
         let (a, b, c) = (record("a", ""), record("b", ""), record("c", ""));
-        let true_head = head(&[a.clone(), b.clone(), c.clone()]);
-        assert_eq!(true_head.count, 3);
+        let genuine_head = head(&[a.clone(), b.clone(), c.clone()]);
+        assert_eq!(genuine_head.count, 3);
         let forgeries = [
             alloc::vec![a.clone(), c.clone()],
             alloc::vec![b.clone(), a.clone(), c.clone()],
@@ -123,19 +124,19 @@ mod tests {
             alloc::vec![a.clone(), AuditRecord { source: "10.0.0.2".into(), ..b }, c],
         ];
         for forged in forgeries {
-            assert_ne!(head(&forged).digest, true_head.digest, "{forged:?}");
+            assert_ne!(head(&forged).digest, genuine_head.digest, "{forged:?}");
         }
     }
 
     #[test]
-    fn a_text_cannot_be_shifted_into_the_next() {
+    fn digest_separates_adjacent_fields() {
         let head = |record: AuditRecord| AuditHead::default().after(&record).digest;
         assert_ne!(head(record("ab", "c")), head(record("a", "bc")));
     }
 
-    /// Others recompute the chain: the digest is part of the API.
+    /// Clients recompute the chain, so the digest is part of the API.
     #[test]
-    fn the_digest_of_a_record_never_changes() {
+    fn record_digest_is_stable() {
         let digest = AuditHead::default().after(&record("ecs:RunTask", "arn")).digest;
         let text: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
         expect_test::expect!["a995198a7b7596d96c5f0498434dd2b552915916ae86c47779f01833446c4d15"]

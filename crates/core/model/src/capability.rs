@@ -1,10 +1,11 @@
-//! What a task definition asks of its machine beyond room, as attributes that an instance must have.
+//! The host capabilities that a task definition requires, expressed as instance attributes.
 //!
-//! An instance advertises what its runtime really does. What it does not advertise is never placed on it, so that no wish
-//! is dropped in silence. ECS has names for many abilities; `barque.capability.*` stand for fields that it has none for.
+//! An instance advertises what its runtime supports, and a task is never placed on an instance that lacks a
+//! required capability, so no field is silently ignored. ECS's attribute names are used where they exist;
+//! `barque.capability.*` covers the remaining fields.
 //!
-//! An operator who knows better (a machine whose tasks get their credentials in another way, say) gives the attribute to
-//! the instance by hand.
+//! An operator can add an attribute to an instance manually, for example if its tasks obtain credentials in
+//! another way.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -19,21 +20,21 @@ use crate::task_definition::{
 };
 use crate::volume::{EfsVolume, VolumeSource};
 
-/// Beginning of the attribute for a log driver.
+/// Prefix of log driver attributes.
 const LOGGING_DRIVER: &str = "com.amazonaws.ecs.capability.logging-driver.";
 
-/// The machine has credentials for roles of tasks.
+/// The host provides credentials for task roles.
 const TASK_ROLE: &str = "com.amazonaws.ecs.capability.task-iam-role";
-/// The same for tasks in the machine's own network.
+/// The host provides credentials for task roles in `host` network mode.
 const TASK_ROLE_ON_HOST: &str = "com.amazonaws.ecs.capability.task-iam-role-network-host";
 
-/// The machine can keep from a task with an interface of its own what its security groups do not allow.
+/// The host enforces security groups for `awsvpc` tasks.
 pub const SECURITY_GROUPS: &str = "barque.capability.security-groups";
 
-/// An attribute, and whether something needs it.
-type Need<T> = (&'static str, fn(&T) -> bool);
+/// An attribute name and a predicate that returns whether it is required.
+type Requirement<T> = (&'static str, fn(&T) -> bool);
 
-const OF_TASKS: &[Need<TaskDefinitionSpec>] = &[
+const TASK_REQUIREMENTS: &[Requirement<TaskDefinitionSpec>] = &[
     ("ecs.capability.task-eni", |spec| spec.network_mode == NetworkMode::Awsvpc),
     ("com.amazonaws.ecs.capability.docker-remote-api.1.18", |spec| spec.network_mode == NetworkMode::Awsvpc),
     (TASK_ROLE, |spec| !spec.task_role_arn.is_empty()),
@@ -46,74 +47,85 @@ const OF_TASKS: &[Need<TaskDefinitionSpec>] = &[
     ("ecs.capability.fault-injection", |spec| spec.enable_fault_injection == Some(true)),
     ("barque.capability.ephemeral-storage", |spec| spec.ephemeral_storage_gib.is_some()),
     ("barque.capability.isolated-sandbox", |spec| {
-        spec.trusted_execution.as_ref().is_some_and(|of| of.isolation_mode != IsolationMode::Shared)
+        spec.trusted_execution.as_ref().is_some_and(|subject| subject.isolation_mode != IsolationMode::Shared)
     }),
 ];
 
-const OF_CONTAINERS: &[Need<ContainerDefinition>] = &[
-    ("com.amazonaws.ecs.capability.privileged-container", |of| of.privileged == Some(true)),
-    ("com.amazonaws.ecs.capability.docker-remote-api.1.21", |of| of.memory_reservation_mib.is_some()),
-    ("ecs.capability.container-health-check", |of| of.health_check.is_some()),
-    ("ecs.capability.container-ordering", |of| !of.depends_on.is_empty()),
-    ("ecs.capability.container-restart-policy", |of| {
-        of.restart_policy.as_ref().is_some_and(|policy| policy.enabled)
+const CONTAINER_REQUIREMENTS: &[Requirement<ContainerDefinition>] = &[
+    ("com.amazonaws.ecs.capability.privileged-container", |subject| subject.privileged == Some(true)),
+    ("com.amazonaws.ecs.capability.docker-remote-api.1.21", |subject| {
+        subject.memory_reservation_mib.is_some()
     }),
-    ("ecs.capability.container-port-range", |of| {
-        of.port_mappings.iter().any(|mapping| mapping.container_port_range.is_some())
+    ("ecs.capability.container-health-check", |subject| subject.health_check.is_some()),
+    ("ecs.capability.container-ordering", |subject| !subject.depends_on.is_empty()),
+    ("ecs.capability.container-restart-policy", |subject| {
+        subject.restart_policy.as_ref().is_some_and(|policy| policy.enabled)
     }),
-    ("ecs.capability.env-files.s3", |of| !of.environment_files.is_empty()),
-    ("ecs.capability.private-registry-authentication.secretsmanager", |of| {
-        !of.repository_credentials.is_empty()
+    ("ecs.capability.container-port-range", |subject| {
+        subject.port_mappings.iter().any(|mapping| mapping.container_port_range.is_some())
     }),
-    ("ecs.capability.gmsa", |of| !of.credential_specs.is_empty()),
-    ("barque.capability.gpu", |of| {
-        of.resource_requirements.iter().any(|wanted| wanted.kind == ResourceType::Gpu)
+    ("ecs.capability.env-files.s3", |subject| !subject.environment_files.is_empty()),
+    ("ecs.capability.private-registry-authentication.secretsmanager", |subject| {
+        !subject.repository_credentials.is_empty()
     }),
-    ("barque.capability.neuron-devices", |of| {
-        of.resource_requirements.iter().any(|wanted| wanted.kind == ResourceType::NeuronDevice)
+    ("ecs.capability.gmsa", |subject| !subject.credential_specs.is_empty()),
+    ("barque.capability.gpu", |subject| {
+        subject.resource_requirements.iter().any(|requirement| requirement.kind == ResourceType::Gpu)
     }),
-    ("barque.capability.version-consistency", |of| of.version_consistency == Some(true)),
-    ("barque.capability.links", |of| !of.links.is_empty()),
-    ("barque.capability.disable-networking", |of| of.disable_networking == Some(true)),
-    ("barque.capability.dns", |of| !of.dns_servers.is_empty() || !of.dns_search_domains.is_empty()),
-    ("barque.capability.extra-hosts", |of| !of.extra_hosts.is_empty()),
-    ("barque.capability.interactive", |of| of.interactive == Some(true)),
-    ("barque.capability.pseudo-terminal", |of| of.pseudo_terminal == Some(true)),
-    ("barque.capability.ulimits", |of| !of.ulimits.is_empty()),
-    ("barque.capability.system-controls", |of| !of.system_controls.is_empty()),
-    ("barque.capability.volumes-from", |of| !of.volumes_from.is_empty()),
+    ("barque.capability.neuron-devices", |subject| {
+        subject.resource_requirements.iter().any(|requirement| requirement.kind == ResourceType::NeuronDevice)
+    }),
+    ("barque.capability.version-consistency", |subject| subject.version_consistency == Some(true)),
+    ("barque.capability.links", |subject| !subject.links.is_empty()),
+    ("barque.capability.disable-networking", |subject| subject.disable_networking == Some(true)),
+    ("barque.capability.dns", |subject| {
+        !subject.dns_servers.is_empty() || !subject.dns_search_domains.is_empty()
+    }),
+    ("barque.capability.extra-hosts", |subject| !subject.extra_hosts.is_empty()),
+    ("barque.capability.interactive", |subject| subject.interactive == Some(true)),
+    ("barque.capability.pseudo-terminal", |subject| subject.pseudo_terminal == Some(true)),
+    ("barque.capability.ulimits", |subject| !subject.ulimits.is_empty()),
+    ("barque.capability.system-controls", |subject| !subject.system_controls.is_empty()),
+    ("barque.capability.volumes-from", |subject| !subject.volumes_from.is_empty()),
 ];
 
-const OF_LINUX: &[Need<LinuxParameters>] = &[
-    ("com.amazonaws.ecs.capability.docker-remote-api.1.25", |of| of.init_process_enabled == Some(true)),
-    ("barque.capability.init-process", |of| of.init_process_enabled == Some(true)),
-    ("barque.capability.kernel-capabilities", |of| {
-        !of.capabilities_add.is_empty() || !of.capabilities_drop.is_empty()
+const LINUX_REQUIREMENTS: &[Requirement<LinuxParameters>] = &[
+    ("com.amazonaws.ecs.capability.docker-remote-api.1.25", |subject| {
+        subject.init_process_enabled == Some(true)
     }),
-    ("barque.capability.devices", |of| !of.devices.is_empty()),
-    ("barque.capability.swap", |of| of.max_swap_mib.is_some()),
-    // It means nothing without swap.
-    ("barque.capability.swappiness", |of| of.max_swap_mib.is_some() && of.swappiness.is_some()),
-    ("barque.capability.shared-memory-size", |of| of.shared_memory_size_mib.is_some()),
-    ("barque.capability.tmpfs", |of| !of.tmpfs.is_empty()),
+    ("barque.capability.init-process", |subject| subject.init_process_enabled == Some(true)),
+    ("barque.capability.kernel-capabilities", |subject| {
+        !subject.capabilities_add.is_empty() || !subject.capabilities_drop.is_empty()
+    }),
+    ("barque.capability.devices", |subject| !subject.devices.is_empty()),
+    ("barque.capability.swap", |subject| subject.max_swap_mib.is_some()),
+    // Swappiness has no effect without swap.
+    ("barque.capability.swappiness", |subject| {
+        subject.max_swap_mib.is_some() && subject.swappiness.is_some()
+    }),
+    ("barque.capability.shared-memory-size", |subject| subject.shared_memory_size_mib.is_some()),
+    ("barque.capability.tmpfs", |subject| !subject.tmpfs.is_empty()),
 ];
 
-/// Every attribute that an instance must have for a task of this definition, in order of their names.
+/// Returns the attributes that an instance needs to run this definition, sorted by name.
 #[must_use]
 pub fn required(spec: &TaskDefinitionSpec) -> Vec<Attribute> {
     let mut names: BTreeSet<String> = BTreeSet::new();
-    add(&mut names, OF_TASKS, spec);
+    add_required(&mut names, TASK_REQUIREMENTS, spec);
     for container in &spec.containers {
-        add(&mut names, OF_CONTAINERS, container);
+        add_required(&mut names, CONTAINER_REQUIREMENTS, container);
         if let Some(linux) = &container.linux_parameters {
-            add(&mut names, OF_LINUX, linux);
+            add_required(&mut names, LINUX_REQUIREMENTS, linux);
         }
-        names.extend(container.docker_security_options.iter().map(|option| of_security(option).into()));
-        names.extend(container.secrets.iter().map(|secret| of_secret(secret, "environment-variables")));
-        logs(&mut names, spec, container);
+        names.extend(
+            container.docker_security_options.iter().map(|option| security_option_attribute(option).into()),
+        );
+        names
+            .extend(container.secrets.iter().map(|secret| secret_attribute(secret, "environment-variables")));
+        add_log_requirements(&mut names, spec, container);
     }
     for volume in &spec.volumes {
-        names.extend(of_volume(&volume.source));
+        names.extend(volume_attributes(&volume.source));
     }
     let mut attributes: Vec<Attribute> =
         names.into_iter().map(|name| Attribute { name, value: None }).collect();
@@ -122,7 +134,7 @@ pub fn required(spec: &TaskDefinitionSpec) -> Vec<Attribute> {
     attributes
 }
 
-/// What an instance must have beside that for what only the overrides of a task ask for.
+/// Returns the additional attributes that a task's overrides require.
 #[must_use]
 pub fn required_by_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Vec<Attribute> {
     let has_role = !overrides.task_role_arn.is_empty() && spec.task_role_arn.is_empty();
@@ -133,43 +145,50 @@ pub fn required_by_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride
     if has_role && spec.network_mode == NetworkMode::Host {
         names.insert(TASK_ROLE_ON_HOST.into());
     }
-    for over in &overrides.containers {
+    for container_override in &overrides.containers {
         let changed = ContainerDefinition {
-            environment_files: over.environment_files.clone(),
-            resource_requirements: over.resource_requirements.clone(),
+            environment_files: container_override.environment_files.clone(),
+            resource_requirements: container_override.resource_requirements.clone(),
             ..ContainerDefinition::default()
         };
-        add(&mut names, OF_CONTAINERS, &changed);
+        add_required(&mut names, CONTAINER_REQUIREMENTS, &changed);
     }
     names.into_iter().map(|name| Attribute { name, value: None }).collect()
 }
 
-/// Whether an instance must advertise the attribute. What every agent does by itself (health checks, the order of
-/// containers, log files) and versions of Docker's interface are shown with a definition as ECS shows them, and hold
-/// everywhere. Part of the log's contract: decisions are checked with it.
+/// Returns whether an instance must advertise the attribute.
+///
+/// Features of every agent (health checks, container ordering, log files) and Docker API versions are listed
+/// on a definition as in ECS, but are satisfied everywhere. This function is part of the log's contract,
+/// because placements are checked with it on apply.
 #[must_use]
 pub fn must_be_advertised(attribute: &Attribute) -> bool {
     let name = attribute.name.as_str();
-    let everywhere = [
+    let universal = [
         "ecs.capability.container-health-check",
         "ecs.capability.container-ordering",
         "com.amazonaws.ecs.capability.logging-driver.json-file",
     ];
-    !everywhere.contains(&name) && !name.starts_with("com.amazonaws.ecs.capability.docker-remote-api.")
+    !universal.contains(&name) && !name.starts_with("com.amazonaws.ecs.capability.docker-remote-api.")
 }
 
-fn add<T>(names: &mut BTreeSet<String>, needs: &[Need<T>], of: &T) {
-    names.extend(needs.iter().filter(|(_, needs)| needs(of)).map(|(name, _)| String::from(*name)));
+fn add_required<T>(names: &mut BTreeSet<String>, needs: &[Requirement<T>], subject: &T) {
+    names.extend(needs.iter().filter(|(_, needs)| needs(subject)).map(|(name, _)| String::from(*name)));
 }
 
-fn logs(names: &mut BTreeSet<String>, spec: &TaskDefinitionSpec, container: &ContainerDefinition) {
+fn add_log_requirements(
+    names: &mut BTreeSet<String>,
+    spec: &TaskDefinitionSpec,
+    container: &ContainerDefinition,
+) {
     if let Some(log) = &container.log_configuration {
         names.insert(format!("{LOGGING_DRIVER}{}", log.driver));
-        names.extend(log.secret_options.iter().map(|secret| of_secret(secret, "bootstrap.log-driver")));
+        names
+            .extend(log.secret_options.iter().map(|secret| secret_attribute(secret, "bootstrap.log-driver")));
         if log.driver == LogDriver::Awslogs && !spec.execution_role_arn.is_empty() {
             names.insert("ecs.capability.execution-role-awslogs".into());
         }
-        // The agent delivers it from log files, which not every runtime lets a container wait for.
+        // The agent ships logs from files, and not every runtime can block a container on that.
         if log.driver == LogDriver::Awslogs && log.options.get("mode").is_some_and(|mode| mode == "blocking")
         {
             names.insert("barque.capability.blocking-logs".into());
@@ -183,8 +202,8 @@ fn logs(names: &mut BTreeSet<String>, spec: &TaskDefinitionSpec, container: &Con
     }
 }
 
-/// Labels of SELinux and profiles of AppArmor need a kernel that has them.
-fn of_security(option: &str) -> &'static str {
+/// Returns the attribute for a security option. SELinux labels and AppArmor profiles need kernel support.
+fn security_option_attribute(option: &str) -> &'static str {
     match option.split([':', '=']).next().unwrap_or_default() {
         "no-new-privileges" => "barque.capability.no-new-privileges",
         "label" => "com.amazonaws.ecs.capability.selinux",
@@ -193,12 +212,12 @@ fn of_security(option: &str) -> &'static str {
     }
 }
 
-fn of_secret(secret: &Secret, place: &str) -> String {
+fn secret_attribute(secret: &Secret, usage: &str) -> String {
     let store = if secret.value_from.contains(":secretsmanager:") { "asm" } else { "ssm" };
-    format!("ecs.capability.secrets.{store}.{place}")
+    format!("ecs.capability.secrets.{store}.{usage}")
 }
 
-fn of_volume(source: &VolumeSource) -> Vec<String> {
+fn volume_attributes(source: &VolumeSource) -> Vec<String> {
     let names: &[&str] = match source {
         VolumeSource::Scratch => &["barque.capability.scratch-volumes"],
         VolumeSource::Host(_) => &["barque.capability.host-volumes"],
@@ -206,7 +225,7 @@ fn of_volume(source: &VolumeSource) -> Vec<String> {
             let driver = if docker.driver.is_empty() { "local" } else { docker.driver.as_str() };
             let settings =
                 (!docker.driver_options.is_empty()).then(|| "barque.capability.volume-options".into());
-            // Plugins have a tag, and names of attributes have no colons.
+            // Plugin names have a tag, but attribute names cannot contain colons.
             let driver = format!("ecs.capability.docker-plugin.{}", driver.replace(':', "."));
             return [driver].into_iter().chain(settings).collect();
         }
@@ -224,15 +243,15 @@ fn of_volume(source: &VolumeSource) -> Vec<String> {
     names.iter().map(|name| String::from(*name)).collect()
 }
 
-/// Processors and operating system, as agents say them.
+/// Returns the CPU architecture and operating system attributes, in the form that agents report.
 fn platform(spec: &TaskDefinitionSpec) -> impl Iterator<Item = Attribute> {
     let platform = spec.runtime_platform.unwrap_or_default();
     let attribute = |name: &str, value: String| Attribute { name: name.into(), value: Some(value) };
     let architecture = platform
         .cpu_architecture
-        .map(|of| attribute(attribute::CPU_ARCHITECTURE, of.as_str().to_ascii_lowercase()));
-    let system = platform.operating_system_family.map(|of| {
-        let name = if of == OperatingSystemFamily::Linux { "linux" } else { "windows" };
+        .map(|value| attribute(attribute::CPU_ARCHITECTURE, value.as_str().to_ascii_lowercase()));
+    let system = platform.operating_system_family.map(|value| {
+        let name = if value == OperatingSystemFamily::Linux { "linux" } else { "windows" };
         attribute(attribute::OS_TYPE, name.into())
     });
     architecture.into_iter().chain(system)

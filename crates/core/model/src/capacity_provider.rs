@@ -1,4 +1,4 @@
-//! Capacity providers: whose machines tasks go to, and how many machines there are.
+//! Capacity providers: which instance groups tasks run on, and how those groups are sized.
 
 use crate::error::Invalid;
 use crate::fargate::{self, Machine};
@@ -13,48 +13,48 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A capacity provider: an instance group (what AWS calls an Auto Scaling group) under a name that strategies use.
+/// A capacity provider: a named instance group (an Auto Scaling group in AWS) that strategies refer to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CapacityProvider {
-    /// Its name.
+    /// The name.
     pub name: CapacityProviderName,
-    /// The group, as it was given: its name or an ARN.
+    /// The group's name or ARN, as specified.
     pub group: String,
     /// How the group is managed.
     pub settings: ProviderSettings,
-    /// What its machines are like, if Barque says so: each for one task of launch type `FARGATE`. `None` leaves that to whoever
-    /// starts them.
+    /// Machine specification if the provider launches one machine per `FARGATE` task. `None` leaves the
+    /// choice to the provisioner.
     pub machine: Option<Machine>,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
-    /// What managed scaling has decided.
+    /// The latest managed scaling decision.
     pub fleet: Fleet,
-    /// Counts changes.
+    /// Version, incremented on every change.
     pub version: u64,
 }
 
 impl CapacityProvider {
-    /// Name of the group, as agents give it.
+    /// Returns the group's name, as agents report it.
     #[must_use]
     pub fn group_name(&self) -> &str {
         group_name(&self.group)
     }
 
-    /// Whether a task goes to the machines of the group.
+    /// Returns whether `task` runs on this provider's group.
     #[must_use]
     pub fn serves(&self, task: &Task, network: &Network) -> bool {
         match task.launch_type {
-            // Sizes first: the name of a group is made of pieces, and most groups are of another size.
+            // Compare sizes first: building a group name allocates, and most groups have a different size.
             LaunchType::Fargate => {
                 self.machine.as_ref().is_some_and(|machine| machine.size == task.reserved)
-                    && self.group == Machine::wanted_by(task, network).group(&task.cluster)
+                    && self.group == Machine::required_by(task, network).group(&task.cluster)
             }
             LaunchType::Ec2 | LaunchType::External => task.capacity_provider.as_ref() == Some(&self.name),
         }
     }
 }
 
-/// The name in `arn:...:autoScalingGroupName/NAME`, or the text itself if it is no ARN.
+/// Returns `NAME` from `arn:...:autoScalingGroupName/NAME`, or `group` itself if it is not an ARN.
 #[must_use]
 pub fn group_name(group: &str) -> &str {
     match group.rsplit_once("autoScalingGroupName/") {
@@ -66,26 +66,27 @@ pub fn group_name(group: &str) -> &str {
 /// How an instance group is managed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ProviderSettings {
-    /// How its size follows the tasks.
+    /// Managed scaling settings.
     pub scaling: ManagedScaling,
-    /// Whether instances with tasks are kept when the group shrinks. Barque takes only idle ones in any case.
+    /// Whether instances with tasks are kept when the group shrinks. Barque removes only idle instances
+    /// regardless.
     pub termination_protection: bool,
-    /// Whether instances are drained before they go. Barque drains them in any case.
+    /// Whether instances are drained before termination. Barque drains them regardless.
     pub draining: bool,
 }
 
 /// `managedScaling`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ManagedScaling {
-    /// Whether Barque decides the size of the group.
+    /// Whether Barque manages the size of the group.
     pub enabled: bool,
-    /// Which part of the instances should be in use: 1 to 100 percent.
+    /// Target utilization of the instances: 1 to 100 percent.
     pub target_percent: u32,
-    /// Fewest instances that one step adds.
+    /// Minimum number of instances added in one step.
     pub step_min: u32,
-    /// Most instances that one step adds.
+    /// Maximum number of instances added in one step.
     pub step_max: u32,
-    /// How long a new instance may take until it counts, and an idle one stays.
+    /// Warm-up period of a new instance; also how long an idle instance is kept.
     pub warmup_s: u32,
 }
 
@@ -97,62 +98,65 @@ impl Default for ManagedScaling {
 }
 
 impl ManagedScaling {
-    /// Checks the numbers.
+    /// Validates the numeric ranges.
     ///
     /// # Errors
-    /// `InvalidParameterException` that names the field.
+    ///
+    /// Returns `InvalidParameterException`, naming the field that is out of range.
     pub fn validate(&self) -> Result<(), Invalid> {
-        let within = |field: &str, value: u32, least: u32, most: u32| {
-            if (least..=most).contains(&value) {
+        let check_range = |field: &str, value: u32, min: u32, max: u32| {
+            if (min..=max).contains(&value) {
                 return Ok(());
             }
-            Err(Invalid::parameter(format!("{field} must be between {least} and {most}.")))
+            Err(Invalid::parameter(format!("{field} must be between {min} and {max}.")))
         };
-        within("targetCapacity", self.target_percent, 1, 100)?;
-        within("maximumScalingStepSize", self.step_max, 1, 10_000)?;
-        within("minimumScalingStepSize", self.step_min, 1, self.step_max)?;
-        within("instanceWarmupPeriod", self.warmup_s, 0, 10_000)
+        check_range("targetCapacity", self.target_percent, 1, 100)?;
+        check_range("maximumScalingStepSize", self.step_max, 1, 10_000)?;
+        check_range("minimumScalingStepSize", self.step_min, 1, self.step_max)?;
+        check_range("instanceWarmupPeriod", self.warmup_s, 0, 10_000)
     }
 }
 
-/// What managed scaling wants of an instance group.
+/// The desired state of an instance group, as set by managed scaling.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Fleet {
-    /// How many instances there should be.
+    /// Desired number of instances.
     pub size: u32,
     /// When that was decided last.
     pub scaled_at: Timestamp,
-    /// Instances that are to go: drained and idle, their machines may be stopped. In order.
+    /// Drained, idle instances whose machines may be terminated, sorted.
     pub leaving: Vec<InstanceId>,
 }
 
-/// One provider of a strategy (`capacityProviderStrategy`) with its part of the tasks.
+/// A provider and its share of the tasks in a `capacityProviderStrategy`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StrategyItem {
     /// The provider.
     pub provider: CapacityProviderName,
-    /// So many tasks go to it before weights count.
+    /// Number of tasks assigned before weights apply.
     pub base: u32,
-    /// Its part of the tasks beyond all bases, in relation to the other weights.
+    /// Relative share of the tasks that remain after all bases.
     pub weight: u32,
 }
 
-/// Checks a strategy by itself: at most 20 providers, each once, all of one kind, one base, and a weight above 0 where there
-/// is a choice.
+/// Validates a strategy in isolation.
 ///
 /// # Errors
-/// `InvalidParameterException` in ECS's words where they are known.
+///
+/// Returns `InvalidParameterException` for more than 20 providers, a duplicate, a base or weight out of
+/// range, a mix of Fargate and other providers, more than one base, or several providers without a positive
+/// weight.
 pub fn validate_strategy(strategy: &[StrategyItem]) -> Result<(), Invalid> {
     if strategy.len() > limits::STRATEGY_ITEMS_MAX {
         return Err(Invalid::parameter(
             "A capacity provider strategy can have at most 20 capacity providers.",
         ));
     }
-    for (at, item) in strategy.iter().enumerate() {
+    for (index, item) in strategy.iter().enumerate() {
         if item.base > limits::STRATEGY_BASE_MAX || item.weight > limits::STRATEGY_WEIGHT_MAX {
             return Err(Invalid::parameter("base must be 0 to 100000 and weight 0 to 1000."));
         }
-        if strategy.iter().take(at).any(|earlier| earlier.provider == item.provider) {
+        if strategy.iter().take(index).any(|earlier| earlier.provider == item.provider) {
             let name = &item.provider;
             return Err(Invalid::parameter(format!(
                 "The capacity provider '{name}' is in the strategy twice."

@@ -8,59 +8,59 @@ use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A logical group of container instances, tasks and services. Always ACTIVE while it is in the state; a deleted
-/// cluster is INACTIVE until its name is used again.
+/// A logical group of container instances, tasks and services. A deleted cluster remains INACTIVE until its
+/// name is reused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// Its name.
+    /// The name.
     pub name: ClusterName,
-    /// False after `DeleteCluster`: describable as INACTIVE, usable for nothing.
+    /// False after `DeleteCluster`: the cluster is described as INACTIVE and cannot be used.
     pub active: bool,
-    /// When it was created.
+    /// Creation time.
     pub created_at: Timestamp,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
-    /// What was set for it.
+    /// Cluster settings.
     pub settings: ClusterSettings,
 }
 
 impl Cluster {
-    /// Whether the machines of a capacity provider are there for its tasks.
+    /// Returns whether this cluster's tasks may use `provider`.
     #[must_use]
-    pub fn has(&self, provider: &CapacityProvider) -> bool {
+    pub fn has_provider(&self, provider: &CapacityProvider) -> bool {
         self.settings.capacity.providers.contains(&provider.name)
             || provider.machine.as_ref().is_some_and(|machine| provider.group == machine.group(&self.name))
     }
 }
 
-/// What can be set for a cluster.
+/// The settings of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterSettings {
-    /// `containerInsights`; `None` is as the account has it: disabled.
+    /// `containerInsights`; `None` means the account setting, which is disabled.
     pub container_insights: Option<ContainerInsights>,
-    /// What is kept of commands that users run in containers.
+    /// Logging configuration for ExecuteCommand.
     pub execute_command: Option<ExecuteCommandConfiguration>,
-    /// Where its tasks may get their machines from.
+    /// Capacity providers and default strategy.
     pub capacity: ClusterCapacity,
 }
 
 /// The capacity providers of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterCapacity {
-    /// Those that strategies may name, in the order given.
+    /// Providers that strategies may use, in the order specified.
     pub providers: Vec<CapacityProviderName>,
-    /// The strategy of tasks and services that name neither one nor a launch type.
+    /// The strategy for tasks and services that specify neither a strategy nor a launch type.
     pub default_strategy: Vec<StrategyItem>,
 }
 
 /// `executeCommandConfiguration`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExecuteCommandConfiguration {
-    /// Key that encrypts sessions; may be empty.
+    /// KMS key that encrypts sessions; may be empty.
     pub kms_key_id: String,
-    /// Where output is kept.
+    /// Logging mode.
     pub logging: ExecuteCommandLogging,
-    /// With `OVERRIDE`: where exactly.
+    /// Log destinations, with `OVERRIDE`.
     pub log: Option<ExecuteCommandLog>,
 }
 
@@ -75,6 +75,6 @@ pub struct ExecuteCommandLog {
     pub bucket: String,
     /// Whether the bucket is encrypted.
     pub bucket_encrypted: bool,
-    /// Folder in the bucket; may be empty.
+    /// Key prefix in the bucket; may be empty.
     pub key_prefix: String,
 }

@@ -1,4 +1,4 @@
-//! Container definitions: what a task definition says of one container. One file for each concern.
+//! Container definitions, with one submodule per concern.
 
 mod dependency;
 mod environment;
@@ -26,15 +26,15 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// One container of a task definition (`ContainerDefinition` of the service model). Empty text and lists mean unset;
-/// where ECS tells `false` from unset, so does this.
+/// One container of a task definition (`ContainerDefinition` in the ECS service model). Empty strings and
+/// lists mean unset. `Option<bool>` is used where ECS distinguishes `false` from unset.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerDefinition {
-    /// Unique in its task definition.
+    /// Name, unique within the task definition.
     pub name: String,
     /// Image reference.
     pub image: String,
-    /// Where the registry's password is: ARN or name of a secret.
+    /// ARN or name of the secret that holds the registry credentials.
     pub repository_credentials: String,
     /// Whether a tag is pinned to its digest for all tasks of a deployment.
     pub version_consistency: Option<bool>,
@@ -42,88 +42,88 @@ pub struct ContainerDefinition {
     pub cpu_units: u32,
     /// Hard limit in MiB.
     pub memory_mib: Option<u32>,
-    /// Soft limit in MiB; what placement reserves if set.
+    /// Soft limit in MiB; placement reserves this amount if it is set.
     pub memory_reservation_mib: Option<u32>,
     /// GPUs and other devices that placement reserves.
     pub resource_requirements: Vec<ResourceRequirement>,
-    /// Whether the task ends with it.
+    /// Whether the task stops when this container exits.
     pub essential: bool,
-    /// Whether it is started again in place when it ends.
+    /// Policy for restarting the container in place when it exits.
     pub restart_policy: Option<RestartPolicy>,
     /// Replaces the image's entry point.
     pub entry_point: Vec<String>,
     /// Replaces the image's command.
     pub command: Vec<String>,
-    /// Environment, over the image's and that of the files.
+    /// Environment variables, which override those of the image and the environment files.
     pub environment: BTreeMap<String, String>,
-    /// Files with more environment: ARNs of objects in S3.
+    /// ARNs of S3 objects with additional environment variables.
     pub environment_files: Vec<String>,
-    /// Environment whose values are kept elsewhere.
+    /// Environment variables whose values come from a secret store.
     pub secrets: Vec<Secret>,
     /// Working directory.
     pub working_directory: String,
     /// User, as `user[:group]` by name or number.
     pub user: String,
-    /// No writes to the root file system.
+    /// Whether the root file system is read-only.
     pub readonly_root_filesystem: Option<bool>,
-    /// All rights of the host.
+    /// Whether the container runs with full host privileges.
     pub privileged: Option<bool>,
-    /// Labels for SELinux and AppArmor, and the like.
+    /// Security options, such as SELinux labels and AppArmor profiles.
     pub docker_security_options: Vec<String>,
-    /// Credentials for Active Directory: ARNs or files.
+    /// Active Directory credential specs: ARNs or files.
     pub credential_specs: Vec<String>,
-    /// Standard input stays open.
+    /// Whether standard input stays open.
     pub interactive: Option<bool>,
-    /// It has a terminal.
+    /// Whether a terminal is allocated.
     pub pseudo_terminal: Option<bool>,
     /// Labels of the container.
     pub docker_labels: BTreeMap<String, String>,
     /// Ports to publish.
     pub port_mappings: Vec<PortMapping>,
-    /// Containers it reaches by name, as `name[:alias]`.
+    /// Containers reachable by name, as `name[:alias]`.
     pub links: Vec<String>,
     /// Host name.
     pub hostname: String,
-    /// No network at all.
+    /// Whether networking is disabled.
     pub disable_networking: Option<bool>,
-    /// Name servers, in place of the machine's.
+    /// DNS servers that replace the host's.
     pub dns_servers: Vec<String>,
-    /// Domains that short names are looked up in.
+    /// DNS search domains.
     pub dns_search_domains: Vec<String>,
     /// Lines for `/etc/hosts`.
     pub extra_hosts: Vec<HostEntry>,
     /// Volumes to mount.
     pub mount_points: Vec<MountPoint>,
-    /// Containers whose volumes it mounts too.
+    /// Containers whose volumes are also mounted.
     pub volumes_from: Vec<VolumeFrom>,
-    /// What only Linux knows.
+    /// Linux-specific settings.
     pub linux_parameters: Option<LinuxParameters>,
-    /// Limits of its processes.
+    /// Process resource limits.
     pub ulimits: Vec<Ulimit>,
-    /// Kernel parameters of its namespaces.
+    /// Namespaced kernel parameters.
     pub system_controls: Vec<SystemControl>,
-    /// Containers that must have come so far before this one starts.
+    /// Conditions that other containers must meet before this one starts.
     pub depends_on: Vec<ContainerDependency>,
-    /// How long dependencies may take, in seconds.
+    /// Timeout for dependencies, in seconds.
     pub start_timeout_s: Option<u32>,
-    /// How long it may take between SIGTERM and SIGKILL, in seconds.
+    /// Grace period between SIGTERM and SIGKILL, in seconds.
     pub stop_timeout_s: Option<u32>,
-    /// How its health is checked.
+    /// Container health check.
     pub health_check: Option<HealthCheck>,
-    /// Where its output goes.
+    /// Log driver configuration.
     pub log_configuration: Option<LogConfiguration>,
-    /// It is the log router of the others.
+    /// Makes this container the log router for the others.
     pub firelens_configuration: Option<FirelensConfiguration>,
 }
 
 impl ContainerDefinition {
-    /// Memory that placement reserves for it, in MiB.
+    /// Returns the memory that placement reserves for the container, in MiB.
     #[must_use]
     pub fn reserved_memory_mib(&self) -> u32 {
         self.memory_reservation_mib.or(self.memory_mib).unwrap_or_default()
     }
 
-    /// Whether the log router of its task takes what it writes.
+    /// Returns whether the container's output goes to the task's log router.
     #[must_use]
     pub fn logs_to_router(&self) -> bool {
         self.log_configuration.as_ref().is_some_and(|log| log.driver == LogDriver::Awsfirelens)

@@ -1,4 +1,4 @@
-//! Container instances: the machines that run tasks.
+//! Container instances: the hosts that run tasks.
 
 use crate::attribute::Attribute;
 use crate::device::Device;
@@ -10,97 +10,98 @@ use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A machine with an agent, registered into one cluster for its life.
+/// A host with an agent, registered in one cluster for its lifetime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerInstance {
-    /// Its id.
+    /// The ID.
     pub id: InstanceId,
-    /// Its cluster; it never changes.
+    /// The cluster; never changes.
     pub cluster: ClusterName,
-    /// Name of the machine as its agent says (`ec2InstanceId` on the AWS wire).
+    /// Host name reported by the agent (`ec2InstanceId` in the AWS API).
     pub name: String,
     /// ACTIVE, DRAINING, DEREGISTERING or INACTIVE.
     pub status: InstanceStatus,
-    /// Whether a session of its agent is alive somewhere.
+    /// Whether the agent has a live session with any master.
     pub connected: bool,
-    /// Since when `connected` is what it is.
+    /// When `connected` last changed.
     pub connectivity_changed_at: Timestamp,
-    /// What it has in total.
+    /// Total resources.
     pub registered: Resources,
-    /// Ports that tasks may not take (22, the agent's own and so on).
+    /// Ports that tasks may not use, such as 22 and the agent's own.
     pub reserved_ports: Vec<Port>,
-    /// Its GPUs and the like, in order.
+    /// Devices, such as GPUs, sorted.
     pub devices: Vec<Device>,
-    /// Attributes in order of their names, built in and custom.
+    /// Built-in and custom attributes, sorted by name.
     pub attributes: Vec<Attribute>,
-    /// Version of its agent.
+    /// Agent version.
     pub agent_version: String,
-    /// Version of its container runtime.
+    /// Container runtime version.
     pub runtime_version: String,
-    /// When it registered first.
+    /// Time of the first registration.
     pub registered_at: Timestamp,
-    /// Counts changes, for clients that order events.
+    /// Version, incremented on every change so that clients can order events.
     pub version: u64,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
 }
 
 impl ContainerInstance {
-    /// The value of an attribute: `None` if absent, `Some("")` if it has no value.
+    /// Returns an attribute's value: `None` if the attribute is absent, `Some("")` if it has no value.
     #[must_use]
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes
             .binary_search_by(|attribute| attribute.name.as_str().cmp(name))
             .ok()
-            .and_then(|at| self.attributes.get(at))
+            .and_then(|index| self.attributes.get(index))
             .map(|attribute| attribute.value.as_deref().unwrap_or_default())
     }
 
-    /// Whether it has an attribute: with this value, if one is wanted.
+    /// Returns whether the instance has the attribute, with a matching value if `required` specifies one.
     #[must_use]
-    pub fn has(&self, wanted: &Attribute) -> bool {
-        let value = self.attribute(&wanted.name);
-        value.is_some_and(|value| wanted.value.as_deref().is_none_or(|wanted| wanted == value))
+    pub fn has_attribute(&self, required: &Attribute) -> bool {
+        let value = self.attribute(&required.name);
+        value.is_some_and(|value| required.value.as_deref().is_none_or(|required| required == value))
     }
 
-    /// Its availability zone; empty if it names none.
+    /// Returns the availability zone; empty if there is none.
     #[must_use]
     pub fn zone(&self) -> &str {
         self.attribute(crate::attribute::AVAILABILITY_ZONE).unwrap_or_default()
     }
 
-    /// Its instance group; empty if it belongs to none.
+    /// Returns the instance group; empty if there is none.
     #[must_use]
     pub fn group(&self) -> &str {
         self.attribute(crate::attribute::INSTANCE_GROUP).unwrap_or_default()
     }
 
-    /// Whether Barque provides it for tasks of launch type `FARGATE`, and for no others.
+    /// Returns whether Barque provisioned the instance exclusively for `FARGATE` tasks.
     #[must_use]
-    pub fn is_provided(&self) -> bool {
+    pub fn is_fargate(&self) -> bool {
         crate::fargate::is_group(self.group())
     }
 
-    /// How many tasks with an interface of their own it can have. Tasks of launch type `FARGATE` all have one, and each of
-    /// them has its machine for itself.
+    /// Returns the maximum number of `awsvpc` tasks. A `FARGATE` instance allows one, since every `FARGATE`
+    /// task has an interface and a machine of its own.
     #[must_use]
     pub fn interfaces_max(&self) -> u32 {
-        if self.is_provided() {
+        if self.is_fargate() {
             return 1;
         }
-        let said = self.attribute(crate::attribute::NETWORK_INTERFACES).and_then(|count| count.parse().ok());
-        said.unwrap_or(crate::limits::INTERFACES_PER_INSTANCE)
+        let advertised =
+            self.attribute(crate::attribute::NETWORK_INTERFACES).and_then(|count| count.parse().ok());
+        advertised.unwrap_or(crate::limits::INTERFACES_PER_INSTANCE)
     }
 
-    /// Whether a disk of the machine is nearly full.
+    /// Returns whether a disk of the host is nearly full.
     #[must_use]
     pub fn has_full_disk(&self) -> bool {
         self.attribute(crate::attribute::FULL_DISK).is_some()
     }
 
-    /// Whether new tasks may be placed on it.
+    /// Returns whether new tasks may be placed on the instance.
     #[must_use]
-    pub fn takes_tasks(&self) -> bool {
+    pub fn accepts_tasks(&self) -> bool {
         self.status == InstanceStatus::Active && self.connected && !self.has_full_disk()
     }
 }

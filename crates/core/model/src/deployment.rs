@@ -1,4 +1,4 @@
-//! What ends a deployment, and what is remembered of it.
+//! The deployment circuit breaker, service revisions and deployment history.
 
 use crate::capacity_provider::StrategyItem;
 use crate::id::{DeploymentId, TaskDefinitionId};
@@ -11,32 +11,32 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Whether failing tasks end a deployment (`deploymentCircuitBreaker`).
+/// Settings that let failing tasks end a deployment (`deploymentCircuitBreaker`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CircuitBreaker {
-    /// They do.
+    /// Whether the circuit breaker is enabled.
     pub enable: bool,
-    /// Then the service goes back to the last deployment that was completed.
+    /// Whether a failed deployment is rolled back to the last completed one.
     pub rollback: bool,
-    /// A task that proves healthy lets the count begin anew; otherwise failures add up.
+    /// Whether a healthy task resets the failure count; otherwise failures accumulate.
     pub reset_on_healthy_task: bool,
-    /// How many are too many.
+    /// The failure threshold.
     pub threshold: Threshold,
 }
 
 impl Default for CircuitBreaker {
-    /// Off, with ECS's defaults for the rest.
+    /// Disabled, with ECS's defaults for the other fields.
     fn default() -> Self {
         Self { enable: false, rollback: false, reset_on_healthy_task: true, threshold: Threshold::default() }
     }
 }
 
-/// How many failures end a deployment (`thresholdConfiguration`).
+/// The number of failures that ends a deployment (`thresholdConfiguration`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Threshold {
-    /// What the value is.
+    /// How `value` is interpreted.
     pub kind: ThresholdType,
-    /// A number of tasks, or percent of the desired count.
+    /// A number of tasks, or a percentage of the desired count.
     pub value: u32,
 }
 
@@ -48,7 +48,8 @@ impl Default for Threshold {
 }
 
 impl Threshold {
-    /// The number of failures that ends a deployment of so many tasks: rounded up, at least 1, and with bounds 3 to 200.
+    /// Returns the number of failures that ends a deployment of `desired_count` tasks: rounded up, at least
+    /// 1, and clamped to 3 to 200 for a bounded percentage.
     #[must_use]
     pub fn failures(self, desired_count: u32) -> u32 {
         let share = (u64::from(desired_count) * u64::from(self.value)).div_ceil(100);
@@ -61,98 +62,100 @@ impl Threshold {
     }
 }
 
-/// What a service runs after a deployment. It never changes: whatever begins a deployment makes a new one.
+/// The immutable workload configuration that a deployment rolls out. Every change that starts a deployment
+/// creates a new revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRevision {
-    /// Its number, which is that of its entry in `deployments`.
+    /// Revision ID, equal to the ID of its entry in `deployments`.
     pub id: DeploymentId,
-    /// The definition.
+    /// The task definition.
     pub definition: TaskDefinitionId,
-    /// How tasks are launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// Which capacity providers got which part of them when it began.
+    /// Capacity provider strategy at the time of creation.
     pub capacity_provider_strategy: Vec<StrategyItem>,
-    /// Where the interfaces of its tasks belong, in network mode `awsvpc`.
+    /// Network configuration for `awsvpc` mode.
     pub network: Option<NetworkConfiguration>,
-    /// What the images of its containers stand for, by the container's name: `sha256:...` as its first task was given it by a
-    /// registry. All later tasks get the same.
+    /// Image digests (`sha256:...`) by container name, as resolved by the revision's first task. All later
+    /// tasks use the same digests.
     pub image_digests: BTreeMap<String, String>,
-    /// When it came to be.
+    /// Creation time.
     pub created_at: Timestamp,
 }
 
-/// The record of a deployment: from which revisions to which, and what became of it.
+/// The record of a deployment: its source and target revisions and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceDeployment {
-    /// Its number.
+    /// Deployment ID.
     pub id: DeploymentId,
-    /// How far it is.
+    /// Current status.
     pub status: ServiceDeploymentStatus,
-    /// Why.
+    /// The reason.
     pub status_reason: String,
-    /// Revisions that had tasks when it began.
+    /// Revisions that had tasks when the deployment started.
     pub sources: Vec<DeploymentId>,
-    /// The revision that it brings.
+    /// The revision being deployed.
     pub target: DeploymentId,
-    /// Set once it goes back.
+    /// Set once a rollback has started.
     pub rollback: Option<Rollback>,
-    /// How it was told to go.
+    /// The deployment configuration in effect.
     pub configuration: DeploymentConfiguration,
-    /// Tasks that failed to start, ended by themselves or failed their health checks, as the circuit breaker counts.
+    /// Tasks that failed to start, exited unexpectedly or failed their health checks, as counted by the
+    /// circuit breaker.
     pub failed_tasks: u32,
-    /// When the first of them did, since the count began anew.
+    /// Time of the first failure since the count was reset.
     pub failing_since: Timestamp,
-    /// The circuit breaker ended it.
+    /// Whether the circuit breaker ended the deployment.
     pub tripped: bool,
-    /// Alarms that were on before it began: they say nothing about it.
-    pub former_alarms: Vec<String>,
-    /// Alarms that ended it.
+    /// Alarms that were already firing when the deployment started, and are ignored.
+    pub preexisting_alarms: Vec<String>,
+    /// Alarms that ended the deployment.
     pub triggered_alarms: Vec<String>,
-    /// How far it is, if it comes about in stages or waits before its end.
+    /// Progress, if the deployment runs in stages or has a bake time.
     pub progress: Option<Progress>,
-    /// When it began.
+    /// Start time.
     pub created_at: Timestamp,
-    /// When it changed last.
+    /// Time of the last change.
     pub updated_at: Timestamp,
-    /// When it was over.
+    /// When the deployment finished.
     pub finished_at: Option<Timestamp>,
 }
 
-/// A deployment going back.
+/// The rollback of a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rollback {
-    /// Why.
+    /// The reason.
     pub reason: String,
-    /// Since when.
+    /// Start time.
     pub started_at: Timestamp,
-    /// To which revision.
+    /// The revision to roll back to.
     pub revision: DeploymentId,
 }
 
 impl ServiceDeployment {
-    /// Whether it is not over yet.
+    /// Returns whether the deployment or its rollback is in progress.
     #[must_use]
-    pub fn is_under_way(&self) -> bool {
+    pub fn is_in_progress(&self) -> bool {
         matches!(
             self.status,
             ServiceDeploymentStatus::InProgress | ServiceDeploymentStatus::RollbackInProgress
         )
     }
 
-    /// The revision that it brings now: the target, or the one it goes back to.
+    /// Returns the revision being deployed: the target or, during a rollback, the rollback revision.
     #[must_use]
-    pub fn heads_for(&self) -> DeploymentId {
+    pub fn effective_target(&self) -> DeploymentId {
         self.rollback.as_ref().map_or(self.target, |rollback| rollback.revision)
     }
 
-    /// The revision that it brought, if it was completed.
+    /// Returns the deployed revision if the deployment or its rollback succeeded.
     #[must_use]
-    pub fn reached(&self) -> Option<DeploymentId> {
+    pub fn completed_revision(&self) -> Option<DeploymentId> {
         let is_completed = matches!(
             self.status,
             ServiceDeploymentStatus::Successful | ServiceDeploymentStatus::RollbackSuccessful
         );
-        is_completed.then(|| self.heads_for())
+        is_completed.then(|| self.effective_target())
     }
 }
 
@@ -160,19 +163,19 @@ impl ServiceDeployment {
 mod tests {
     use super::{Threshold, ThresholdType};
 
-    /// The worked numbers of the ECS developer guide, with the lower bound of today.
+    /// The worked examples of the ECS developer guide, with the current lower bound.
     #[test]
-    fn the_threshold_is_half_of_the_tasks_within_bounds() {
+    fn default_threshold_is_bounded_half_of_desired_count() {
         let failures = [1, 25, 400, 800].map(|desired| Threshold::default().failures(desired));
         assert_eq!(failures, [3, 13, 200, 200]);
     }
 
     #[test]
-    fn a_threshold_of_ones_own_has_no_bounds_but_one() {
-        let of = |kind, value| Threshold { kind, value };
-        assert_eq!(of(ThresholdType::Count, 7).failures(1000), 7);
-        assert_eq!(of(ThresholdType::Count, 0).failures(1000), 1);
-        assert_eq!(of(ThresholdType::UnboundedPercent, 50).failures(800), 400);
-        assert_eq!(of(ThresholdType::UnboundedPercent, 10).failures(0), 1);
+    fn custom_threshold_is_at_least_one() {
+        let threshold = |kind, value| Threshold { kind, value };
+        assert_eq!(threshold(ThresholdType::Count, 7).failures(1000), 7);
+        assert_eq!(threshold(ThresholdType::Count, 0).failures(1000), 1);
+        assert_eq!(threshold(ThresholdType::UnboundedPercent, 50).failures(800), 400);
+        assert_eq!(threshold(ThresholdType::UnboundedPercent, 10).failures(0), 1);
     }
 }

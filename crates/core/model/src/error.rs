@@ -1,12 +1,12 @@
-//! What was wrong with an input, in the two kinds that ECS tells apart.
+//! Validation errors, in the two kinds that ECS distinguishes.
 
 use alloc::string::String;
 use core::fmt;
 
-/// A refusal of an input by itself, before any state is looked at.
+/// An input that is invalid regardless of the cluster state.
 ///
-/// ECS answers most malformed parameters with `InvalidParameterException` and most unacceptable task definitions
-/// with `ClientException`; which one a check gives is part of what clients see.
+/// ECS returns `InvalidParameterException` for most malformed parameters and `ClientException` for most
+/// invalid task definitions. The choice is visible to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Invalid {
     /// `InvalidParameterException`.
@@ -16,17 +16,17 @@ pub enum Invalid {
 }
 
 impl Invalid {
-    /// An `InvalidParameterException` with this message.
+    /// Creates an `InvalidParameterException`.
     pub fn parameter(message: impl Into<String>) -> Self {
         Self::Parameter(message.into())
     }
 
-    /// A `ClientException` with this message.
+    /// Creates a `ClientException`.
     pub fn client(message: impl Into<String>) -> Self {
         Self::Client(message.into())
     }
 
-    /// The message for people.
+    /// Returns the human-readable message.
     #[must_use]
     pub fn message(&self) -> &str {
         match self {

@@ -1,20 +1,20 @@
-//! What was not done or not found of what a caller asked for (`failures[]`).
+//! Per-resource failures in a response (`failures[]`).
 
 use alloc::string::String;
 
-/// Something in a batch that was not done or not found.
+/// A resource in a batch request that was not found or not processed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What it is about; may be empty.
+    /// ARN of the resource; may be empty.
     pub arn: String,
-    /// ECS's word: `MISSING`, `RESOURCE:MEMORY`, `AGENT` and so on.
+    /// ECS failure reason, such as `MISSING`, `RESOURCE:MEMORY` or `AGENT`.
     pub reason: String,
-    /// For people; may be empty.
+    /// Human-readable description; may be empty.
     pub detail: String,
 }
 
 impl Failure {
-    /// `MISSING`, for something that is not there.
+    /// Creates a `MISSING` failure for a resource that does not exist.
     #[must_use]
     pub fn missing(arn: String) -> Self {
         Self { arn, reason: "MISSING".into(), detail: String::new() }

@@ -1,4 +1,4 @@
-//! Names and ids. A value of one of these types has the right form; whether the thing exists is the state's to say.
+//! Names and IDs. These types guarantee a well-formed value, not that the resource exists.
 
 use crate::error::Invalid;
 use crate::limits;
@@ -29,7 +29,7 @@ macro_rules! hex_id {
         impl FromStr for $name {
             type Err = Invalid;
 
-            /// Reads exactly 32 lower-case hexadecimal digits.
+            /// Parses exactly 32 lower-case hexadecimal digits.
             fn from_str(text: &str) -> Result<Self, Invalid> {
                 let well_formed =
                     text.len() == 32 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
@@ -63,15 +63,16 @@ macro_rules! name {
         pub struct $name(String);
 
         impl $name {
-            /// Reads a name of 1 to 255 letters, digits, `-` and `_`.
+            /// Parses a name of 1 to 255 letters, digits, `-` and `_`.
             ///
             /// # Errors
-            /// `InvalidParameterException` for anything else.
+            ///
+            /// Returns `InvalidParameterException` for any other text.
             pub fn new(text: &str) -> Result<Self, Invalid> {
                 if is_name(text) { Ok(Self(text.to_owned())) } else { Err(Invalid::parameter($message)) }
             }
 
-            /// The name as text.
+            /// Returns the name as a string slice.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -114,7 +115,7 @@ name!(
     "Family should be 1 to 255 letters, digits, hyphens and underscores."
 );
 
-/// The name rule shared by clusters, services, families and containers.
+/// Returns whether `text` is a valid name for a cluster, service, family or container.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     (1..=limits::NAME_LENGTH_MAX).contains(&text.len())
@@ -126,7 +127,7 @@ pub fn is_name(text: &str) -> bool {
 pub struct TaskDefinitionId {
     /// The family.
     pub family: Family,
-    /// The revision, from 1.
+    /// The revision, starting at 1.
     pub revision: u32,
 }
 
@@ -136,15 +137,15 @@ impl fmt::Display for TaskDefinitionId {
     }
 }
 
-/// Number of a deployment. Printed as ECS does: `ecs-svc/` and 19 digits.
+/// ID of a deployment. Displayed as in ECS: `ecs-svc/` and 19 digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeploymentId(pub u64);
 
 impl DeploymentId {
-    /// Folds any number into the range that prints as 19 digits.
+    /// Maps a random number into the range of 19-digit IDs.
     #[must_use]
     pub const fn from_entropy(entropy: u64) -> Self {
-        // 10^18 + up to 8 * 10^18 stays inside u64 and below i64::MAX, so that every client can hold it.
+        // The result stays below i64::MAX, so every client can represent it.
         Self(1_000_000_000_000_000_000 + entropy % 8_000_000_000_000_000_000)
     }
 }
@@ -167,12 +168,12 @@ impl FromStr for DeploymentId {
     }
 }
 
-/// The service that a task or a deployment belongs to.
+/// Identifies a service by cluster and name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceKey {
-    /// Its cluster.
+    /// The cluster.
     pub cluster: ClusterName,
-    /// Its name.
+    /// The name.
     pub name: ServiceName,
 }
 

@@ -1,23 +1,26 @@
-//! The nouns of ECS as plain values: ids, names, ARNs, task definitions, tasks, services, instances.
+//! ECS resources as plain values: IDs, names, ARNs, task definitions, tasks, services and instances.
 //!
 //! **Invariants**
-//! - Values only: `no_std`, no clock, no randomness, no I/O. Ids and times come in from outside.
+//! - Values only: `no_std`, no clock, no randomness, no I/O. Callers supply IDs and times.
 //! - Integers only: CPU in CPU units (1024 = one core), memory in MiB, time in milliseconds.
-//! - Whatever has passed a `validate` function of this crate is safe to store; `barque-state` checks only what
+//! - A value that passes this crate's `validate` function is safe to store; `barque-state` checks only what
 //!   depends on other values.
-//! - Status values form lattices: [`TaskStatus`] is ordered, and a task only ever moves up.
+//! - Status values form lattices: [`TaskStatus`] is ordered, and a task's status never decreases.
 //!
-//! **Not here**: how values are encoded (`barque-codec`), how they appear on the AWS wire (`barque-gateway`), what
-//! may happen to them (`barque-state`).
+//! **Not here**: encoding (`barque-codec`), the AWS wire format (`barque-gateway`) and state transitions
+//! (`barque-state`).
 //!
-//! Map: [`id`] and [`arn`] name things; [`cluster`], [`container_instance`], [`task_definition`] with
-//! [`container_definition`] and [`volume`], [`task`], [`service`] with its [`deployment`]s (their [`rollout`]) or [`task_set`]s,
-//! [`rebalancing`], [`healthy_after`] and [`on_disconnect`], [`capacity_provider`], [`alarm`] are the things, [`fargate`] the machines
-//! that nobody has to bring; [`network`] is where tasks have their addresses, [`security_group`] who may reach them; [`placement`],
-//! [`resource`], [`device`], [`share`], [`attribute`],
-//! [`capability`], [`tag`] describe them; [`status`] says how they are; [`account_setting`] is what callers choose for themselves;
-//! [`user`] has who may do something and the policies that say what, [`revocation`] who may not any more, [`audit`] what callers did;
-//! [`limits`] bounds all of it; [`error`] says what was wrong with an input, [`failure`] what was not done of one.
+//! **Modules**
+//! - Naming: [`id`], [`arn`].
+//! - Capacity: [`cluster`], [`container_instance`], [`capacity_provider`], [`fargate`].
+//! - Tasks: [`task_definition`], [`container_definition`], [`volume`], [`task`], [`on_disconnect`].
+//! - Services: [`service`], [`deployment`], [`rollout`], [`task_set`], [`rebalancing`], [`healthy_after`],
+//!   [`alarm`].
+//! - Networking: [`network`], [`security_group`].
+//! - Properties: [`placement`], [`resource`], [`device`], [`share`], [`attribute`], [`capability`], [`tag`],
+//!   [`status`].
+//! - Accounts and access: [`account_setting`], [`user`], [`revocation`], [`audit`].
+//! - Validation: [`limits`], [`error`] (invalid input), [`failure`] (partial failures).
 #![no_std]
 #![warn(missing_docs)]
 
@@ -81,7 +84,7 @@ pub use id::{
 pub use network::{Network, NetworkConfiguration, NetworkInterface, SecurityGroupId, Subnet, SubnetId};
 pub use on_disconnect::OnDisconnect;
 pub use past_event::PastEvent;
-pub use placement::{PlacementConstraint, PlacementStrategy, PlacementWish};
+pub use placement::{PlacementConstraint, PlacementRules, PlacementStrategy};
 pub use report::{ContainerReport, TaskReport};
 pub use resource::{Port, Protocol, Resources};
 pub use revocation::Revocation;
@@ -99,7 +102,7 @@ pub use status::{
     ServiceDeploymentStatus, ServiceStatus, StabilityStatus, StopCode, TaskDefinitionStatus, TaskStatus,
     ThresholdType,
 };
-pub use tag::{Tag, Tagged};
+pub use tag::{Tag, TaggedResource};
 pub use task::{ContainerState, Task, TaskOverride};
 pub use task_definition::TaskDefinition;
 pub use task_set::TaskSet;

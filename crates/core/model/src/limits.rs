@@ -1,16 +1,16 @@
-//! Bounds, each with the ECS quota it mirrors (API reference of 2014-11-13 and the service quotas page).
+//! Limits, each with the ECS quota that it mirrors (API reference 2014-11-13 and the service quotas page).
 
 /// Names of clusters, services, families and containers: up to 255 characters.
 pub const NAME_LENGTH_MAX: usize = 255;
-/// `RunTask.count`: up to 10 tasks a call.
+/// `RunTask.count`: up to 10 tasks per call.
 pub const RUN_TASK_COUNT_MAX: u32 = 10;
-/// `StartTask.containerInstances`: up to 10 a call.
+/// `StartTask.containerInstances`: up to 10 per call.
 pub const START_TASK_INSTANCES_MAX: usize = 10;
 /// `placementConstraints` of a call and its task definition together.
 pub const PLACEMENT_CONSTRAINTS_MAX: usize = 10;
 /// `placementStrategy`: up to 5.
 pub const PLACEMENT_STRATEGIES_MAX: usize = 5;
-/// `overrides`: up to 8192 characters with JSON's own.
+/// `overrides`: up to 8192 characters, including JSON syntax.
 pub const OVERRIDES_LENGTH_MAX: usize = 8192;
 /// `RunTask.startedBy`: up to 128 characters.
 pub const RUN_TASK_STARTED_BY_LENGTH_MAX: usize = 128;
@@ -22,21 +22,21 @@ pub const REFERENCE_ID_LENGTH_MAX: usize = 1024;
 pub const RUN_TASK_TOKEN_LENGTH_MAX: usize = 64;
 /// `CreateService.clientToken`: up to 36 characters.
 pub const CREATE_SERVICE_TOKEN_LENGTH_MAX: usize = 36;
-/// Members of one Describe call for tasks, instances and clusters.
+/// Tasks, instances or clusters in one Describe call.
 pub const DESCRIBE_MAX: usize = 100;
-/// Members of one `DescribeServices` call.
+/// Services in one `DescribeServices` call.
 pub const DESCRIBE_SERVICES_MAX: usize = 10;
-/// Members of one `UpdateContainerInstancesState` call.
+/// Instances in one `UpdateContainerInstancesState` call.
 pub const UPDATE_INSTANCES_MAX: usize = 10;
-/// Members of one `UpdateTaskProtection` call.
+/// Tasks in one `UpdateTaskProtection` call.
 pub const PROTECT_TASKS_MAX: usize = 10;
 /// `UpdateTaskProtection.expiresInMinutes`: up to 48 hours.
 pub const PROTECTION_MINUTES_MAX: u32 = 2880;
-/// `UpdateTaskProtection.expiresInMinutes` where the caller says nothing: two hours.
+/// Default of `UpdateTaskProtection.expiresInMinutes`: two hours.
 pub const PROTECTION_MINUTES_DEFAULT: u32 = 120;
-/// Account settings that are kept: far more than an account has users who set any.
+/// Stored account settings; far more than an account's users are expected to set.
 pub const ACCOUNT_SETTINGS_MAX: usize = 10_000;
-/// ARNs of users and roles. IAM's longest have fewer characters.
+/// Length of user and role ARNs; above IAM's maximum.
 pub const PRINCIPAL_LENGTH_MAX: usize = 2048;
 /// Containers in a task definition.
 pub const CONTAINERS_MAX: usize = 10;
@@ -46,7 +46,7 @@ pub const TASK_DEFINITION_SIZE_BYTES_MAX: usize = 64 * 1024;
 pub const ENVIRONMENT_FILES_MAX: usize = 10;
 /// `restartPolicy.ignoredExitCodes` of a container.
 pub const IGNORED_EXIT_CODES_MAX: usize = 50;
-/// Members of one `DeleteTaskDefinitions` call.
+/// Task definitions in one `DeleteTaskDefinitions` call.
 pub const DELETE_TASK_DEFINITIONS_MAX: usize = 10;
 /// Port mappings of a container.
 pub const PORT_MAPPINGS_MAX: usize = 100;
@@ -66,72 +66,75 @@ pub const STRATEGY_ITEMS_MAX: usize = 20;
 pub const STRATEGY_BASE_MAX: u32 = 100_000;
 /// `weight` of a strategy's provider.
 pub const STRATEGY_WEIGHT_MAX: u32 = 1000;
-/// How long a task may wait for capacity. ECS gives up as well, after a time that it does not publish; a quarter of an
-/// hour is several times what a machine takes to start.
+/// How long a task may wait for capacity. ECS also gives up, after an unpublished time; 15 minutes is several
+/// times a machine's boot time.
 pub const WAITING_TASK_MS_MAX: u64 = 15 * 60 * 1000;
 /// `awsvpcConfiguration.subnets`: up to 16.
 pub const SUBNETS_MAX: usize = 16;
 /// `awsvpcConfiguration.securityGroups`: up to 5.
 pub const SECURITY_GROUPS_MAX: usize = 5;
-/// Security groups that there are: EC2 has 2500 in a region.
+/// Total number of security groups: EC2 allows 2500 per region.
 pub const SECURITY_GROUPS_TOTAL_MAX: usize = 2500;
-/// Rules of a security group in each direction: EC2 has 60.
+/// Rules of a security group in each direction: EC2 allows 60.
 pub const SECURITY_GROUP_RULES_MAX: usize = 60;
 /// Names and descriptions of security groups: up to 255 characters.
 pub const SECURITY_GROUP_NAME_LENGTH_MAX: usize = 255;
-/// Tasks with an interface of their own on one instance, unless its agent says otherwise: what a large EC2 instance has
-/// with trunking.
+/// Default number of `awsvpc` tasks per instance, unless its agent reports otherwise. Matches a large EC2
+/// instance with ENI trunking.
 pub const INTERFACES_PER_INSTANCE: u32 = 120;
 /// Attribute names and values: up to 128 characters.
 pub const ATTRIBUTE_LENGTH_MAX: usize = 128;
-/// Memory of a container: at least 6 MiB (Docker 20.10 refuses less).
+/// Memory of a container: at least 6 MiB (Docker 20.10 rejects less).
 pub const CONTAINER_MEMORY_MIB_MIN: u32 = 6;
-/// Task-level CPU units on container instances.
+/// Minimum task-level CPU units on container instances.
 pub const TASK_CPU_UNITS_MIN: u32 = 128;
-/// Task-level CPU units on container instances.
+/// Maximum task-level CPU units on container instances.
 pub const TASK_CPU_UNITS_MAX: u32 = 196_608;
 /// Tasks of one service.
 pub const SERVICE_DESIRED_COUNT_MAX: u32 = 5000;
 /// Names of alarms: up to 255 characters.
 pub const ALARM_NAME_LENGTH_MAX: usize = 255;
-/// Alarms that are known: CloudWatch's quota for an account and region.
+/// Total number of alarms: CloudWatch's quota per account and region.
 pub const ALARMS_MAX: usize = 5000;
 /// Task sets of one service.
 pub const TASK_SETS_MAX: usize = 5;
 /// Events kept with a service: the last 100.
 pub const SERVICE_EVENTS_MAX: usize = 100;
-/// Deployments remembered with a service. ECS keeps them for 90 days; this many are some weeks of daily work.
-pub const SERVICE_DEPLOYMENTS_KEPT: usize = 50;
-/// Members of one `DescribeServiceDeployments` or `DescribeServiceRevisions` call.
+/// Deployments retained per service. ECS keeps them for 90 days; this covers several weeks of daily
+/// deployments.
+pub const SERVICE_DEPLOYMENTS_RETAINED: usize = 50;
+/// ARNs in one `DescribeServiceDeployments` or `DescribeServiceRevisions` call.
 pub const DESCRIBE_SERVICE_DEPLOYMENTS_MAX: usize = 20;
 /// How long a stopped task stays describable: at least one hour.
-pub const STOPPED_TASK_KEPT_MS: u64 = 60 * 60 * 1000;
-/// How many stopped tasks stay in the state at most, however young.
+pub const STOPPED_TASK_RETENTION_MS: u64 = 60 * 60 * 1000;
+/// Stopped tasks retained in the state, regardless of age.
 pub const STOPPED_TASKS_MAX: usize = 100_000;
-/// How long a client token is remembered: ECS says up to 24 hours.
-pub const TOKEN_KEPT_MS: u64 = 24 * 60 * 60 * 1000;
+/// How long a client token is retained: ECS documents up to 24 hours.
+pub const TOKEN_RETENTION_MS: u64 = 24 * 60 * 60 * 1000;
 /// Reasons and other free text from agents, in bytes. ECS shows at most this much of `stoppedReason`.
 pub const REASON_LENGTH_MAX: usize = 1024;
 /// Users of an account.
 pub const USERS_MAX: usize = 5000;
-/// Access keys of a user: two, so that one can take the place of the other.
+/// Access keys of a user: two, to allow rotation.
 pub const ACCESS_KEYS_PER_USER_MAX: usize = 2;
 /// Policies of an account.
 pub const POLICIES_MAX: usize = 1500;
 /// Policies of a user.
 pub const POLICIES_PER_USER_MAX: usize = 10;
-/// Characters of a policy document, white space not counted.
+/// Characters of a policy document, excluding whitespace.
 pub const POLICY_LENGTH_MAX: usize = 6144;
-/// Bytes of a policy document, white space counted.
+/// Bytes of a policy document, including whitespace.
 pub const POLICY_BYTES_MAX: usize = 32 * 1024;
-/// Revocations that are kept: far more than people lose keys. Those of agents go by themselves.
+/// Stored revocations; far more than the expected number of lost keys. Agent revocations expire
+/// automatically.
 pub const REVOCATIONS_MAX: usize = 10_000;
-/// How long the revocation of an agent is kept: its certificate has expired by then, and was not renewed.
-pub const AGENT_REVOCATION_KEPT_MS: u64 = 60 * 24 * 60 * 60 * 1000;
-/// Records of the audit trail that one entry of the log carries.
+/// How long an agent's revocation is retained. By then its certificate has expired without being renewed.
+pub const AGENT_REVOCATION_RETENTION_MS: u64 = 60 * 24 * 60 * 60 * 1000;
+/// Audit records in one log entry.
 pub const AUDIT_BATCH_MAX: usize = 200;
-/// Session numbers of an agent between two of its starts. Each start begins with the next multiple, which is greater than any number of the
-/// last one: not all of those are on a disk that had no room, and masters send away who comes with an old one.
+/// Session numbers reserved for each start of an agent. Every start begins at the next multiple, which
+/// exceeds all numbers of the previous run even if a full disk prevented persisting them. Masters reject
+/// stale session numbers.
 pub const SESSIONS_PER_START: u64 = 1_000_000;
-/// Services that are asked for by name on one machine at a time.
+/// Services that one host may watch for name resolution at a time.
 pub const NAMED_SERVICES_MAX: usize = 1000;

@@ -1,6 +1,6 @@
-//! Networks of tasks in mode `awsvpc`: one range of addresses for all of them, divided into a subnet for each zone.
+//! Networking of `awsvpc` tasks: one address range, divided into a subnet per zone.
 //!
-//! As in AWS, the first four addresses of a subnet and its last one are given to no task.
+//! As in AWS, the first four addresses and the last address of a subnet are reserved.
 
 use crate::error::Invalid;
 use crate::id::TaskId;
@@ -13,7 +13,7 @@ use core::fmt;
 use core::net::Ipv4Addr;
 use core::str::FromStr;
 
-/// Addresses that begin alike, as people write them: `10.178.0.0/16`.
+/// An IPv4 CIDR block, such as `10.178.0.0/16`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AddressRange {
     first: Ipv4Addr,
@@ -21,7 +21,8 @@ pub struct AddressRange {
 }
 
 impl AddressRange {
-    /// The range that starts at `first`. `None` if no range of this size does, or it has fewer than four addresses.
+    /// Creates the range that starts at `first`. Returns `None` if `first` is not aligned to the prefix, the
+    /// prefix is 0, or the range has fewer than four addresses.
     #[must_use]
     pub const fn new(first: Ipv4Addr, prefix: u8) -> Option<Self> {
         if prefix == 0 || prefix > 30 || first.to_bits() & (u32::MAX >> prefix) != 0 {
@@ -30,31 +31,32 @@ impl AddressRange {
         Some(Self { first, prefix })
     }
 
-    /// Its first address.
+    /// Returns the first address.
     #[must_use]
     pub const fn first(self) -> Ipv4Addr {
         self.first
     }
 
-    /// Its last address.
+    /// Returns the last address.
     #[must_use]
     pub const fn last(self) -> Ipv4Addr {
         Ipv4Addr::from_bits(self.first.to_bits() | (u32::MAX >> self.prefix))
     }
 
-    /// How many bits all its addresses share.
+    /// Returns the prefix length in bits.
     #[must_use]
     pub const fn prefix(self) -> u8 {
         self.prefix
     }
 
-    /// The address at which each machine answers its own tasks: the first one after the range's own.
+    /// Returns the gateway address that each host presents to its own tasks: the one after the network
+    /// address.
     #[must_use]
     pub const fn gateway(self) -> Ipv4Addr {
         Ipv4Addr::from_bits(self.first.to_bits() + 1)
     }
 
-    /// Whether an address is in it.
+    /// Returns whether the range contains `address`.
     #[must_use]
     pub fn contains(self, address: Ipv4Addr) -> bool {
         (self.first..=self.last()).contains(&address)
@@ -84,13 +86,14 @@ macro_rules! named_id {
         pub struct $name(pub u64);
 
         impl $name {
-            /// The id that belongs to a name: always the same, so that it outlives whatever it is written down in.
+            /// Derives the ID from a name. The mapping is stable, so an ID stays valid wherever it has been
+            /// recorded.
             #[must_use]
             pub fn of(name: &str) -> Self {
                 Self(fnv1a(name))
             }
 
-            /// The refusal of an id that stands for nothing, in ECS's words.
+            /// Returns ECS's error for an ID that does not exist.
             #[must_use]
             pub fn not_found(text: &str) -> Invalid {
                 Invalid::parameter(format!(
@@ -130,40 +133,42 @@ named_id!(
     SecurityGroupId, "sg-", "security group", "security group", "InvalidGroup"
 );
 
-/// The FNV-1a hash of 64 bits (Fowler, Noll, Vo).
+/// Returns the 64-bit FNV-1a hash (Fowler, Noll, Vo).
 pub(crate) fn fnv1a(text: &str) -> u64 {
     text.bytes()
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// `awsvpcConfiguration`: where the interfaces of tasks belong.
+/// The network configuration of `awsvpc` tasks (`awsvpcConfiguration`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkConfiguration {
-    /// Subnets that tasks may get their address from; none means all, those to come too.
+    /// Allowed subnets; empty means all, including future ones.
     pub subnets: Vec<SubnetId>,
-    /// Their security groups; none means the default one.
+    /// Security groups; empty means the default group.
     pub security_groups: Vec<SecurityGroupId>,
     /// `assignPublicIp`.
     pub assign_public_ip: bool,
 }
 
 impl NetworkConfiguration {
-    /// Whether it is as good as none. A change to such a one takes away what there was.
+    /// Returns whether all fields have their defaults. Updating to such a configuration removes the existing
+    /// one.
     #[must_use]
-    pub fn says_nothing(&self) -> bool {
+    pub fn is_unspecified(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether a task may get its address from a subnet.
+    /// Returns whether a task may get its address from `subnet`.
     #[must_use]
     pub fn allows(&self, subnet: SubnetId) -> bool {
         self.subnets.is_empty() || self.subnets.contains(&subnet)
     }
 
-    /// Checks the numbers of things in it.
+    /// Validates the list lengths.
     ///
     /// # Errors
-    /// `InvalidParameterException` for more subnets or security groups than ECS takes.
+    ///
+    /// Returns `InvalidParameterException` for more subnets or security groups than ECS allows.
     pub fn validate(&self) -> Result<(), Invalid> {
         if self.subnets.len() > limits::SUBNETS_MAX {
             return Err(Invalid::parameter("subnets can have at most 16 items."));
@@ -178,31 +183,32 @@ impl NetworkConfiguration {
 /// The part of the network that tasks in one zone get their addresses from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subnet {
-    /// Its id, which follows from its zone.
+    /// Subnet ID, derived from the zone.
     pub id: SubnetId,
-    /// The zone; empty for instances that name none.
+    /// Availability zone; empty for instances without one.
     pub zone: String,
-    /// Its addresses.
+    /// CIDR block.
     pub range: AddressRange,
-    /// The address given last. The search for a free one goes on behind it, so that one just set free rests for a while.
-    pub last_given: Ipv4Addr,
+    /// The most recently allocated address. The search for a free address continues after it, so a released
+    /// address is not reused immediately.
+    pub last_allocated: Ipv4Addr,
 }
 
 impl Subnet {
     fn new(zone: &str, range: AddressRange) -> Self {
-        let last_given = Ipv4Addr::from_bits(range.first.to_bits() + 3);
-        Self { id: SubnetId::of(zone), zone: zone.to_owned(), range, last_given }
+        let last_allocated = Ipv4Addr::from_bits(range.first.to_bits() + 3);
+        Self { id: SubnetId::of(zone), zone: zone.to_owned(), range, last_allocated }
     }
 
-    /// All addresses for tasks, once each, in the order in which they should be given.
+    /// Returns every address available to tasks, in allocation order.
     pub fn addresses(&self) -> impl Iterator<Item = Ipv4Addr> + use<> {
         let (first, last) = (self.range.first.to_bits() + 4, self.range.last().to_bits() - 1);
-        let given = self.last_given.to_bits();
-        (given + 1..=last).chain(first..=given.min(last)).map(Ipv4Addr::from_bits)
+        let last_allocated = self.last_allocated.to_bits();
+        (last_allocated + 1..=last).chain(first..=last_allocated.min(last)).map(Ipv4Addr::from_bits)
     }
 }
 
-/// Bits that tell the subnets of a network apart.
+/// Number of prefix bits that distinguish the subnets of a network.
 const SUBNET_BITS: u8 = 4;
 
 /// The network of all tasks in mode `awsvpc`.
@@ -213,17 +219,19 @@ pub struct Network {
 }
 
 impl Default for Network {
-    /// `10.178.0.0/16`: 4091 tasks in each of 16 zones, in a part of the private addresses that is seldom used.
+    /// `10.178.0.0/16`: 4091 tasks in each of 16 zones, in a rarely used private range.
     fn default() -> Self {
         Self { range: AddressRange { first: Ipv4Addr::new(10, 178, 0, 0), prefix: 16 }, subnets: Vec::new() }
     }
 }
 
 impl Network {
-    /// A network with subnets for these zones, in this order.
+    /// Creates a network with subnets for `zones`, in order.
     ///
     /// # Errors
-    /// `InvalidParameterException` if the range is larger than a /8 or too small for subnets of 16 addresses.
+    ///
+    /// Returns `InvalidParameterException` if the range is larger than a /8 or too small for subnets of 16
+    /// addresses.
     pub fn new<'a>(range: AddressRange, zones: impl IntoIterator<Item = &'a str>) -> Result<Self, Invalid> {
         if !(8..=24).contains(&range.prefix) {
             let message = format!("The range of the task network must be a /8 to /24, not {range}.");
@@ -236,34 +244,34 @@ impl Network {
         Ok(network)
     }
 
-    /// All its addresses.
+    /// Returns the network's CIDR block.
     #[must_use]
     pub fn range(&self) -> AddressRange {
         self.range
     }
 
-    /// Its subnets in the order in which their zones came.
+    /// Returns the subnets in the order in which their zones were added.
     #[must_use]
     pub fn subnets(&self) -> &[Subnet] {
         &self.subnets
     }
 
-    /// A subnet.
+    /// Returns the subnet with the given ID.
     #[must_use]
     pub fn subnet(&self, id: SubnetId) -> Option<&Subnet> {
         self.subnets.iter().find(|subnet| subnet.id == id)
     }
 
-    /// The subnet of a zone.
+    /// Returns the subnet of a zone.
     #[must_use]
-    pub fn subnet_of(&self, zone: &str) -> Option<&Subnet> {
+    pub fn subnet_for_zone(&self, zone: &str) -> Option<&Subnet> {
         self.subnets.iter().find(|subnet| subnet.zone == zone)
     }
 
-    /// Gives a zone its subnet, if it has none and there is one left. Says whether it did.
+    /// Adds a subnet for `zone` if it has none and one is available. Returns whether a subnet was added.
     pub fn add_zone(&mut self, zone: &str) -> bool {
         let Ok(number) = u32::try_from(self.subnets.len()) else { return false };
-        if number >> SUBNET_BITS != 0 || self.subnet_of(zone).is_some() {
+        if number >> SUBNET_BITS != 0 || self.subnet_for_zone(zone).is_some() {
             return false;
         }
         let prefix = self.range.prefix + SUBNET_BITS;
@@ -272,59 +280,59 @@ impl Network {
         true
     }
 
-    /// An address of a subnet was given to a task.
-    pub fn gave(&mut self, subnet: SubnetId, address: Ipv4Addr) {
-        for subnet in self.subnets.iter_mut().filter(|known| known.id == subnet) {
-            subnet.last_given = address;
+    /// Records that `address` in `subnet` was allocated to a task.
+    pub fn record_allocation(&mut self, subnet: SubnetId, address: Ipv4Addr) {
+        for subnet in self.subnets.iter_mut().filter(|candidate| candidate.id == subnet) {
+            subnet.last_allocated = address;
         }
     }
 
-    /// The zones in which tasks with this configuration may run; `None` if all will do.
+    /// Returns the zones in which tasks with this configuration may run, or `None` if any zone is allowed.
     #[must_use]
-    pub fn zones(&self, wanted: Option<&NetworkConfiguration>) -> Option<Vec<String>> {
-        let wanted = wanted.filter(|wanted| !wanted.subnets.is_empty())?;
-        let allowed = self.subnets.iter().filter(|subnet| wanted.allows(subnet.id));
+    pub fn zones(&self, configuration: Option<&NetworkConfiguration>) -> Option<Vec<String>> {
+        let configuration = configuration.filter(|configuration| !configuration.subnets.is_empty())?;
+        let allowed = self.subnets.iter().filter(|subnet| configuration.allows(subnet.id));
         Some(allowed.map(|subnet| subnet.zone.clone()).collect())
     }
 }
 
-/// The interface of a task in the task network.
+/// A task's interface in the task network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NetworkInterface {
-    /// The subnet that its address is from.
+    /// The subnet of the address.
     pub subnet: SubnetId,
-    /// Its address: no other task has it until it is released.
+    /// The address, exclusive to the task until it is released.
     pub address: Ipv4Addr,
-    /// The whole task network, which it reaches without a router.
+    /// The whole task network, which is reachable without a router.
     pub network: AddressRange,
-    /// Whether its agent has said that nothing of the task is left, so that others may get the address.
+    /// Whether the agent has reported the task as fully removed, which frees the address for reuse.
     pub is_released: bool,
 }
 
 impl NetworkInterface {
-    /// Its hardware address, which follows from the other one.
+    /// Returns the MAC address, derived from the IP address.
     #[must_use]
     pub const fn mac(&self) -> [u8; 6] {
         let [a, b, c, d] = self.address.octets();
-        // The second bit of the first byte says that no maker gave it.
+        // The second bit of the first byte marks a locally administered address.
         [0x0a, 0x58, a, b, c, d]
     }
 
-    /// The hardware address as text.
+    /// Returns the MAC address in colon notation.
     #[must_use]
-    pub fn mac_text(&self) -> String {
+    pub fn mac_string(&self) -> String {
         let [a, b, c, d, e, f] = self.mac();
         format!("{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{f:02x}")
     }
 
-    /// The name that its task knows itself by: `ip-10-178-0-4`.
+    /// Returns the task's host name, such as `ip-10-178-0-4`.
     #[must_use]
     pub fn host_name(&self) -> String {
         let [a, b, c, d] = self.address.octets();
         format!("ip-{a}-{b}-{c}-{d}")
     }
 
-    /// The name that AWS gives an address of a region: `ip-10-178-0-4.ec2.internal`.
+    /// Returns the private DNS name that AWS assigns in `region`, such as `ip-10-178-0-4.ec2.internal`.
     #[must_use]
     pub fn private_dns_name(&self, region: &str) -> String {
         match region {
@@ -334,13 +342,13 @@ impl NetworkInterface {
     }
 }
 
-/// Id of the interface of a task: `eni-` and 17 hexadecimal digits.
+/// Returns the ID of a task's interface: `eni-` and 17 hexadecimal digits.
 #[must_use]
 pub fn interface_id(task: TaskId) -> String {
     format!("eni-{:017x}", (task.0 >> 64) ^ (task.0 & u128::from(u64::MAX)))
 }
 
-/// Id of what holds a task and its interface together, in the form of a UUID.
+/// Returns the ID of a task's interface attachment, formatted as a UUID.
 #[must_use]
 pub fn attachment_id(task: TaskId) -> String {
     let digits = format!("{:032x}", !task.0);

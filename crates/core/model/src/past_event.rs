@@ -1,27 +1,27 @@
-//! What happened, as it is kept for people.
+//! Archived, human-readable events.
 
 use crate::id::ClusterName;
 use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Something that happened. Masters keep these beside the state for a while.
+/// An event that masters archive for a limited time, outside the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PastEvent {
-    /// Index of the log entry that did it.
+    /// Index of the log entry that caused the event.
     pub index: u64,
-    /// Its place among the events of that entry.
+    /// Position among the events of that entry.
     pub ordinal: u32,
-    /// When.
+    /// The time.
     pub at: Timestamp,
-    /// Who caused it: an ARN, or `barque:controller` and the like.
+    /// The principal that caused the event: an ARN, or a component such as `barque:controller`.
     pub principal: String,
-    /// The cluster that it concerns; `None` if it concerns none, or all.
+    /// The affected cluster; `None` if the event is not specific to one.
     pub cluster: Option<ClusterName>,
-    /// What happened, in the past tense: `TaskStopped`.
+    /// Event name, such as `TaskStopped`.
     pub kind: String,
-    /// Ids and names of all that it concerns, what it is about first.
+    /// IDs and names of all affected resources, the main subject first.
     pub concerns: Vec<String>,
-    /// For people.
+    /// Human-readable description.
     pub message: String,
 }

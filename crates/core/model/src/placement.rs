@@ -1,4 +1,4 @@
-//! Where tasks may and should go.
+//! Placement constraints and strategies.
 
 use crate::error::Invalid;
 use crate::limits;
@@ -6,47 +6,48 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// A rule that binds.
+/// A rule that placement must satisfy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlacementConstraint {
-    /// Every task of the group on an instance of its own.
+    /// Each task of the group runs on a different instance.
     DistinctInstance,
     /// Only instances that match this expression of the cluster query language.
     MemberOf(String),
 }
 
-/// A preference, best effort, applied in order.
+/// A best-effort placement preference. Strategies apply in order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlacementStrategy {
-    /// The instance with the least of this left that still fits.
+    /// Prefers the instance with the least of this resource left that still fits the task.
     Binpack(BinpackField),
-    /// Evenly over the values of this field.
+    /// Spreads tasks evenly over the values of this field.
     Spread(SpreadField),
-    /// Any.
+    /// Picks an instance at random.
     Random,
 }
 
-/// How a task wants to be placed.
+/// The placement constraints and strategies of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PlacementWish {
-    /// Rules that bind, beside those of its definition.
+pub struct PlacementRules {
+    /// Constraints, in addition to those of the task definition.
     pub constraints: Vec<PlacementConstraint>,
-    /// Preferences, in order.
+    /// Strategies, in order.
     pub strategy: Vec<PlacementStrategy>,
 }
 
-/// What `binpack` packs.
+/// The resource that `binpack` applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BinpackField {
     /// `cpu`.
     Cpu,
     /// `memory`.
     Memory,
-    /// `gpu`, Barque's own: the GPUs that are left stay usable for what the cluster runs. Comes first or not at all.
+    /// `gpu`, a Barque extension: keeps the remaining GPUs usable for the cluster's workload. Valid only as
+    /// the first strategy.
     Gpu,
 }
 
-/// What `spread` spreads over.
+/// The field that `spread` applies to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SpreadField {
     /// `instanceId` or `host`.
@@ -56,10 +57,11 @@ pub enum SpreadField {
 }
 
 impl PlacementStrategy {
-    /// Reads `type` and `field` as on the AWS wire.
+    /// Parses the `type` and `field` of the AWS API.
     ///
     /// # Errors
-    /// `InvalidParameterException` for an unknown type or field.
+    ///
+    /// Returns `InvalidParameterException` for an unknown type or field.
     pub fn parse(kind: &str, field: Option<&str>) -> Result<Self, Invalid> {
         let field = field.unwrap_or_default();
         match kind {
@@ -86,7 +88,7 @@ impl PlacementStrategy {
         }
     }
 
-    /// `type` and `field` as on the AWS wire.
+    /// Returns the `type` and `field` of the AWS API.
     #[must_use]
     pub fn to_wire(&self) -> (&'static str, Option<String>) {
         match self {

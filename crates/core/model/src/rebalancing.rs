@@ -1,13 +1,13 @@
-//! Which services can be spread over zones again after their tasks were placed (`availabilityZoneRebalancing`).
+//! Eligibility of services for Availability Zone rebalancing (`availabilityZoneRebalancing`).
 
 use crate::attribute::AVAILABILITY_ZONE;
 use crate::placement::{PlacementConstraint, PlacementStrategy, SpreadField};
 use crate::service::Service;
 use crate::status::{DeploymentController, LaunchType, SchedulingStrategy};
 
-/// Why ECS does not rebalance such a service, in a sentence; `None` if it does.
+/// Returns the reason why ECS does not rebalance such a service, or `None` if it is eligible.
 #[must_use]
-pub fn obstacle(
+pub fn ineligibility_reason(
     controller: DeploymentController,
     scheduling_strategy: SchedulingStrategy,
     launch_type: LaunchType,
@@ -16,7 +16,7 @@ pub fn obstacle(
     strategy: &[PlacementStrategy],
 ) -> Option<&'static str> {
     let is_zone = |first: &PlacementStrategy| matches!(first, PlacementStrategy::Spread(SpreadField::Attribute(name)) if name == AVAILABILITY_ZONE);
-    let names_zone = |constraint: &PlacementConstraint| matches!(constraint, PlacementConstraint::MemberOf(text) if text.contains(AVAILABILITY_ZONE));
+    let mentions_zone = |constraint: &PlacementConstraint| matches!(constraint, PlacementConstraint::MemberOf(text) if text.contains(AVAILABILITY_ZONE));
     if controller != DeploymentController::Ecs {
         Some("Availability Zone rebalancing does not support the EXTERNAL deployment controller.")
     } else if scheduling_strategy != SchedulingStrategy::Replica {
@@ -30,7 +30,7 @@ pub fn obstacle(
             "Availability Zone rebalancing needs a placement strategy that begins with a spread over \
              attribute:ecs.availability-zone, or none.",
         )
-    } else if constraints.iter().any(names_zone) {
+    } else if constraints.iter().any(mentions_zone) {
         Some("Availability Zone rebalancing does not support placement constraints on Availability Zones.")
     } else {
         None
@@ -38,14 +38,17 @@ pub fn obstacle(
 }
 
 impl Service {
-    /// Why it cannot be rebalanced; `None` if it can.
+    /// Returns the reason why the service cannot be rebalanced, or `None` if it is eligible.
     #[must_use]
-    pub fn rebalancing_obstacle(&self) -> Option<&'static str> {
-        let names_subnets = self.network.as_ref().is_some_and(|network| !network.subnets.is_empty());
-        if self.launch_type == LaunchType::Fargate && !names_subnets {
-            return Some("Its tasks name no subnets: they are wherever machines come for them.");
+    pub fn rebalancing_ineligibility_reason(&self) -> Option<&'static str> {
+        let has_subnets = self.network.as_ref().is_some_and(|network| !network.subnets.is_empty());
+        if self.launch_type == LaunchType::Fargate && !has_subnets {
+            return Some(
+                "Availability Zone rebalancing of a FARGATE service requires subnets in its network \
+             configuration.",
+            );
         }
-        obstacle(
+        ineligibility_reason(
             self.controller,
             self.scheduling_strategy,
             self.launch_type,
@@ -55,9 +58,9 @@ impl Service {
         )
     }
 
-    /// Whether its tasks are moved when they have come to stand unevenly.
+    /// Returns whether rebalancing is enabled and the service is eligible.
     #[must_use]
     pub fn is_rebalanced(&self) -> bool {
-        self.settings.availability_zone_rebalancing && self.rebalancing_obstacle().is_none()
+        self.settings.availability_zone_rebalancing && self.rebalancing_ineligibility_reason().is_none()
     }
 }

@@ -7,52 +7,52 @@ use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// What an agent says of one task.
+/// An agent's status report for one task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskReport {
-    /// The task.
+    /// Returns the task ID.
     pub task: TaskId,
-    /// Where it is.
+    /// Current stage.
     pub last_status: TaskStatus,
-    /// Its containers.
+    /// The containers.
     pub containers: Vec<ContainerReport>,
-    /// Verdict over its essential containers.
+    /// Health, aggregated over the essential containers.
     pub health: HealthStatus,
-    /// Why it stopped or stops, as a code, if the agent decided that.
+    /// Stop code, if the agent initiated the stop.
     pub stop_code: Option<StopCode>,
-    /// Why, in ECS's words; may be empty.
+    /// Stop reason in ECS's wording; may be empty.
     pub reason: String,
     /// When the first image pull began.
     pub pull_started_at: Option<Timestamp>,
     /// When the last image pull ended.
     pub pull_stopped_at: Option<Timestamp>,
-    /// When it became RUNNING.
+    /// When the task became RUNNING.
     pub started_at: Option<Timestamp>,
-    /// When its containers had ended.
+    /// When the task's containers had exited.
     pub execution_stopped_at: Option<Timestamp>,
 }
 
-/// What an agent says of one container.
+/// An agent's status report for one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerReport {
-    /// Its name in the definition.
+    /// The container name in the task definition.
     pub name: String,
-    /// Where it is.
+    /// Current stage.
     pub last_status: TaskStatus,
-    /// The runtime's own id; empty if not made yet.
+    /// Container ID assigned by the runtime; empty if not yet created.
     pub runtime_id: String,
-    /// `sha256:...` of its image; empty if not known yet.
+    /// Image digest (`sha256:...`); empty if not yet known.
     pub image_digest: String,
-    /// A registry knows its image by that digest.
+    /// Whether `image_digest` is a registry digest.
     pub is_from_registry: bool,
-    /// Its exit code, once ended.
+    /// Exit code, once the container has exited.
     pub exit_code: Option<i32>,
-    /// Why it failed, in ECS's words; may be empty.
+    /// Failure reason in ECS's wording; may be empty.
     pub reason: String,
-    /// Its health.
+    /// Health status.
     pub health: HealthStatus,
-    /// Ports published on the host.
+    /// Decodes the ports published on the host.
     pub network_bindings: Vec<NetworkBinding>,
-    /// How often its restart policy has started it again.
+    /// Number of restarts by the restart policy.
     pub restart_count: u32,
 }

@@ -1,4 +1,4 @@
-//! What instances have and tasks take.
+//! Resources that instances offer and tasks reserve.
 
 use core::fmt;
 
@@ -12,33 +12,33 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// What is left after taking `taken`; `None` if it does not fit.
+    /// Subtracts `other`, returning `None` if any component would be negative.
     #[must_use]
-    pub fn minus(self, taken: Self) -> Option<Self> {
+    pub fn checked_sub(self, other: Self) -> Option<Self> {
         Some(Self {
-            cpu_units: self.cpu_units.checked_sub(taken.cpu_units)?,
-            memory_mib: self.memory_mib.checked_sub(taken.memory_mib)?,
+            cpu_units: self.cpu_units.checked_sub(other.cpu_units)?,
+            memory_mib: self.memory_mib.checked_sub(other.memory_mib)?,
         })
     }
 
-    /// Whether `wanted` fits into this.
+    /// Returns whether `required` fits into these resources.
     #[must_use]
-    pub const fn covers(self, wanted: Self) -> bool {
-        self.cpu_units >= wanted.cpu_units && self.memory_mib >= wanted.memory_mib
+    pub const fn covers(self, required: Self) -> bool {
+        self.cpu_units >= required.cpu_units && self.memory_mib >= required.memory_mib
     }
 
-    /// Of each amount the larger one.
+    /// Returns the larger amount of each resource.
     #[must_use]
-    pub fn most(self, other: Self) -> Self {
+    pub fn componentwise_max(self, other: Self) -> Self {
         Self {
             cpu_units: self.cpu_units.max(other.cpu_units),
             memory_mib: self.memory_mib.max(other.memory_mib),
         }
     }
 
-    /// The sum, stopping at the largest number.
+    /// Adds `other`, saturating at the numeric bounds.
     #[must_use]
-    pub fn plus(self, other: Self) -> Self {
+    pub fn saturating_add(self, other: Self) -> Self {
         Self {
             cpu_units: self.cpu_units.saturating_add(other.cpu_units),
             memory_mib: self.memory_mib.saturating_add(other.memory_mib),
@@ -57,7 +57,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// As on the wire.
+    /// Returns the name used in the AWS API.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

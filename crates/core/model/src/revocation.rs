@@ -1,13 +1,14 @@
-//! Certificates that count no more.
+//! Certificate revocations.
 
 use crate::time::Timestamp;
 use alloc::string::String;
 
-/// Somebody whose certificates were revoked.
+/// An identity whose certificates were revoked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revocation {
-    /// What the certificates say of their owner: `operator/ann`, `agent/` and the id of an instance, `master/` and a name.
+    /// The identity in the certificates: `operator/NAME`, `agent/INSTANCE_ID` or `master/NAME`.
     pub identity: String,
-    /// When. Operators may get new certificates afterwards; agents and masters never, because their names are not used twice.
+    /// Revocation time. Operators may be issued new certificates afterwards; agents and masters never are,
+    /// because their names are not reused.
     pub revoked_at: Timestamp,
 }

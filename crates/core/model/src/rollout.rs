@@ -1,4 +1,4 @@
-//! How a deployment comes about beside the revision that serves: its strategy, its stages, and what may hold it or end it.
+//! Deployment strategies, lifecycle stages, and the hooks and alarms that pause or fail a deployment.
 //!
 //! ```text
 //! RECONCILE_SERVICE > PRE_SCALE_UP > SCALE_UP > POST_SCALE_UP > TEST_TRAFFIC_SHIFT > POST_TEST_TRAFFIC_SHIFT
@@ -16,127 +16,129 @@ use crate::time::Timestamp;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Longest time in minutes that a stage may be told to wait: a day.
-const WAIT_MIN_MAX: u32 = 1440;
+/// Maximum bake time of a stage, in minutes: one day.
+const WAIT_MINUTES_MAX: u32 = 1440;
 
-/// Longest time in minutes that a deployment may pause for somebody: two weeks.
-const PAUSE_MIN_MAX: u32 = 20_160;
+/// Maximum timeout of a lifecycle hook, in minutes: two weeks.
+const PAUSE_MINUTES_MAX: u32 = 20_160;
 
 /// Milliseconds in a minute.
 const MINUTE_MS: u64 = 60_000;
 
-/// How long a deployment may be in one stage beyond what it was told to wait there. ECS gives each stage a day.
-pub const STAGE_MS_MAX: u64 = WAIT_MIN_MAX as u64 * MINUTE_MS;
+/// How long a deployment may stay in one stage beyond its bake time. ECS allows one day per stage.
+pub const STAGE_MS_MAX: u64 = WAIT_MINUTES_MAX as u64 * MINUTE_MS;
 
-/// How deployments of a service come about.
+/// How a service's deployments are rolled out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rollout {
-    /// Whether new tasks take the places of old ones, or all come first and traffic goes over then.
+    /// Whether tasks are replaced gradually, or all new tasks start before traffic is shifted.
     pub strategy: DeploymentStrategy,
-    /// In which steps production traffic goes over.
+    /// The steps in which production traffic is shifted.
     pub steps: Steps,
-    /// How long the old revision stays after that, in minutes (`bakeTimeInMinutes`).
-    pub bake_min: u32,
-    /// Where deployments pause until somebody says that they may go on.
+    /// How long the old revision is kept after the shift, in minutes (`bakeTimeInMinutes`).
+    pub bake_minutes: u32,
+    /// Lifecycle hooks at which deployments pause until a caller continues them.
     pub hooks: Vec<LifecycleHook>,
-    /// What else ends a deployment.
+    /// Alarms that fail a deployment.
     pub alarms: AlarmGuard,
-    /// When a deployment is successful before all of its tasks are.
+    /// Early success criteria.
     pub early_success: EarlySuccess,
 }
 
-/// When a rolling deployment counts as successful though tasks are still missing (`earlySuccessCriteria`).
+/// Criteria under which a rolling deployment succeeds before all its tasks are healthy
+/// (`earlySuccessCriteria`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EarlySuccess {
-    /// It may.
+    /// Whether early success is enabled.
     pub enable: bool,
-    /// So many percent of the desired count must be healthy.
+    /// Percentage of the desired count that must be healthy.
     pub healthy_percent: u32,
-    /// What becomes of the old tasks.
+    /// When the old tasks are stopped.
     pub cleanup: RevisionCleanup,
 }
 
 impl Default for EarlySuccess {
-    /// Only when all tasks are.
+    /// Disabled.
     fn default() -> Self {
         Self::OFF
     }
 }
 
 impl EarlySuccess {
-    /// Only when all tasks are.
+    /// Disabled: all tasks must be healthy.
     pub const OFF: Self = Self { enable: false, healthy_percent: 0, cleanup: RevisionCleanup::Blocking };
 
-    /// Fewest healthy tasks that do, of so many.
+    /// Returns the number of healthy tasks required out of `desired_count`.
     #[must_use]
     pub fn healthy_min(self, desired_count: u32) -> u32 {
-        let least = (u64::from(desired_count) * u64::from(self.healthy_percent)).div_ceil(100);
-        u32::try_from(least).unwrap_or(u32::MAX)
+        let count = (u64::from(desired_count) * u64::from(self.healthy_percent)).div_ceil(100);
+        u32::try_from(count).unwrap_or(u32::MAX)
     }
 }
 
 /// The steps of LINEAR and the first one of CANARY. BLUE_GREEN has one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Steps {
-    /// How much traffic goes over with one.
+    /// Share of traffic shifted per step.
     pub share: Share,
-    /// How long to wait before the next, in minutes.
-    pub bake_min: u32,
+    /// Time between steps, in minutes.
+    pub bake_minutes: u32,
 }
 
-/// A pause in all deployments of a service (`lifecycleHooks` of the type PAUSE).
+/// A hook that pauses every deployment of a service (`lifecycleHooks` of type PAUSE).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LifecycleHook {
-    /// In which stages.
+    /// Stages at which to pause.
     pub stages: Vec<LifecycleStage>,
-    /// How long, in minutes.
-    pub timeout_min: u32,
-    /// What happens then.
+    /// Timeout in minutes.
+    pub timeout_minutes: u32,
+    /// Action on timeout.
     pub timeout_action: HookAction,
 }
 
-/// Whether alarms end a deployment (`alarms`).
+/// Alarms that fail a deployment (`alarms`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AlarmGuard {
-    /// They do.
+    /// Whether alarms are monitored.
     pub enable: bool,
-    /// Then the service goes back to the last deployment that was completed.
+    /// Whether a failed deployment is rolled back to the last completed one.
     pub rollback: bool,
-    /// Which ones.
+    /// Alarm names.
     pub names: Vec<String>,
 }
 
-/// How far a deployment is that comes about in stages.
+/// Progress of a staged deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// Where it is.
+    /// Current stage.
     pub stage: LifecycleStage,
-    /// Since when.
+    /// When the stage was entered.
     pub entered_at: Timestamp,
-    /// The revision that served before, and to which everything goes back. Without one all tasks serve together.
+    /// The revision that was serving traffic, and the target of a rollback. If `None`, all tasks serve
+    /// traffic together.
     pub base: Option<DeploymentId>,
-    /// How much production traffic should go to the revision that the deployment brings; the rest goes to `base`.
+    /// Desired share of production traffic for the new revision; the rest goes to `base`.
     pub production: Share,
-    /// How much test traffic should go to it.
+    /// Desired share of test traffic for the new revision.
     pub test: Share,
-    /// Traffic goes so.
-    pub is_directed: bool,
-    /// Where it paused, the oldest first.
+    /// Whether traffic has been shifted to the desired shares.
+    pub is_traffic_shifted: bool,
+    /// Pauses, oldest first.
     pub pauses: Vec<Pause>,
 }
 
-/// A deployment paused at a hook (`lifecycleHookDetails`).
+/// A pause of a deployment at a lifecycle hook (`lifecycleHookDetails`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pause {
-    /// Unique in its deployment.
+    /// ID, unique within the deployment.
     pub id: u32,
-    /// Where.
+    /// The stage at which the deployment paused.
     pub stage: LifecycleStage,
-    /// Whether it is over.
+    /// Status of the hook.
     pub status: HookStatus,
-    /// When it ends by itself.
+    /// When the pause times out.
     pub expires_at: Timestamp,
-    /// What happens then.
+    /// Action on timeout.
     pub timeout_action: HookAction,
 }
 
@@ -147,35 +149,37 @@ impl Default for Rollout {
 }
 
 impl Steps {
-    /// All at once.
-    pub const ONE: Self = Self { share: Share::WHOLE, bake_min: 0 };
+    /// Shifts all traffic in a single step.
+    pub const ONE: Self = Self { share: Share::WHOLE, bake_minutes: 0 };
 
-    /// What ECS does for a strategy if it is told nothing else: 10 % every 6 minutes, or 5 % for 10 minutes.
+    /// Returns ECS's default steps for a strategy: 10 % every 6 minutes for LINEAR, and 5 % for 10 minutes
+    /// for CANARY.
     #[must_use]
-    pub const fn usual(strategy: DeploymentStrategy) -> Self {
+    pub const fn default_for(strategy: DeploymentStrategy) -> Self {
         match strategy {
             DeploymentStrategy::Rolling | DeploymentStrategy::BlueGreen => Self::ONE,
-            DeploymentStrategy::Linear => Self { share: Share::percent(10), bake_min: 6 },
-            DeploymentStrategy::Canary => Self { share: Share::percent(5), bake_min: 10 },
+            DeploymentStrategy::Linear => Self { share: Share::percent(10), bake_minutes: 6 },
+            DeploymentStrategy::Canary => Self { share: Share::percent(5), bake_minutes: 10 },
         }
     }
 }
 
 impl Rollout {
-    /// New tasks take the places of old ones, and nothing is waited for.
+    /// A rolling deployment without bake time, hooks or alarms.
     pub const ROLLING: Self = Self {
         strategy: DeploymentStrategy::Rolling,
         steps: Steps::ONE,
-        bake_min: 0,
+        bake_minutes: 0,
         hooks: Vec::new(),
         alarms: AlarmGuard { enable: false, rollback: false, names: Vec::new() },
         early_success: EarlySuccess::OFF,
     };
 
-    /// Checks the parts against each other.
+    /// Validates the settings and their combination.
     ///
     /// # Errors
-    /// `InvalidParameterException` with what does not go together.
+    ///
+    /// Returns `InvalidParameterException` for a value that is out of range or not supported by the strategy.
     pub fn validate(&self, scheduling: SchedulingStrategy) -> Result<(), Invalid> {
         let is_rolling = self.strategy == DeploymentStrategy::Rolling;
         if scheduling == SchedulingStrategy::Daemon && !is_rolling {
@@ -183,10 +187,10 @@ impl Rollout {
                 "The daemon scheduling strategy supports only the ROLLING deployment strategy.",
             ));
         }
-        if self.bake_min.max(self.steps.bake_min) > WAIT_MIN_MAX {
+        if self.bake_minutes.max(self.steps.bake_minutes) > WAIT_MINUTES_MAX {
             return Err(Invalid::parameter("A deployment can bake for at most 1440 minutes at once."));
         }
-        if self.hooks.iter().any(|hook| !(1..=PAUSE_MIN_MAX).contains(&hook.timeout_min)) {
+        if self.hooks.iter().any(|hook| !(1..=PAUSE_MINUTES_MAX).contains(&hook.timeout_minutes)) {
             return Err(Invalid::parameter("A PAUSE hook must time out after 1 to 20160 minutes."));
         }
         let smallest = match self.strategy {
@@ -209,7 +213,7 @@ impl Rollout {
         if self
             .hooks
             .iter()
-            .any(|hook| hook.stages.is_empty() || !hook.stages.iter().all(|it| it.can_pause()))
+            .any(|hook| hook.stages.is_empty() || !hook.stages.iter().all(|stage| stage.can_pause()))
         {
             return Err(Invalid::parameter(
                 "A PAUSE hook needs lifecycle stages, and can have neither TEST_TRAFFIC_SHIFT nor PRODUCTION_TRAFFIC_SHIFT.",
@@ -224,11 +228,11 @@ impl Rollout {
         Ok(())
     }
 
-    /// The production traffic after one more step.
-    fn stepped(&self, production: Share) -> Share {
+    /// Returns the production share after one more step.
+    fn next_production_share(&self, production: Share) -> Share {
         match self.strategy {
-            DeploymentStrategy::Canary if production == Share::NOTHING => self.steps.share,
-            DeploymentStrategy::Linear => production.plus(self.steps.share),
+            DeploymentStrategy::Canary if production == Share::ZERO => self.steps.share,
+            DeploymentStrategy::Linear => production.saturating_add(self.steps.share),
             DeploymentStrategy::Rolling | DeploymentStrategy::BlueGreen | DeploymentStrategy::Canary => {
                 Share::WHOLE
             }
@@ -237,7 +241,7 @@ impl Rollout {
 }
 
 impl LifecycleStage {
-    /// Whether a deployment can pause there.
+    /// Returns whether a lifecycle hook can pause a deployment at this stage.
     #[must_use]
     pub const fn can_pause(self) -> bool {
         matches!(
@@ -253,44 +257,44 @@ impl LifecycleStage {
 }
 
 impl Progress {
-    /// The pause that somebody has to end.
+    /// Returns the pause that is awaiting an action, if any.
     #[must_use]
     pub fn open_pause(&self) -> Option<&Pause> {
         self.pauses.iter().find(|pause| pause.status == HookStatus::AwaitingAction)
     }
 
-    /// When this stage may end at the earliest, as far as it was told to wait.
+    /// Returns the earliest time at which the current stage may end, given its bake time.
     #[must_use]
-    pub fn due_at(&self, rollout: &Rollout, goes_back: bool) -> Timestamp {
+    pub fn due_at(&self, rollout: &Rollout, is_rollback: bool) -> Timestamp {
         let is_between_steps = self.stage == LifecycleStage::ProductionTrafficShift
             && self.production < Share::WHOLE
-            && !goes_back;
-        let wait_min = if is_between_steps {
-            rollout.steps.bake_min
+            && !is_rollback;
+        let wait_minutes = if is_between_steps {
+            rollout.steps.bake_minutes
         } else if self.stage == LifecycleStage::BakeTime {
-            rollout.bake_min
+            rollout.bake_minutes
         } else {
             0
         };
-        self.entered_at.plus_ms(u64::from(wait_min) * MINUTE_MS)
+        self.entered_at.plus_ms(u64::from(wait_minutes) * MINUTE_MS)
     }
 
-    /// Goes on to the next stage.
-    pub fn advance(&mut self, rollout: &Rollout, goes_back: bool, now: Timestamp) {
+    /// Advances to the next stage.
+    pub fn advance(&mut self, rollout: &Rollout, is_rollback: bool, now: Timestamp) {
         use LifecycleStage as Stage;
         let (production, test) = (self.production, self.test);
         let (stage, production, test) = match self.stage {
             Stage::ReconcileService => (Stage::PreScaleUp, production, test),
             Stage::PreScaleUp => (Stage::ScaleUp, production, test),
-            Stage::ScaleUp if goes_back => (Stage::ProductionTrafficShift, Share::NOTHING, Share::NOTHING),
+            Stage::ScaleUp if is_rollback => (Stage::ProductionTrafficShift, Share::ZERO, Share::ZERO),
             Stage::ScaleUp => (Stage::PostScaleUp, production, test),
             Stage::PostScaleUp => (Stage::TestTrafficShift, production, Share::WHOLE),
             Stage::TestTrafficShift => (Stage::PostTestTrafficShift, production, test),
             Stage::PostTestTrafficShift => (Stage::PreProductionTrafficShift, production, test),
             Stage::PreProductionTrafficShift => {
-                (Stage::ProductionTrafficShift, rollout.stepped(production), test)
+                (Stage::ProductionTrafficShift, rollout.next_production_share(production), test)
             }
-            Stage::ProductionTrafficShift if goes_back => (Stage::CleanUp, production, test),
+            Stage::ProductionTrafficShift if is_rollback => (Stage::CleanUp, production, test),
             Stage::ProductionTrafficShift if production < Share::WHOLE => {
                 (Stage::PreProductionTrafficShift, production, test)
             }
@@ -298,17 +302,17 @@ impl Progress {
             Stage::PostProductionTrafficShift => (Stage::BakeTime, production, test),
             Stage::BakeTime | Stage::CleanUp => (Stage::CleanUp, production, test),
         };
-        self.direct(production, test);
+        self.set_traffic_shares(production, test);
         self.enter(stage, rollout, now);
     }
 
-    /// Traffic should go so from now on.
-    pub fn direct(&mut self, production: Share, test: Share) {
-        self.is_directed &= (self.production, self.test) == (production, test);
+    /// Sets the desired traffic shares. If they change, traffic must be shifted again.
+    pub fn set_traffic_shares(&mut self, production: Share, test: Share) {
+        self.is_traffic_shifted &= (self.production, self.test) == (production, test);
         (self.production, self.test) = (production, test);
     }
 
-    /// Is in this stage from now on, with the pauses that it has there.
+    /// Enters `stage` and opens a pause for each hook at that stage.
     pub fn enter(&mut self, stage: LifecycleStage, rollout: &Rollout, now: Timestamp) {
         self.stage = stage;
         self.entered_at = now;
@@ -318,14 +322,15 @@ impl Progress {
                 id,
                 stage,
                 status: HookStatus::AwaitingAction,
-                expires_at: now.plus_ms(u64::from(hook.timeout_min) * MINUTE_MS),
+                expires_at: now.plus_ms(u64::from(hook.timeout_minutes) * MINUTE_MS),
                 timeout_action: hook.timeout_action,
             });
         }
     }
 }
 
-/// A change of a [`Rollout`]: what is `None` stays as it is, or is as ECS has it for another strategy.
+/// An update of a [`Rollout`]. `None` keeps the current value, or selects ECS's default if the strategy
+/// changes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RolloutChange {
     /// `strategy`.
@@ -335,27 +340,27 @@ pub struct RolloutChange {
     /// `canaryConfiguration`.
     pub canary: Option<Steps>,
     /// `bakeTimeInMinutes`.
-    pub bake_min: Option<u32>,
+    pub bake_minutes: Option<u32>,
     /// `lifecycleHooks`.
     pub hooks: Option<Vec<LifecycleHook>>,
     /// `alarms`.
     pub alarms: Option<AlarmGuard>,
-    /// `earlySuccessCriteria`. Whoever names a strategy has none unless he names them too.
+    /// `earlySuccessCriteria`. Specifying a strategy resets the criteria unless they are specified too.
     pub early_success: Option<EarlySuccess>,
 }
 
 impl RolloutChange {
-    /// The rollout after the change. Steps of another strategy than that in force have no effect.
+    /// Returns the rollout after the update. Steps for a strategy other than the resulting one are ignored.
     #[must_use]
     pub fn applied_to(self, before: Rollout) -> Rollout {
         let strategy = self.strategy.unwrap_or(before.strategy);
-        let given = match strategy {
+        let specified = match strategy {
             DeploymentStrategy::Rolling | DeploymentStrategy::BlueGreen => None,
             DeploymentStrategy::Linear => self.linear,
             DeploymentStrategy::Canary => self.canary,
         };
-        let kept = if strategy == before.strategy { before.steps } else { Steps::usual(strategy) };
-        // Only ROLLING goes without pauses, so that whoever goes back to it need not take them away.
+        let fallback = if strategy == before.strategy { before.steps } else { Steps::default_for(strategy) };
+        // ROLLING does not support hooks, so switching to it clears them implicitly.
         let hooks = if strategy == DeploymentStrategy::Rolling && self.hooks.is_none() {
             Vec::new()
         } else {
@@ -364,34 +369,34 @@ impl RolloutChange {
         let early_success = if self.strategy.is_some() { EarlySuccess::OFF } else { before.early_success };
         Rollout {
             strategy,
-            steps: given.unwrap_or(kept),
-            bake_min: self.bake_min.unwrap_or(before.bake_min),
+            steps: specified.unwrap_or(fallback),
+            bake_minutes: self.bake_minutes.unwrap_or(before.bake_minutes),
             hooks,
             alarms: self.alarms.unwrap_or(before.alarms),
             early_success: self.early_success.unwrap_or(early_success),
         }
     }
 
-    /// Whether it names steps of a strategy that is not this one.
+    /// Returns whether the update specifies steps for a strategy other than `strategy`.
     #[must_use]
-    pub fn has_foreign_steps(&self, strategy: DeploymentStrategy) -> bool {
+    pub fn has_mismatched_steps(&self, strategy: DeploymentStrategy) -> bool {
         self.linear.is_some() && strategy != DeploymentStrategy::Linear
             || self.canary.is_some() && strategy != DeploymentStrategy::Canary
     }
 }
 
 impl From<Rollout> for RolloutChange {
-    /// The change that leads to it from any other.
-    fn from(wanted: Rollout) -> Self {
-        let steps = |strategy| (wanted.strategy == strategy).then_some(wanted.steps);
+    /// Returns the update that turns any rollout into this one.
+    fn from(desired: Rollout) -> Self {
+        let steps = |strategy| (desired.strategy == strategy).then_some(desired.steps);
         Self {
-            strategy: Some(wanted.strategy),
+            strategy: Some(desired.strategy),
             linear: steps(DeploymentStrategy::Linear),
             canary: steps(DeploymentStrategy::Canary),
-            bake_min: Some(wanted.bake_min),
-            hooks: Some(wanted.hooks),
-            alarms: Some(wanted.alarms),
-            early_success: Some(wanted.early_success).filter(|criteria| *criteria != EarlySuccess::OFF),
+            bake_minutes: Some(desired.bake_minutes),
+            hooks: Some(desired.hooks),
+            alarms: Some(desired.alarms),
+            early_success: Some(desired.early_success).filter(|criteria| *criteria != EarlySuccess::OFF),
         }
     }
 }
@@ -402,30 +407,30 @@ mod tests {
     use alloc::string::ToString;
     use alloc::vec;
 
-    /// The stages that a deployment goes through, with the production traffic in percent.
-    fn stages(strategy: DeploymentStrategy, steps: Steps, goes_back: bool) -> Vec<String> {
+    /// Returns the stages that a deployment passes through, with the production traffic in percent.
+    fn stages(strategy: DeploymentStrategy, steps: Steps, is_rollback: bool) -> Vec<String> {
         let rollout = Rollout { strategy, steps, ..Rollout::default() };
         let mut progress = Progress {
-            stage: if goes_back { LifecycleStage::ScaleUp } else { LifecycleStage::PreScaleUp },
+            stage: if is_rollback { LifecycleStage::ScaleUp } else { LifecycleStage::PreScaleUp },
             entered_at: Timestamp(0),
             base: None,
-            production: if goes_back { Share::WHOLE } else { Share::NOTHING },
-            test: Share::NOTHING,
-            is_directed: true,
+            production: if is_rollback { Share::WHOLE } else { Share::ZERO },
+            test: Share::ZERO,
+            is_traffic_shifted: true,
             pauses: Vec::new(),
         };
-        let mut seen = vec![progress.stage.to_string()];
+        let mut visited = vec![progress.stage.to_string()];
         while progress.stage != LifecycleStage::CleanUp {
-            progress.advance(&rollout, goes_back, Timestamp(0));
+            progress.advance(&rollout, is_rollback, Timestamp(0));
             let percent = progress.production.thousandths() / 1000;
             let shifts = progress.stage == LifecycleStage::ProductionTrafficShift;
-            seen.push(if shifts { alloc::format!("{percent} %") } else { progress.stage.to_string() });
+            visited.push(if shifts { alloc::format!("{percent} %") } else { progress.stage.to_string() });
         }
-        seen
+        visited
     }
 
     #[test]
-    fn traffic_goes_over_at_once_or_in_steps() {
+    fn traffic_shifts_at_once_or_in_steps() {
         let green = stages(DeploymentStrategy::BlueGreen, Steps::ONE, false);
         let all = "PRE_SCALE_UP SCALE_UP POST_SCALE_UP TEST_TRAFFIC_SHIFT POST_TEST_TRAFFIC_SHIFT \
                    PRE_PRODUCTION_TRAFFIC_SHIFT 100 % POST_PRODUCTION_TRAFFIC_SHIFT BAKE_TIME CLEAN_UP";
@@ -433,27 +438,28 @@ mod tests {
         let shifts = |stages: Vec<String>| {
             stages.into_iter().filter(|stage| stage.ends_with('%')).collect::<Vec<_>>().join(", ")
         };
-        let steps = |percent| Steps { share: Share::percent(percent), bake_min: 1 };
+        let steps = |percent| Steps { share: Share::percent(percent), bake_minutes: 1 };
         assert_eq!(shifts(stages(DeploymentStrategy::Linear, steps(40), false)), "40 %, 80 %, 100 %");
         assert_eq!(shifts(stages(DeploymentStrategy::Canary, steps(5), false)), "5 %, 100 %");
     }
 
     #[test]
-    fn on_the_way_back_traffic_returns_first() {
-        let back = stages(DeploymentStrategy::Linear, Steps::usual(DeploymentStrategy::Linear), true);
-        assert_eq!(back.join(" "), "SCALE_UP 0 % CLEAN_UP");
+    fn rollback_shifts_traffic_before_cleanup() {
+        let rollback =
+            stages(DeploymentStrategy::Linear, Steps::default_for(DeploymentStrategy::Linear), true);
+        assert_eq!(rollback.join(" "), "SCALE_UP 0 % CLEAN_UP");
     }
 
     #[test]
-    fn another_strategy_begins_with_its_usual_steps() {
+    fn changing_strategy_resets_steps_to_defaults() {
         let linear = RolloutChange { strategy: Some(DeploymentStrategy::Linear), ..RolloutChange::default() };
         let rollout = linear.clone().applied_to(Rollout::default());
-        assert_eq!(rollout.steps, Steps { share: Share::percent(10), bake_min: 6 });
-        let steps = Steps { share: Share::percent(50), bake_min: 0 };
-        let own = RolloutChange { linear: Some(steps), ..RolloutChange::default() }.applied_to(rollout);
-        assert_eq!(linear.applied_to(own.clone()), own, "what is not said stays");
+        assert_eq!(rollout.steps, Steps { share: Share::percent(10), bake_minutes: 6 });
+        let steps = Steps { share: Share::percent(50), bake_minutes: 0 };
+        let custom = RolloutChange { linear: Some(steps), ..RolloutChange::default() }.applied_to(rollout);
+        assert_eq!(linear.applied_to(custom.clone()), custom, "unspecified fields are unchanged");
         let rolling =
             RolloutChange { strategy: Some(DeploymentStrategy::Rolling), ..RolloutChange::default() };
-        assert_eq!(rolling.applied_to(own), Rollout::default());
+        assert_eq!(rolling.applied_to(custom), Rollout::default());
     }
 }

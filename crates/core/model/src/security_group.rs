@@ -1,6 +1,7 @@
-//! Security groups: who may reach tasks in mode `awsvpc`, and whom they may reach.
+//! Security groups: ingress and egress rules for `awsvpc` tasks.
 //!
-//! As in EC2, rules only allow: a task may do what any of its groups allows, and what answers is let through.
+//! As in EC2, rules only allow traffic: a task gets the union of its groups' rules, and return traffic is
+//! always allowed.
 
 use crate::error::Invalid;
 use crate::limits;
@@ -15,36 +16,38 @@ use core::fmt;
 use core::net::Ipv4Addr;
 use core::str::FromStr;
 
-/// Name of the group of every task that names none. It is always there, and at first allows everything.
+/// Name of the group used by tasks that specify none. It always exists and initially allows all traffic.
 pub const DEFAULT_SECURITY_GROUP: &str = "default";
 
-/// Punctuation that names may have, as in EC2.
+/// Punctuation allowed in names, as in EC2.
 const NAME_PUNCTUATION: &str = " ._-:/()#,@[]+=&;{}!$*";
 
 /// A security group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecurityGroup {
-    /// Its id, which follows from its name.
+    /// ID, derived from the name.
     pub id: SecurityGroupId,
-    /// Its name. No two groups share one.
+    /// Unique name.
     pub name: String,
-    /// What it is for.
+    /// The description.
     pub description: String,
-    /// What it allows.
+    /// The rules.
     pub rules: BTreeSet<SecurityGroupRule>,
-    /// When it was made.
+    /// Creation time.
     pub created_at: Timestamp,
 }
 
 impl SecurityGroup {
-    /// A new group: its tasks may reach everybody, and nobody may reach them.
+    /// Creates a group that allows all egress and no ingress.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a name or a description that EC2 would not take.
+    ///
+    /// Returns `InvalidParameterException` for a name or description that EC2 would reject.
     pub fn new(name: &str, description: &str, created_at: Timestamp) -> Result<Self, Invalid> {
-        let is_taken = |letter: char| letter.is_ascii_alphanumeric() || NAME_PUNCTUATION.contains(letter);
+        let is_allowed =
+            |character: char| character.is_ascii_alphanumeric() || NAME_PUNCTUATION.contains(character);
         let is_name = (1..=limits::SECURITY_GROUP_NAME_LENGTH_MAX).contains(&name.len())
-            && name.chars().all(is_taken)
+            && name.chars().all(is_allowed)
             && !name.starts_with("sg-");
         if !is_name {
             return Err(Invalid::parameter(format!("Invalid security group name: '{name}'")));
@@ -52,29 +55,30 @@ impl SecurityGroup {
         if description.len() > limits::SECURITY_GROUP_NAME_LENGTH_MAX {
             return Err(Invalid::parameter("Descriptions of security groups have at most 255 characters."));
         }
-        let rules = BTreeSet::from([SecurityGroupRule::everything(Direction::Egress)]);
+        let rules = BTreeSet::from([SecurityGroupRule::allow_all(Direction::Egress)]);
         let (id, name) = (SecurityGroupId::of(name), name.into());
         Ok(Self { id, name, description: description.into(), rules, created_at })
     }
 
-    /// The group of tasks that name none, before anybody has changed it.
+    /// Returns the default group in its initial state.
     #[must_use]
     pub fn initial() -> Self {
         Self {
             id: SecurityGroupId::of(DEFAULT_SECURITY_GROUP),
             name: DEFAULT_SECURITY_GROUP.into(),
             description: "Tasks that name no security group".into(),
-            rules: [Direction::Ingress, Direction::Egress].map(SecurityGroupRule::everything).into(),
+            rules: [Direction::Ingress, Direction::Egress].map(SecurityGroupRule::allow_all).into(),
             created_at: Timestamp::default(),
         }
     }
 
-    /// Changes what it allows.
+    /// Removes the `revoked` rules and adds the `allowed` rules.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a rule that is there already or is not there, or for too many. Then some of the changes
-    /// may have been made: the group is to be thrown away.
-    pub fn change(
+    ///
+    /// Returns `InvalidParameterException` for a duplicate rule, a missing rule or too many rules. The group
+    /// may then be partly modified and must be discarded.
+    pub fn change_rules(
         &mut self,
         allowed: &[SecurityGroupRule],
         revoked: &[SecurityGroupRule],
@@ -101,7 +105,7 @@ impl SecurityGroup {
         Ok(())
     }
 
-    /// Other groups that its rules name.
+    /// Returns the groups that the rules refer to.
     pub fn peers(&self) -> impl Iterator<Item = SecurityGroupId> + '_ {
         self.rules.iter().filter_map(|rule| match rule.peer {
             Peer::Group(group) => Some(group),
@@ -110,7 +114,7 @@ impl SecurityGroup {
     }
 }
 
-/// The groups of tasks with this configuration.
+/// Returns the security groups of tasks with this configuration.
 #[must_use]
 pub fn groups_of(network: Option<&NetworkConfiguration>) -> Vec<SecurityGroupId> {
     match network {
@@ -122,59 +126,60 @@ pub fn groups_of(network: Option<&NetworkConfiguration>) -> Vec<SecurityGroupId>
 /// Something that a group allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecurityGroupRule {
-    /// Who begins.
+    /// Direction of the connection.
     pub direction: Direction,
-    /// What it is.
+    /// Protocol and ports.
     pub traffic: Traffic,
-    /// Who is at the other end.
+    /// The remote side.
     pub peer: Peer,
 }
 
 impl SecurityGroupRule {
-    /// All traffic with everybody.
+    /// Returns a rule that allows all traffic with any address.
     #[must_use]
-    pub const fn everything(direction: Direction) -> Self {
+    pub const fn allow_all(direction: Direction) -> Self {
         Self { direction, traffic: Traffic::All, peer: Peer::Addresses(AddressBlock::ALL) }
     }
 }
 
 impl fmt::Display for SecurityGroupRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = match self.direction {
+        let preposition = match self.direction {
             Direction::Ingress => "from",
             Direction::Egress => "to",
         };
-        write!(f, "{} {word} {}", self.traffic, self.peer)
+        write!(f, "{} {preposition} {}", self.traffic, self.peer)
     }
 }
 
-/// Who begins a connection.
+/// The direction of a connection, as seen from the group's tasks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Direction {
-    /// Others, with tasks of the group.
+    /// Inbound connections.
     Ingress,
-    /// Tasks of the group, with others.
+    /// Outbound connections.
     Egress,
 }
 
-/// A kind of traffic.
+/// A protocol with its ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Traffic {
-    /// Any.
+    /// All protocols.
     All,
     /// TCP to these ports.
     Tcp(PortRange),
     /// UDP to these ports.
     Udp(PortRange),
-    /// ICMP, as `ping` does.
+    /// ICMP.
     Icmp,
 }
 
 impl Traffic {
-    /// Reads a protocol with its ports, which those without must leave at 0.
+    /// Parses a protocol and port range. For protocols without ports, both ports must be 0.
     ///
     /// # Errors
-    /// `InvalidParameterException` for another protocol, or ports that are no range.
+    ///
+    /// Returns `InvalidParameterException` for an unknown protocol or an invalid port range.
     pub fn new(protocol: &str, first: u32, last: u32) -> Result<Self, Invalid> {
         let ports = || PortRange::new(first, last);
         match protocol {
@@ -186,12 +191,12 @@ impl Traffic {
             "icmp" => Ok(Self::Icmp),
             "all" => Ok(Self::All),
             _ => Err(Invalid::parameter(format!(
-                "Invalid value '{protocol}' for IP protocol: it is tcp, udp, icmp or all."
+                "Invalid value '{protocol}' for IP protocol: must be tcp, udp, icmp or all."
             ))),
         }
     }
 
-    /// Its name.
+    /// Returns the protocol name.
     #[must_use]
     pub const fn protocol(self) -> &'static str {
         match self {
@@ -202,7 +207,7 @@ impl Traffic {
         }
     }
 
-    /// Its ports, if it has any.
+    /// Returns the port range, if the protocol has ports.
     #[must_use]
     pub const fn ports(self) -> Option<PortRange> {
         match self {
@@ -222,12 +227,12 @@ impl fmt::Display for Traffic {
     }
 }
 
-/// Ports from the first to the last one.
+/// An inclusive range of ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PortRange {
-    /// The first.
+    /// First port.
     pub first: u16,
-    /// The last.
+    /// Last port.
     pub last: u16,
 }
 
@@ -243,12 +248,12 @@ impl PortRange {
     }
 }
 
-/// Who is at the other end.
+/// The remote side of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Peer {
-    /// Whoever has one of these addresses.
+    /// Any address in this block.
     Addresses(AddressBlock),
-    /// The tasks of a group, wherever they run.
+    /// The tasks of a group, on any host.
     Group(SecurityGroupId),
 }
 
@@ -273,7 +278,7 @@ impl FromStr for Peer {
     }
 }
 
-/// Addresses that begin alike, from all (`0.0.0.0/0`) to a single one (`/32`).
+/// An IPv4 CIDR block, from all addresses (`0.0.0.0/0`) to a single one (`/32`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AddressBlock {
     first: Ipv4Addr,
@@ -284,21 +289,21 @@ impl AddressBlock {
     /// Every address.
     pub const ALL: Self = Self { first: Ipv4Addr::UNSPECIFIED, prefix: 0 };
 
-    /// The block that an address is in. `None` if a prefix is longer than an address.
+    /// Returns the block that contains `address`, or `None` if `prefix` exceeds 32.
     #[must_use]
-    pub fn around(address: Ipv4Addr, prefix: u8) -> Option<Self> {
-        let rest = 32_u32.checked_sub(u32::from(prefix))?;
-        let mask = u32::MAX.checked_shl(rest).unwrap_or_default();
+    pub fn containing(address: Ipv4Addr, prefix: u8) -> Option<Self> {
+        let host_bits = 32_u32.checked_sub(u32::from(prefix))?;
+        let mask = u32::MAX.checked_shl(host_bits).unwrap_or_default();
         Some(Self { first: Ipv4Addr::from_bits(address.to_bits() & mask), prefix })
     }
 
-    /// Its first address.
+    /// Returns the first address.
     #[must_use]
     pub const fn first(self) -> Ipv4Addr {
         self.first
     }
 
-    /// How many bits all its addresses share.
+    /// Returns the prefix length in bits.
     #[must_use]
     pub const fn prefix(self) -> u8 {
         self.prefix
@@ -311,14 +316,14 @@ impl fmt::Display for AddressBlock {
     }
 }
 
-/// As in EC2, bits behind the prefix are passed over, and a single address needs its `/32`.
+/// As in EC2, host bits are ignored and a single address needs an explicit `/32`.
 impl FromStr for AddressBlock {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let parts = text.split_once('/');
         let block =
-            parts.and_then(|(address, prefix)| Self::around(address.parse().ok()?, prefix.parse().ok()?));
+            parts.and_then(|(address, prefix)| Self::containing(address.parse().ok()?, prefix.parse().ok()?));
         block.ok_or_else(|| Invalid::parameter(format!("CIDR block {text} is malformed")))
     }
 }

@@ -1,4 +1,4 @@
-//! Services: so many tasks of a definition, kept running, replaced by deployments.
+//! Services: keep a number of tasks running and replace them through deployments.
 
 use crate::capacity_provider::StrategyItem;
 use crate::deployment::{CircuitBreaker, ServiceDeployment, ServiceRevision, Threshold};
@@ -23,127 +23,134 @@ use alloc::vec::Vec;
 /// A service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Service {
-    /// Its cluster and name.
+    /// Cluster and name.
     pub key: ServiceKey,
     /// ACTIVE, DRAINING or INACTIVE.
     pub status: ServiceStatus,
-    /// How tasks are scheduled.
+    /// Scheduling strategy.
     pub scheduling_strategy: SchedulingStrategy,
-    /// Who replaces its tasks by others.
+    /// Deployment controller.
     pub controller: DeploymentController,
-    /// The definition of its primary deployment; `None` as long as an EXTERNAL controller has named no primary task set.
+    /// Task definition of the primary deployment; `None` until an EXTERNAL controller sets a primary task
+    /// set.
     pub definition: Option<TaskDefinitionId>,
-    /// How many tasks there should be.
+    /// Desired number of tasks.
     pub desired_count: u32,
-    /// How deployments go.
+    /// Deployment configuration.
     pub deployment_configuration: DeploymentConfiguration,
-    /// Rules that bind.
+    /// Placement constraints.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Preferences, in order; none means spread over zones.
+    /// Placement strategies, in order; empty means spread over zones.
     pub placement_strategy: Vec<PlacementStrategy>,
-    /// How tasks are launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// Which capacity providers get which part of the tasks; empty if the launch type says it all.
+    /// Capacity provider strategy; empty if a launch type is used instead.
     pub capacity_provider_strategy: Vec<StrategyItem>,
-    /// Where the interfaces of its tasks belong, in network mode `awsvpc`.
+    /// Network configuration for `awsvpc` mode.
     pub network: Option<NetworkConfiguration>,
-    /// What else it was told about its tasks.
+    /// Other service settings.
     pub settings: ServiceSettings,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
-    /// Newest first: one PRIMARY, then those that still have tasks. With an EXTERNAL controller its task sets.
+    /// Deployments, newest first: one PRIMARY, then those that still have tasks. With an EXTERNAL controller,
+    /// the task sets.
     pub deployments: Vec<Deployment>,
-    /// What it runs and ran, newest first: all that its deployments and its history name.
+    /// Service revisions, newest first: all that `deployments` and `history` refer to.
     pub revisions: Vec<ServiceRevision>,
-    /// What became of its deployments, newest first. Only the first can be under way.
+    /// Deployment history, newest first. Only the first record can be in progress.
     pub history: Vec<ServiceDeployment>,
-    /// The last 100, newest first.
+    /// The last 100 events, newest first.
     pub events: Vec<ServiceEvent>,
-    /// Counts changes; conditions of decisions name it.
+    /// Version, incremented on every change. Commands use it as a precondition.
     pub version: u64,
-    /// When it was created.
+    /// Creation time.
     pub created_at: Timestamp,
-    /// Who created it (an ARN).
+    /// ARN of the creating principal.
     pub created_by: String,
 }
 
 impl Service {
-    /// The newest deployment, or the primary task set. Every service that is not INACTIVE has one, unless its controller is
-    /// EXTERNAL.
+    /// Returns the newest deployment or the primary task set. Every service that is not INACTIVE has one,
+    /// unless its controller is EXTERNAL.
     #[must_use]
     pub fn primary(&self) -> Option<&Deployment> {
         self.deployments.iter().find(|deployment| deployment.status == DeploymentStatus::Primary)
     }
 
-    /// The record of the deployment that is under way.
+    /// Returns the record of the deployment in progress, if any.
     #[must_use]
-    pub fn under_way(&self) -> Option<&ServiceDeployment> {
-        self.history.first().filter(|record| record.is_under_way())
+    pub fn active_deployment(&self) -> Option<&ServiceDeployment> {
+        self.history.first().filter(|record| record.is_in_progress())
     }
 
-    /// The record of the latest deployment and how far it is, as long as it has a stage before its end.
+    /// Returns the latest deployment and its progress, if it is staged and has not reached CLEAN_UP.
     #[must_use]
-    pub fn in_stages(&self) -> Option<(&ServiceDeployment, &Progress)> {
+    pub fn staged_deployment(&self) -> Option<(&ServiceDeployment, &Progress)> {
         let record = self.history.first()?;
-        let progress = record.progress.as_ref().filter(|known| known.stage < LifecycleStage::CleanUp)?;
+        let progress =
+            record.progress.as_ref().filter(|progress| progress.stage < LifecycleStage::CleanUp)?;
         Some((record, progress))
     }
 
-    /// The same, as long as its revision and the one before are kept apart, each with all its tasks. Those of a rolling
-    /// deployment that bakes are not.
+    /// Returns the staged deployment if it runs its revision and the base revision side by side, each at full
+    /// size. A rolling deployment in its bake time does not.
     #[must_use]
-    pub fn apart(&self) -> Option<(&ServiceDeployment, &Progress)> {
-        self.in_stages().filter(|(_, progress)| progress.base.is_some())
+    pub fn side_by_side_deployment(&self) -> Option<(&ServiceDeployment, &Progress)> {
+        self.staged_deployment().filter(|(_, progress)| progress.base.is_some())
     }
 
-    /// Whether a deployment other than the PRIMARY one keeps all its tasks, because they may be needed again.
+    /// Returns whether a non-PRIMARY deployment keeps all its tasks because they may be needed again.
     #[must_use]
-    pub fn is_kept(&self, id: DeploymentId) -> bool {
-        self.apart().is_some_and(|(record, progress)| progress.base == Some(id) || record.target == id)
+    pub fn is_retained(&self, id: DeploymentId) -> bool {
+        self.side_by_side_deployment()
+            .is_some_and(|(record, progress)| progress.base == Some(id) || record.target == id)
     }
 
-    /// Whether tasks of a deployment get production traffic, or may still get some.
+    /// Returns whether a deployment's tasks receive, or may still receive, production traffic.
     #[must_use]
-    pub fn serves(&self, id: DeploymentId) -> bool {
-        let Some((record, progress)) = self.apart() else { return true };
-        let Some(base) = progress.base.filter(|_| progress.is_directed) else { return true };
+    pub fn serves_traffic(&self, id: DeploymentId) -> bool {
+        let Some((record, progress)) = self.side_by_side_deployment() else { return true };
+        let Some(base) = progress.base.filter(|_| progress.is_traffic_shifted) else { return true };
         let is_whole = progress.production == Share::WHOLE;
-        id == record.target && progress.production > Share::NOTHING || id == base && !is_whole
+        id == record.target && progress.production > Share::ZERO || id == base && !is_whole
     }
 
-    /// Where a deployment of `bad` goes back to: the revision that is kept for that, or the last completed one.
+    /// Returns the revision to roll back to from `failed`: the retained base revision, or else the last
+    /// completed one.
     #[must_use]
-    pub fn way_back(&self, bad: DeploymentId) -> Option<DeploymentId> {
-        let kept = self.apart().and_then(|(_, progress)| progress.base);
-        kept.filter(|id| *id != bad && self.revision(*id).is_some()).or_else(|| self.last_completed(bad))
+    pub fn rollback_target(&self, failed: DeploymentId) -> Option<DeploymentId> {
+        let retained = self.side_by_side_deployment().and_then(|(_, progress)| progress.base);
+        retained
+            .filter(|id| *id != failed && self.revision(*id).is_some())
+            .or_else(|| self.last_completed(failed))
     }
 
-    /// A revision.
+    /// Returns the revision with the given ID.
     #[must_use]
     pub fn revision(&self, id: DeploymentId) -> Option<&ServiceRevision> {
         self.revisions.iter().find(|revision| revision.id == id)
     }
 
-    /// The revision of the last completed deployment, other than `bad`: where a rollback goes.
+    /// Returns the revision of the last completed deployment other than `failed`.
     #[must_use]
-    pub fn last_completed(&self, bad: DeploymentId) -> Option<DeploymentId> {
-        let mut completed = self.history.iter().filter_map(ServiceDeployment::reached);
-        completed.find(|id| *id != bad && self.revision(*id).is_some())
+    pub fn last_completed(&self, failed: DeploymentId) -> Option<DeploymentId> {
+        let mut completed = self.history.iter().filter_map(ServiceDeployment::completed_revision);
+        completed.find(|id| *id != failed && self.revision(*id).is_some())
     }
 }
 
-/// What a service is told about its tasks beside what they run. A change begins no deployment.
+/// Service settings that can be changed without starting a deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServiceSettings {
-    /// How long after its start a task may fail its health checks (`healthCheckGracePeriodSeconds`).
+    /// How long after a task starts its failed health checks are ignored (`healthCheckGracePeriodSeconds`).
     pub health_check_grace_period_s: u32,
     /// `enableExecuteCommand`.
     pub enable_execute_command: bool,
     /// New tasks get the tags `aws:ecs:clusterName` and `aws:ecs:serviceName` (`enableECSManagedTags`).
     pub enable_managed_tags: bool,
-    /// Whose tags new tasks get.
+    /// Source of tags propagated to new tasks.
     pub propagate_tags: PropagateTags,
-    /// Its tasks are moved when they have come to stand unevenly (`availabilityZoneRebalancing`).
+    /// Whether unevenly spread tasks are moved (`availabilityZoneRebalancing`).
     pub availability_zone_rebalancing: bool,
 }
 
@@ -153,13 +160,13 @@ impl Default for ServiceSettings {
             health_check_grace_period_s: 0,
             enable_execute_command: false,
             enable_managed_tags: false,
-            propagate_tags: PropagateTags::Nobody,
+            propagate_tags: PropagateTags::None,
             availability_zone_rebalancing: false,
         }
     }
 }
 
-/// A change of [`ServiceSettings`]: what is `None` stays.
+/// An update of [`ServiceSettings`]. `None` keeps the current value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ServiceSettingsChange {
     /// `healthCheckGracePeriodSeconds`.
@@ -175,7 +182,7 @@ pub struct ServiceSettingsChange {
 }
 
 impl ServiceSettingsChange {
-    /// The settings after the change.
+    /// Returns the settings after the update.
     #[must_use]
     pub fn applied_to(self, before: ServiceSettings) -> ServiceSettings {
         ServiceSettings {
@@ -193,14 +200,14 @@ impl ServiceSettingsChange {
 }
 
 impl From<ServiceSettings> for ServiceSettingsChange {
-    /// The change that leads to them from any others.
-    fn from(wanted: ServiceSettings) -> Self {
+    /// Returns the update that turns any settings into these.
+    fn from(desired: ServiceSettings) -> Self {
         Self {
-            health_check_grace_period_s: Some(wanted.health_check_grace_period_s),
-            enable_execute_command: Some(wanted.enable_execute_command),
-            enable_managed_tags: Some(wanted.enable_managed_tags),
-            propagate_tags: Some(wanted.propagate_tags),
-            availability_zone_rebalancing: Some(wanted.availability_zone_rebalancing),
+            health_check_grace_period_s: Some(desired.health_check_grace_period_s),
+            enable_execute_command: Some(desired.enable_execute_command),
+            enable_managed_tags: Some(desired.enable_managed_tags),
+            propagate_tags: Some(desired.propagate_tags),
+            availability_zone_rebalancing: Some(desired.availability_zone_rebalancing),
         }
     }
 }
@@ -208,53 +215,54 @@ impl From<ServiceSettings> for ServiceSettingsChange {
 /// One deployment of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deployment {
-    /// Its number.
+    /// Deployment ID.
     pub id: DeploymentId,
     /// PRIMARY, ACTIVE or INACTIVE.
     pub status: DeploymentStatus,
-    /// What it deploys.
+    /// The task definition.
     pub definition: TaskDefinitionId,
-    /// How many tasks it should have: the service's count for the PRIMARY, 0 for the others, and its part for a task set.
+    /// Desired number of tasks: the service's count for the PRIMARY deployment, 0 for others, and the scaled
+    /// count for a task set.
     pub desired_count: u32,
-    /// Tasks of it that ended without ever being RUNNING, since the last that was.
+    /// Tasks that stopped without reaching RUNNING since the last task that reached it.
     pub failed_tasks: u32,
-    /// How far it is.
+    /// Rollout state.
     pub rollout_state: RolloutState,
-    /// Why, in ECS's words.
+    /// Reason for the rollout state, in ECS's wording.
     pub rollout_state_reason: String,
-    /// When it began.
+    /// Start time.
     pub created_at: Timestamp,
-    /// When it changed last.
+    /// Time of the last change.
     pub updated_at: Timestamp,
-    /// When the service may start tasks of it again, after failures.
+    /// End of the backoff after failed starts.
     pub next_start_at: Timestamp,
-    /// What an EXTERNAL controller said of it.
+    /// Task set attributes, if the controller is EXTERNAL.
     pub task_set: Option<TaskSet>,
 }
 
-/// How deployments go: how much may be missing and how much too many meanwhile, and how they come about.
+/// Task count bounds during a deployment, and how the deployment is rolled out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeploymentConfiguration {
     /// `minimumHealthyPercent`; the bound is rounded up.
     pub minimum_healthy_percent: u32,
     /// `maximumPercent`; the bound is rounded down.
     pub maximum_percent: u32,
-    /// When failures end a deployment.
+    /// Circuit breaker settings.
     pub circuit_breaker: CircuitBreaker,
-    /// How long a task without a health check must have been RUNNING to count as healthy. Barque's own: see
+    /// How long a task without a health check must be RUNNING to count as healthy. A Barque extension: see
     /// [`healthy_after`](crate::healthy_after).
     pub healthy_after_s: Option<u32>,
-    /// Strategy, stages, pauses and alarms.
+    /// Strategy, stages, hooks and alarms.
     pub rollout: Rollout,
 }
 
 impl DeploymentConfiguration {
     /// ECS's default for REPLICA services.
     pub const REPLICA: Self = Self::between(100, 200);
-    /// ECS's default for DAEMON services: a task stops before its successor starts in its place.
+    /// ECS's default for DAEMON services: a task stops before its replacement starts.
     pub const DAEMON: Self = Self::between(0, 100);
 
-    /// At least so many percent healthy, at most so many percent at all.
+    /// Creates a rolling configuration with the given bounds and no circuit breaker.
     #[must_use]
     pub const fn between(minimum_healthy_percent: u32, maximum_percent: u32) -> Self {
         let threshold = Threshold { kind: ThresholdType::BoundedPercent, value: 50 };
@@ -269,28 +277,31 @@ impl DeploymentConfiguration {
         }
     }
 
-    /// How long a task without a health check must have been RUNNING to count as healthy. Where nothing is said it is
-    /// healthy at once; with a circuit breaker after ECS's 40 s, as a task that ends soon after its start would otherwise
-    /// complete the deployment that it should fail.
+    /// Returns how long a task without a health check must be RUNNING to count as healthy.
+    ///
+    /// The default is 0, or ECS's 40 s with a circuit breaker: otherwise a task that exits soon after
+    /// starting would complete the deployment that it should fail.
     #[must_use]
     pub fn healthy_after_ms(&self) -> u64 {
-        let usual = if self.circuit_breaker.enable { HEALTHY_AFTER_S } else { 0 };
-        u64::from(self.healthy_after_s.unwrap_or(usual)) * 1000
+        let default_s = if self.circuit_breaker.enable { HEALTHY_AFTER_S } else { 0 };
+        u64::from(self.healthy_after_s.unwrap_or(default_s)) * 1000
     }
 
-    /// What a service has that was created without one.
+    /// Returns the default configuration for a scheduling strategy.
     #[must_use]
-    pub const fn default_of(strategy: SchedulingStrategy) -> Self {
+    pub const fn default_for(strategy: SchedulingStrategy) -> Self {
         match strategy {
             SchedulingStrategy::Replica => Self::REPLICA,
             SchedulingStrategy::Daemon => Self::DAEMON,
         }
     }
 
-    /// Checks the two against each other.
+    /// Validates the percentages and the rollout settings.
     ///
     /// # Errors
-    /// `InvalidParameterException` if no deployment could ever go on, or for a second daemon on an instance.
+    ///
+    /// Returns `InvalidParameterException` if a value is out of range, the bounds would block deployments or
+    /// allow two daemon tasks on an instance, or the rollout is invalid.
     pub fn validate(&self, strategy: SchedulingStrategy) -> Result<(), Invalid> {
         if strategy == SchedulingStrategy::Daemon && self.maximum_percent != 100 {
             return Err(Invalid::parameter(
@@ -321,14 +332,14 @@ impl DeploymentConfiguration {
         self.rollout.validate(strategy)
     }
 
-    /// Fewest healthy tasks our own actions may leave.
+    /// Returns the number of healthy tasks that the scheduler must not go below.
     #[must_use]
     pub fn healthy_min(&self, desired_count: u32) -> u32 {
         let hundredths = u64::from(desired_count) * u64::from(self.minimum_healthy_percent);
         u32::try_from(hundredths.div_ceil(100)).unwrap_or(u32::MAX)
     }
 
-    /// Most tasks that may exist at once, not counting STOPPED ones.
+    /// Returns the maximum number of tasks that may exist at once, excluding STOPPED ones.
     #[must_use]
     pub fn total_max(&self, desired_count: u32) -> u32 {
         let hundredths = u64::from(desired_count) * u64::from(self.maximum_percent);
@@ -336,7 +347,8 @@ impl DeploymentConfiguration {
     }
 }
 
-/// A change of a [`DeploymentConfiguration`]: what is `None` stays as it is, or for a new service as it is by default.
+/// An update of a [`DeploymentConfiguration`]. `None` keeps the current value, or the default for a new
+/// service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeploymentConfigurationChange {
     /// `minimumHealthyPercent`.
@@ -352,7 +364,7 @@ pub struct DeploymentConfigurationChange {
 }
 
 impl DeploymentConfigurationChange {
-    /// The configuration after the change.
+    /// Returns the configuration after the update.
     #[must_use]
     pub fn applied_to(self, before: DeploymentConfiguration) -> DeploymentConfiguration {
         DeploymentConfiguration {
@@ -366,31 +378,31 @@ impl DeploymentConfigurationChange {
 }
 
 impl From<DeploymentConfiguration> for DeploymentConfigurationChange {
-    /// The change that leads to it from any other.
-    fn from(wanted: DeploymentConfiguration) -> Self {
+    /// Returns the update that turns any configuration into this one.
+    fn from(desired: DeploymentConfiguration) -> Self {
         Self {
-            minimum_healthy_percent: Some(wanted.minimum_healthy_percent),
-            maximum_percent: Some(wanted.maximum_percent),
-            circuit_breaker: Some(wanted.circuit_breaker),
-            healthy_after_s: wanted.healthy_after_s,
-            rollout: wanted.rollout.into(),
+            minimum_healthy_percent: Some(desired.minimum_healthy_percent),
+            maximum_percent: Some(desired.maximum_percent),
+            circuit_breaker: Some(desired.circuit_breaker),
+            healthy_after_s: desired.healthy_after_s,
+            rollout: desired.rollout.into(),
         }
     }
 }
 
-/// Something that happened to a service, for people.
+/// A human-readable service event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceEvent {
-    /// Unique in its service.
+    /// ID, unique within the service.
     pub id: u64,
-    /// When.
+    /// The time.
     pub at: Timestamp,
-    /// In ECS's words: `(service web) has reached a steady state.`
+    /// Message in ECS's wording, such as `(service web) has reached a steady state.`
     pub message: String,
 }
 
 impl Service {
-    /// How long its tasks must have been RUNNING to count as healthy, if they have no health check.
+    /// Returns how long a task without a health check must be RUNNING to count as healthy.
     #[must_use]
     pub fn healthy_after_ms(&self) -> u64 {
         let tag = self.tags.iter().find(|tag| tag.key == HEALTHY_AFTER_TAG);

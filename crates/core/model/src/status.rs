@@ -1,4 +1,4 @@
-//! How things are. Names on the wire are ECS's.
+//! Status enums and other ECS enumerations, with ECS's wire names.
 
 macro_rules! wire_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $wire:literal),+ $(,)? }) => {
@@ -7,16 +7,16 @@ macro_rules! wire_enum {
         pub enum $name { $($(#[$variant_doc])* $variant),+ }
 
         impl $name {
-            /// All of them, in order.
+            /// All variants, in order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// The name on the wire.
+            /// Returns the wire name.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $wire),+ }
             }
 
-            /// Reads the name on the wire.
+            /// Parses a wire name.
             #[must_use]
             pub fn parse(text: &str) -> Option<Self> {
                 match text { $($wire => Some(Self::$variant),)+ _ => None }
@@ -33,39 +33,39 @@ macro_rules! wire_enum {
 pub(crate) use wire_enum;
 
 wire_enum!(
-    /// `lastStatus` of a task and its containers. Ordered: a task only moves up, and STOPPED is final.
+    /// `lastStatus` of a task and its containers. Ordered: the status never decreases, and STOPPED is final.
     TaskStatus {
-        /// Accepted, nothing prepared yet.
+        /// Accepted, but not yet being prepared.
         Provisioning = "PROVISIONING",
-        /// On its way: images are pulled, containers made.
+        /// Images are being pulled and containers created.
         Pending = "PENDING",
-        /// Containers run, surroundings are being connected.
+        /// Containers are running and the task is being registered with other services.
         Activating = "ACTIVATING",
-        /// Runs.
+        /// The task is running.
         Running = "RUNNING",
-        /// Surroundings are being disconnected.
+        /// The task is being deregistered from other services.
         Deactivating = "DEACTIVATING",
-        /// Containers were told to stop.
+        /// Containers have been signalled to stop.
         Stopping = "STOPPING",
-        /// Containers have ended, the rest is cleaned up.
+        /// Containers have exited and remaining resources are being cleaned up.
         Deprovisioning = "DEPROVISIONING",
-        /// Over.
+        /// The task has stopped.
         Stopped = "STOPPED",
     }
 );
 wire_enum!(
-    /// `desiredStatus` of a task. Ordered: it only moves up.
+    /// `desiredStatus` of a task. Ordered: it never decreases.
     DesiredStatus {
-        /// Should run.
+        /// The task should run.
         Running = "RUNNING",
-        /// Should stop, or has.
+        /// The task should stop or has stopped.
         Stopped = "STOPPED",
     }
 );
 wire_enum!(
     /// `healthStatus` of a container or task.
     HealthStatus {
-        /// No check, or none has come to a verdict.
+        /// There is no health check, or no result yet.
         Unknown = "UNKNOWN",
         /// Checks pass.
         Healthy = "HEALTHY",
@@ -76,24 +76,24 @@ wire_enum!(
 wire_enum!(
     /// `connectivity` of a task.
     Connectivity {
-        /// Its agent is connected.
+        /// The task's agent is connected.
         Connected = "CONNECTED",
-        /// Its agent is not.
+        /// The task's agent is disconnected.
         Disconnected = "DISCONNECTED",
     }
 );
 wire_enum!(
     /// `stopCode` of a task.
     StopCode {
-        /// It never came to run.
+        /// The task never reached RUNNING.
         TaskFailedToStart = "TaskFailedToStart",
-        /// An essential container ended.
+        /// An essential container exited.
         EssentialContainerExited = "EssentialContainerExited",
-        /// Somebody called `StopTask`.
+        /// A caller invoked `StopTask`.
         UserInitiated = "UserInitiated",
-        /// The service scheduler wanted fewer or others.
+        /// The service scheduler scaled in or replaced the task.
         ServiceSchedulerInitiated = "ServiceSchedulerInitiated",
-        /// Its instance is gone.
+        /// The task's instance was removed.
         TerminationNotice = "TerminationNotice",
     }
 );
@@ -104,7 +104,7 @@ wire_enum!(
         Ec2 = "EC2",
         /// On a container instance outside the cloud. Placed as `EC2`.
         External = "EXTERNAL",
-        /// On an instance that Barque provides.
+        /// On an instance that Barque provisions.
         Fargate = "FARGATE",
     }
 );
@@ -113,33 +113,33 @@ wire_enum!(
     ContainerInsights {
         /// No metrics.
         Disabled = "disabled",
-        /// Metrics.
+        /// Standard metrics.
         Enabled = "enabled",
-        /// More metrics.
+        /// Enhanced metrics.
         Enhanced = "enhanced",
     }
 );
 wire_enum!(
     /// `logging` of `executeCommandConfiguration`.
     ExecuteCommandLogging {
-        /// Nothing is kept.
+        /// Output is not logged.
         None = "NONE",
-        /// As the container's own log.
+        /// Output goes to the container's own log.
         Default = "DEFAULT",
-        /// Where the configuration says.
+        /// Output goes to the configured destinations.
         Override = "OVERRIDE",
     }
 );
 wire_enum!(
     /// `status` of a container instance.
     InstanceStatus {
-        /// Takes tasks.
+        /// Accepts tasks.
         Active = "ACTIVE",
-        /// Takes none; service tasks move away.
+        /// Accepts no tasks; service tasks are moved to other instances.
         Draining = "DRAINING",
-        /// On its way out.
+        /// Being deregistered.
         Deregistering = "DEREGISTERING",
-        /// Gone.
+        /// Deregistered.
         Inactive = "INACTIVE",
     }
 );
@@ -148,7 +148,7 @@ wire_enum!(
     TaskDefinitionStatus {
         /// Usable.
         Active = "ACTIVE",
-        /// Usable only by what uses it already.
+        /// Usable only by existing tasks and services.
         Inactive = "INACTIVE",
         /// Being deleted.
         DeleteInProgress = "DELETE_IN_PROGRESS",
@@ -157,9 +157,9 @@ wire_enum!(
 wire_enum!(
     /// `sourceServiceRevisionCleanup` of `earlySuccessCriteria`.
     RevisionCleanup {
-        /// The old tasks are gone before a deployment is successful.
+        /// The old tasks stop before the deployment succeeds.
         Blocking = "BLOCKING",
-        /// They go after it.
+        /// The old tasks stop after the deployment succeeds.
         Deferred = "DEFERRED",
     }
 );
@@ -167,9 +167,9 @@ wire_enum!(
 wire_enum!(
     /// `status` of a service.
     ServiceStatus {
-        /// Kept at its desired count.
+        /// Maintained at its desired count.
         Active = "ACTIVE",
-        /// Deleted, tasks are still stopping.
+        /// Deleted, with tasks still stopping.
         Draining = "DRAINING",
         /// Deleted, describable for a while.
         Inactive = "INACTIVE",
@@ -178,9 +178,9 @@ wire_enum!(
 wire_enum!(
     /// `status` of a deployment.
     DeploymentStatus {
-        /// The newest.
+        /// The newest deployment.
         Primary = "PRIMARY",
-        /// Older, still with tasks.
+        /// An older deployment that still has tasks.
         Active = "ACTIVE",
         /// Replaced.
         Inactive = "INACTIVE",
@@ -191,125 +191,125 @@ wire_enum!(
 wire_enum!(
     /// `type` of the deployment controller of a service.
     DeploymentController {
-        /// We replace the tasks of one definition by those of the next.
+        /// Barque replaces the tasks when the task definition changes.
         Ecs = "ECS",
-        /// Somebody else does, with task sets.
+        /// An external controller manages deployments through task sets.
         External = "EXTERNAL",
     }
 );
 wire_enum!(
     /// `strategy` of the deployments of a service.
     DeploymentStrategy {
-        /// New tasks take the places of old ones.
+        /// New tasks gradually replace old ones.
         Rolling = "ROLLING",
-        /// All new tasks come first, then all traffic goes over.
+        /// All new tasks start first; then all traffic is shifted.
         BlueGreen = "BLUE_GREEN",
-        /// As BLUE_GREEN, with traffic in equal steps.
+        /// Like BLUE_GREEN, but traffic is shifted in equal steps.
         Linear = "LINEAR",
-        /// As BLUE_GREEN, with a little traffic first and the rest later.
+        /// Like BLUE_GREEN, but a small share of traffic is shifted first and the rest later.
         Canary = "CANARY",
     }
 );
 wire_enum!(
-    /// `lifecycleStage` of a deployment. Ordered as they follow each other.
+    /// `lifecycleStage` of a deployment, in chronological order.
     LifecycleStage {
-        /// Only the revision that serves is left of former ones.
+        /// Earlier revisions are scaled down until only the serving one remains.
         ReconcileService = "RECONCILE_SERVICE",
-        /// Nothing has begun.
+        /// Before the new tasks start.
         PreScaleUp = "PRE_SCALE_UP",
-        /// The new tasks start.
+        /// The new tasks are starting.
         ScaleUp = "SCALE_UP",
-        /// They all run.
+        /// All new tasks are running.
         PostScaleUp = "POST_SCALE_UP",
-        /// Test traffic goes over.
+        /// Test traffic is being shifted.
         TestTrafficShift = "TEST_TRAFFIC_SHIFT",
-        /// It has.
+        /// Test traffic has been shifted.
         PostTestTrafficShift = "POST_TEST_TRAFFIC_SHIFT",
-        /// Before each step of the next.
+        /// Before each step of the production traffic shift.
         PreProductionTrafficShift = "PRE_PRODUCTION_TRAFFIC_SHIFT",
-        /// Production traffic goes over.
+        /// Production traffic is being shifted.
         ProductionTrafficShift = "PRODUCTION_TRAFFIC_SHIFT",
-        /// It has.
+        /// All production traffic has been shifted.
         PostProductionTrafficShift = "POST_PRODUCTION_TRAFFIC_SHIFT",
-        /// The old tasks still run, in case they are needed again.
+        /// The old tasks keep running in case of a rollback.
         BakeTime = "BAKE_TIME",
-        /// The old tasks stop.
+        /// The old tasks are stopping.
         CleanUp = "CLEAN_UP",
     }
 );
 wire_enum!(
-    /// What becomes of a deployment that paused.
+    /// The action that ends a deployment's pause.
     HookAction {
-        /// It goes on.
+        /// Continue the deployment.
         Continue = "CONTINUE",
-        /// It goes back.
+        /// Roll the deployment back.
         Rollback = "ROLLBACK",
     }
 );
 wire_enum!(
     /// `status` of a lifecycle hook of a deployment.
     HookStatus {
-        /// Somebody has to say how to go on.
+        /// Waiting for a caller to continue or roll back.
         AwaitingAction = "AWAITING_ACTION",
-        /// It went on.
+        /// The deployment was continued.
         Succeeded = "SUCCEEDED",
-        /// It went back.
+        /// The deployment was rolled back.
         Failed = "FAILED",
-        /// Nobody said anything in time.
+        /// No action was taken before the timeout.
         TimedOut = "TIMED_OUT",
     }
 );
 wire_enum!(
     /// `StateValue` of an alarm.
     AlarmState {
-        /// All is well.
+        /// The alarm is not firing.
         Ok = "OK",
-        /// It is on.
+        /// The alarm is firing.
         Alarm = "ALARM",
-        /// Nobody knows.
+        /// The state is unknown.
         InsufficientData = "INSUFFICIENT_DATA",
     }
 );
 wire_enum!(
     /// `stabilityStatus` of a task set.
     StabilityStatus {
-        /// It has the tasks that it should have, and all are well.
+        /// The task set has its desired number of tasks, and all are healthy.
         SteadyState = "STEADY_STATE",
-        /// Not yet.
+        /// The task set has not reached a steady state.
         Stabilizing = "STABILIZING",
     }
 );
 wire_enum!(
     /// `rolloutState` of a deployment.
     RolloutState {
-        /// Under way.
+        /// The deployment is in progress.
         InProgress = "IN_PROGRESS",
-        /// Reached its steady state.
+        /// The deployment reached a steady state.
         Completed = "COMPLETED",
-        /// Given up.
+        /// The deployment failed.
         Failed = "FAILED",
     }
 );
 wire_enum!(
     /// `status` of a service deployment.
     ServiceDeploymentStatus {
-        /// Not begun yet.
+        /// Not started yet.
         Pending = "PENDING",
         /// Completed.
         Successful = "SUCCESSFUL",
-        /// Given up where it was.
+        /// Stopped without a rollback.
         Stopped = "STOPPED",
-        /// About to be given up.
+        /// A stop has been requested.
         StopRequested = "STOP_REQUESTED",
-        /// Under way.
+        /// In progress.
         InProgress = "IN_PROGRESS",
-        /// About to go back.
+        /// A rollback has been requested.
         RollbackRequested = "ROLLBACK_REQUESTED",
-        /// Going back.
+        /// Rolling back.
         RollbackInProgress = "ROLLBACK_IN_PROGRESS",
-        /// Back at the revision before.
+        /// Rolled back to the previous revision.
         RollbackSuccessful = "ROLLBACK_SUCCESSFUL",
-        /// Neither forth nor back.
+        /// Both the deployment and its rollback failed.
         RollbackFailed = "ROLLBACK_FAILED",
     }
 );
@@ -318,42 +318,42 @@ wire_enum!(
     ThresholdType {
         /// A number of tasks.
         Count = "COUNT",
-        /// Percent of the desired count, at least 3 and at most 200 tasks.
+        /// A percentage of the desired count, clamped to 3 to 200 tasks.
         BoundedPercent = "BOUNDED_PERCENT",
-        /// Percent of the desired count.
+        /// A percentage of the desired count.
         UnboundedPercent = "UNBOUNDED_PERCENT",
     }
 );
 wire_enum!(
-    /// Why a deployment is given up.
+    /// Why a deployment failed.
     FailureCause {
         /// Too many of its tasks failed.
         CircuitBreaker = "CIRCUIT_BREAKER",
-        /// Somebody asked for it.
+        /// A caller stopped the deployment.
         Request = "REQUEST",
-        /// An alarm that guards it went off.
+        /// A monitored alarm fired.
         Alarm = "ALARM",
-        /// Somebody said so at a lifecycle hook, or nobody said anything in time.
+        /// A lifecycle hook was rolled back by a caller or on timeout.
         Hook = "HOOK",
-        /// A stage took longer than any may.
+        /// A stage exceeded its time limit.
         Timeout = "TIMEOUT",
     }
 );
 wire_enum!(
-    /// `propagateTags`: whose tags a new task gets.
+    /// `propagateTags`: the source of tags copied to a new task.
     PropagateTags {
-        /// Those of its definition.
+        /// The task definition's tags.
         TaskDefinition = "TASK_DEFINITION",
-        /// Those of its service.
+        /// The service's tags.
         Service = "SERVICE",
-        /// Nobody's.
-        Nobody = "NONE",
+        /// No tags are propagated.
+        None = "NONE",
     }
 );
 wire_enum!(
     /// `schedulingStrategy` of a service.
     SchedulingStrategy {
-        /// So many tasks.
+        /// A desired number of tasks.
         Replica = "REPLICA",
         /// One task on each instance.
         Daemon = "DAEMON",

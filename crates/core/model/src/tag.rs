@@ -1,4 +1,4 @@
-//! Tags, and what can carry them.
+//! Tags and taggable resources.
 
 use crate::error::Invalid;
 use crate::healthy_after::{self, HEALTHY_AFTER_TAG};
@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 
-/// A key with a value.
+/// A key-value pair.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tag {
     /// 1 to 128 characters, not beginning with `aws:`.
@@ -22,9 +22,9 @@ pub struct Tag {
     pub value: String,
 }
 
-/// Something that can carry tags, printed as the end of its ARN: `service/prod/front`.
+/// A taggable resource. Displayed as the resource part of its ARN, such as `service/prod/front`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Tagged {
+pub enum TaggedResource {
     /// A cluster.
     Cluster(ClusterName),
     /// A container instance in its cluster.
@@ -39,8 +39,8 @@ pub enum Tagged {
     CapacityProvider(CapacityProviderName),
 }
 
-impl Tagged {
-    /// The cluster that it is in, or is.
+impl TaggedResource {
+    /// Returns the resource's cluster, if it belongs to one or is one.
     #[must_use]
     pub const fn cluster(&self) -> Option<&ClusterName> {
         match self {
@@ -51,7 +51,7 @@ impl Tagged {
     }
 }
 
-impl fmt::Display for Tagged {
+impl fmt::Display for TaggedResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Cluster(name) => write!(f, "cluster/{name}"),
@@ -64,12 +64,13 @@ impl fmt::Display for Tagged {
     }
 }
 
-impl FromStr for Tagged {
+impl FromStr for TaggedResource {
     type Err = Invalid;
 
-    /// Reads what [`Display`](fmt::Display) prints.
+    /// Parses the [`Display`](fmt::Display) format.
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let malformed = || Invalid::parameter(format!("Invalid identifier: {text} names nothing with tags."));
+        let malformed =
+            || Invalid::parameter(format!("Invalid identifier: {text} is not a taggable resource."));
         let (kind, rest) = text.split_once('/').ok_or_else(malformed)?;
         match (kind, rest.split_once('/')) {
             ("cluster", None) => ClusterName::new(rest).map(Self::Cluster),
@@ -95,33 +96,34 @@ impl FromStr for Tagged {
     }
 }
 
-/// Whether only the server may set a tag of this key.
+/// Returns whether only the server may set tags with this key.
 #[must_use]
 pub fn is_reserved(key: &str) -> bool {
     key.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("aws:"))
 }
 
-/// The tags that ECS itself gives to tasks (`enableECSManagedTags`).
+/// Returns the ECS managed tags of a task (`enableECSManagedTags`).
 #[must_use]
 pub fn managed(cluster: &ClusterName, service: Option<&ServiceName>) -> Vec<Tag> {
-    let named = [("clusterName", Some(cluster.as_str())), ("serviceName", service.map(ServiceName::as_str))];
+    let values = [("clusterName", Some(cluster.as_str())), ("serviceName", service.map(ServiceName::as_str))];
     let tag = |(key, value): (&str, Option<&str>)| {
         Some(Tag { key: format!("aws:ecs:{key}"), value: value?.into() })
     };
-    named.into_iter().filter_map(tag).collect()
+    values.into_iter().filter_map(tag).collect()
 }
 
-/// The tags after a change: those of `set` added or given another value, those of `removed` keys gone.
+/// Returns `tags` with those in `set` added or overwritten and the `removed` keys deleted.
 #[must_use]
-pub fn changed(tags: &[Tag], set: &[Tag], removed: &[String]) -> Vec<Tag> {
-    let stays = |tag: &&Tag| !removed.contains(&tag.key) && !set.iter().any(|new| new.key == tag.key);
-    tags.iter().filter(stays).chain(set).cloned().collect()
+pub fn apply_changes(tags: &[Tag], set: &[Tag], removed: &[String]) -> Vec<Tag> {
+    let is_retained = |tag: &&Tag| !removed.contains(&tag.key) && !set.iter().any(|new| new.key == tag.key);
+    tags.iter().filter(is_retained).chain(set).cloned().collect()
 }
 
-/// Checks a set of tags: at most 50, keys unique and well formed.
+/// Validates a set of tags: at most 50, with unique and well-formed keys.
 ///
 /// # Errors
-/// `InvalidParameterException` that names the first bad key.
+///
+/// Returns `InvalidParameterException` for too many tags or the first invalid one.
 pub fn validate(tags: &[Tag]) -> Result<(), Invalid> {
     if tags.len() > limits::TAGS_MAX {
         return Err(Invalid::parameter(format!(

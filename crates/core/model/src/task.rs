@@ -1,4 +1,5 @@
-//! Tasks: instances of a task definition, each on one container instance for its life, or waiting for one.
+//! Tasks: instantiations of a task definition. A task waits for capacity or is bound to one container
+//! instance for its lifetime.
 
 use crate::container_definition::{ContainerDefinition, ResourceRequirement};
 use crate::device::DeviceShare;
@@ -6,7 +7,7 @@ use crate::id::{
     CapacityProviderName, ClusterName, DeploymentId, InstanceId, ServiceName, TaskDefinitionId, TaskId,
 };
 use crate::network::{NetworkConfiguration, NetworkInterface};
-use crate::placement::PlacementWish;
+use crate::placement::PlacementRules;
 use crate::resource::{Port, Protocol, Resources};
 use crate::status::{DesiredStatus, HealthStatus, LaunchType, StopCode, TaskStatus};
 use crate::tag::Tag;
@@ -17,112 +18,114 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::Ipv4Addr;
 
-/// Why a service stops a task whose health checks fail, in ECS's words. Its circuit breaker counts those.
+/// ECS's stop reason for a service task whose health checks fail. The circuit breaker counts tasks with this
+/// reason.
 pub const FAILED_HEALTH_CHECKS_REASON: &str = "Task failed container health checks";
 
-/// A task. `last_status` and `containers` are written only by its agent's reports (and by the loss of its instance),
-/// `desired_status` and what goes with it only by the API and the controllers.
+/// A task. Only agent reports (and the loss of the instance) write `last_status` and `containers`; only the
+/// API and the controllers write `desired_status` and its related fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Task {
-    /// Its id.
+    /// The ID.
     pub id: TaskId,
-    /// Its cluster.
+    /// The cluster.
     pub cluster: ClusterName,
-    /// Where it runs; `None` while it waits for capacity, and for ever if it was stopped before that came.
+    /// The task's instance; `None` while the task waits for capacity or if it was stopped before placement.
     pub instance: Option<InstanceId>,
-    /// What it runs.
+    /// The task definition.
     pub definition: TaskDefinitionId,
-    /// Changes to the definition for this task alone.
+    /// Overrides of the task definition.
     pub overrides: TaskOverride,
-    /// `family:NAME` or `service:NAME` unless the caller named another.
+    /// `family:NAME` or `service:NAME`, unless the caller specified a group.
     pub group: String,
-    /// Deployment id for service tasks, else the caller's word; may be empty.
+    /// The deployment ID for service tasks, otherwise a caller-defined value; may be empty.
     pub started_by: String,
     /// The service and deployment it belongs to.
     pub service: Option<(ServiceName, DeploymentId)>,
-    /// How it was launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// The capacity provider whose instances it goes to, if it was launched with a strategy.
+    /// The task's capacity provider, if it was launched with a strategy.
     pub capacity_provider: Option<CapacityProviderName>,
-    /// How it wants to be placed, as long as it waits for capacity.
-    pub placement: PlacementWish,
-    /// Its tags.
+    /// Placement constraints and strategies, kept while the task waits for capacity.
+    pub placement: PlacementRules,
+    /// Resource tags.
     pub tags: Vec<Tag>,
     /// Whether ExecuteCommand may run commands in its containers.
     pub enable_execute_command: bool,
-    /// What it reserves on its instance until it is STOPPED.
+    /// Resources reserved on the instance until the task is STOPPED.
     pub reserved: Resources,
-    /// Host ports it reserves on its instance until it is STOPPED, in order.
+    /// Host ports reserved on the instance until the task is STOPPED, sorted.
     pub ports: Vec<Port>,
-    /// GPUs and the like that its containers have until it is STOPPED, in the order of the containers.
+    /// Devices allocated to the containers until the task is STOPPED, in container order.
     pub devices: Vec<DeviceShare>,
-    /// Where it should be.
+    /// Desired status.
     pub desired_status: DesiredStatus,
-    /// Where it is.
+    /// Last reported status.
     pub last_status: TaskStatus,
-    /// Verdict over its essential containers.
+    /// Health, aggregated over the essential containers.
     pub health: HealthStatus,
-    /// Since when `health` is what it is.
+    /// When `health` last changed.
     pub health_changed_at: Timestamp,
-    /// Its containers, in the order of the definition.
+    /// Containers, in task definition order.
     pub containers: Vec<ContainerState>,
-    /// Log index of the last change of what its agent should do: the generation of its assignment.
+    /// Generation of the task's assignment: the log index of its last change.
     pub generation: u64,
-    /// Counts changes, for clients that order events.
+    /// Version, incremented on every change so that clients can order events.
     pub version: u64,
-    /// Why it stopped, as a code.
+    /// Stop code.
     pub stop_code: Option<StopCode>,
-    /// Why it stopped, in words; set once.
+    /// Human-readable stop reason; set once.
     pub stopped_reason: String,
-    /// When things happened.
+    /// Lifecycle timestamps.
     pub times: TaskTimes,
-    /// Until when neither scaling in nor a deployment stops it.
+    /// When the protection from scale-in and deployments expires.
     pub protected_until: Option<Timestamp>,
-    /// Its agent stops it after so many seconds without a sign of a master: see [`OnDisconnect`](crate::OnDisconnect).
+    /// Seconds without contact with a master after which the agent stops the task: see
+    /// [`OnDisconnect`](crate::OnDisconnect).
     pub fence_after_s: Option<u32>,
-    /// Where its interface should belong, in network mode `awsvpc`.
+    /// Network configuration for `awsvpc` mode.
     pub network: Option<NetworkConfiguration>,
-    /// Its interface: in network mode `awsvpc`, from the moment it has an instance.
+    /// Network interface of an `awsvpc` task, once it is placed.
     pub interface: Option<NetworkInterface>,
 }
 
 impl Task {
-    /// Whether its agent has nothing left to do for it.
+    /// Returns whether the task is STOPPED.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.last_status == TaskStatus::Stopped
     }
 
-    /// Whether it is on its way out or gone, by somebody's wish or its own end.
+    /// Returns whether the task is stopping or stopped, on request or because it exited.
     #[must_use]
-    pub fn is_leaving(&self) -> bool {
+    pub fn is_terminating(&self) -> bool {
         self.desired_status == DesiredStatus::Stopped || self.last_status > TaskStatus::Running
     }
 
-    /// Whether neither scaling in nor a deployment may stop it now.
+    /// Returns whether the task is protected from scale-in and deployments at `now`.
     #[must_use]
     pub fn is_protected(&self, now: Timestamp) -> bool {
         self.protected_until.is_some_and(|until| now < until)
     }
 
-    /// Its address in the task network, as long as no other task may have it.
+    /// Returns the task's address in the task network, until it is released.
     #[must_use]
     pub fn held_address(&self) -> Option<Ipv4Addr> {
         self.interface.filter(|interface| !interface.is_released).map(|interface| interface.address)
     }
 
-    /// Host ports that its machine chose for it.
+    /// Returns the host ports that were assigned dynamically.
     pub fn dynamic_ports(&self) -> impl Iterator<Item = Port> {
         let containers = self.containers.iter().filter(|_| self.interface.is_none());
         let bindings = containers.flat_map(|container| &container.network_bindings);
-        let ports = bindings.flat_map(|bound| {
-            let numbers = (0..bound.port_count).filter_map(|further| bound.host_port.checked_add(further));
-            numbers.map(|number| Port { protocol: bound.protocol, number })
+        let ports = bindings.flat_map(|binding| {
+            let numbers = (0..binding.port_count).filter_map(|offset| binding.host_port.checked_add(offset));
+            numbers.map(|number| Port { protocol: binding.protocol, number })
         });
         ports.filter(|port| self.ports.binary_search(port).is_err())
     }
 
-    /// Whether it waits for capacity: PROVISIONING, on no instance yet.
+    /// Returns whether the task is waiting for capacity: PROVISIONING and not yet placed.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.instance.is_none() && !self.is_stopped()
@@ -132,44 +135,44 @@ impl Task {
 /// The documented timestamps of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TaskTimes {
-    /// When it was accepted.
+    /// When the task was accepted.
     pub created_at: Timestamp,
     /// When the first image pull began.
     pub pull_started_at: Option<Timestamp>,
     /// When the last image pull ended.
     pub pull_stopped_at: Option<Timestamp>,
-    /// When it became RUNNING.
+    /// When the task became RUNNING.
     pub started_at: Option<Timestamp>,
-    /// When it was told to stop.
+    /// When the stop was requested.
     pub stopping_at: Option<Timestamp>,
-    /// When its containers had ended.
+    /// When the task's containers had exited.
     pub execution_stopped_at: Option<Timestamp>,
-    /// When it became STOPPED.
+    /// When the task became STOPPED.
     pub stopped_at: Option<Timestamp>,
 }
 
-/// How one container of a task is.
+/// The state of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerState {
     /// Its name in the definition.
     pub name: String,
-    /// Its image reference.
+    /// Image reference.
     pub image: String,
-    /// `sha256:...` of the image, once known.
+    /// Image digest (`sha256:...`), once known.
     pub image_digest: String,
-    /// The runtime's own id, once made.
+    /// Container ID assigned by the runtime, once created.
     pub runtime_id: String,
-    /// Where it is.
+    /// Last reported status.
     pub last_status: TaskStatus,
-    /// Its exit code, once ended.
+    /// Exit code, once the container has exited.
     pub exit_code: Option<i32>,
-    /// Why it failed, in ECS's words.
+    /// Failure reason, in ECS's wording.
     pub reason: String,
-    /// Its health.
+    /// Health status.
     pub health: HealthStatus,
     /// Ports published on the host.
     pub network_bindings: Vec<NetworkBinding>,
-    /// How often its restart policy has started it again.
+    /// Number of restarts by the restart policy.
     pub restart_count: u32,
 }
 
@@ -182,59 +185,63 @@ pub struct NetworkBinding {
     pub container_port: u16,
     /// Port on the host.
     pub host_port: u16,
-    /// So many ports in a row are published, of which those are the first; 1 but for ranges.
+    /// Number of consecutive ports published, starting at these; 1 except for ranges.
     pub port_count: u16,
     /// Transport protocol.
     pub protocol: Protocol,
 }
 
-/// Changes to a task definition for one task (`overrides` of RunTask).
+/// Overrides of a task definition for one task (`overrides` of RunTask).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TaskOverride {
-    /// Per container.
+    /// Container overrides.
     pub containers: Vec<ContainerOverride>,
     /// CPU units of the task.
     pub cpu_units: Option<u32>,
     /// Memory of the task in MiB.
     pub memory_mib: Option<u32>,
-    /// Replaces the role of its containers; empty for the definition's.
+    /// Replaces the task role; empty to keep the definition's.
     pub task_role_arn: String,
-    /// Replaces the role that it is started with; empty for the definition's.
+    /// Replaces the execution role; empty to keep the definition's.
     pub execution_role_arn: String,
 }
 
 impl TaskOverride {
-    /// The role of the containers of a task of this definition; empty if they have none.
+    /// Returns the effective task role; empty if there is none.
     #[must_use]
     pub fn task_role<'a>(&'a self, spec: &'a TaskDefinitionSpec) -> &'a str {
         if self.task_role_arn.is_empty() { &spec.task_role_arn } else { &self.task_role_arn }
     }
 
-    /// What is changed in a container, if anything.
+    /// Returns the overrides for a container, if any.
     #[must_use]
-    pub fn of(&self, container: &str) -> Option<&ContainerOverride> {
-        self.containers.iter().find(|over| over.name == container)
+    pub fn for_container(&self, container: &str) -> Option<&ContainerOverride> {
+        self.containers.iter().find(|container_override| container_override.name == container)
     }
 
-    /// The files of environment of a container.
+    /// Returns the effective environment files of a container.
     #[must_use]
     pub fn environment_files<'a>(&'a self, container: &'a ContainerDefinition) -> &'a [String] {
-        let changed = self.of(&container.name).map(|over| over.environment_files.as_slice());
-        changed.filter(|files| !files.is_empty()).unwrap_or(&container.environment_files)
+        let overridden = self
+            .for_container(&container.name)
+            .map(|container_override| container_override.environment_files.as_slice());
+        overridden.filter(|files| !files.is_empty()).unwrap_or(&container.environment_files)
     }
 
-    /// The devices that a container wants.
+    /// Returns the effective device requirements of a container.
     #[must_use]
     pub fn resource_requirements<'a>(
         &'a self,
         container: &'a ContainerDefinition,
     ) -> &'a [ResourceRequirement] {
-        let changed = self.of(&container.name).map(|over| over.resource_requirements.as_slice());
-        changed.filter(|wanted| !wanted.is_empty()).unwrap_or(&container.resource_requirements)
+        let overridden = self
+            .for_container(&container.name)
+            .map(|container_override| container_override.resource_requirements.as_slice());
+        overridden.filter(|requirements| !requirements.is_empty()).unwrap_or(&container.resource_requirements)
     }
 }
 
-/// Changes to one container for one task.
+/// Overrides of one container for one task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerOverride {
     /// The container's name.
@@ -249,7 +256,7 @@ pub struct ContainerOverride {
     pub memory_mib: Option<u32>,
     /// Replaces the soft limit in MiB.
     pub memory_reservation_mib: Option<u32>,
-    /// Replaces the files of environment if not empty: ARNs.
+    /// ARNs that replace the environment files, if not empty.
     pub environment_files: Vec<String>,
     /// Replaces the devices if not empty.
     pub resource_requirements: Vec<ResourceRequirement>,

@@ -1,4 +1,4 @@
-//! Task definitions: `family:revision`, immutable once registered but for their status.
+//! Task definitions: `family:revision`, immutable after registration except for their status.
 
 mod platform;
 mod proxy;
@@ -25,46 +25,46 @@ use crate::volume::Volume;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// What a caller registers.
+/// A task definition as submitted for registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskDefinitionSpec {
-    /// The family it becomes the next revision of.
+    /// The family to add a revision to.
     pub family: Family,
-    /// One to ten containers, in the order given.
+    /// One to ten containers, in the order specified.
     pub containers: Vec<ContainerDefinition>,
-    /// How the task is connected.
+    /// Network mode.
     pub network_mode: NetworkMode,
-    /// Whether the caller named the network mode.
+    /// Whether the caller specified the network mode.
     pub network_mode_given: bool,
-    /// CPU units of the task as a whole.
+    /// Task-level CPU units.
     pub cpu_units: Option<u32>,
-    /// Memory of the task as a whole, in MiB.
+    /// Task-level memory, in MiB.
     pub memory_mib: Option<u32>,
-    /// Role that the task's code acts as; may be empty.
+    /// Role assumed by the task's containers; may be empty.
     pub task_role_arn: String,
-    /// Role that the agent acts as for the task; may be empty.
+    /// Role that the agent assumes on behalf of the task; may be empty.
     pub execution_role_arn: String,
     /// `memberOf` only.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Launch types it must be valid for (`EC2`, `EXTERNAL`, `FARGATE`).
+    /// Launch types that the definition must be compatible with (`EC2`, `EXTERNAL`, `FARGATE`).
     pub requires_compatibilities: Vec<String>,
-    /// Storage that its containers mount.
+    /// Volumes that the containers can mount.
     pub volumes: Vec<Volume>,
-    /// Which processes its containers see; each its own if unset.
+    /// PID namespace sharing; each container has a private namespace if unset.
     pub pid_mode: Option<PidMode>,
-    /// Whose shared memory its containers use; as the runtime does it if unset.
+    /// IPC namespace sharing; the runtime's default if unset.
     pub ipc_mode: Option<IpcMode>,
-    /// App Mesh's proxy.
+    /// App Mesh proxy configuration.
     pub proxy_configuration: Option<ProxyConfiguration>,
-    /// Disk of the task in GiB.
+    /// Ephemeral storage of the task, in GiB.
     pub ephemeral_storage_gib: Option<u32>,
-    /// What it must find on its machine.
+    /// Required CPU architecture and operating system.
     pub runtime_platform: Option<RuntimePlatform>,
-    /// How far it is kept apart from its machine.
+    /// Required isolation from the host.
     pub trusted_execution: Option<TrustedExecution>,
-    /// Whether faults may be put into it on purpose.
+    /// Whether fault injection is allowed.
     pub enable_fault_injection: Option<bool>,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
 }
 
@@ -73,40 +73,40 @@ pub struct TaskDefinitionSpec {
 pub struct TaskDefinition {
     /// `family:revision`.
     pub id: TaskDefinitionId,
-    /// What was registered.
+    /// The registered specification.
     pub spec: TaskDefinitionSpec,
     /// ACTIVE, INACTIVE or DELETE_IN_PROGRESS.
     pub status: TaskDefinitionStatus,
-    /// When it was registered.
+    /// Registration time.
     pub registered_at: Timestamp,
     /// Who registered it (an ARN).
     pub registered_by: String,
-    /// When it was deregistered.
+    /// Deregistration time.
     pub deregistered_at: Option<Timestamp>,
-    /// When somebody asked for its end.
+    /// When deletion was requested.
     pub delete_requested_at: Option<Timestamp>,
-    /// What an instance must have for its tasks. See [`capability`](crate::capability).
+    /// Attributes that an instance needs to run the tasks. See [`capability`](crate::capability).
     pub requires_attributes: Vec<Attribute>,
-    /// Launch types that it is valid for.
+    /// Compatible launch types.
     pub compatibilities: Vec<String>,
 }
 
 /// `networkMode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum NetworkMode {
-    /// `bridge`: a network of its own, ports published on the host. The default.
+    /// `bridge`: a private network, with ports published on the host. The default.
     #[default]
     Bridge,
-    /// `host`: the host's network.
+    /// `is_host_mode`: the host's network.
     Host,
     /// `none`: no network.
     None,
-    /// `awsvpc`: an interface and an address of its own for the task.
+    /// `awsvpc`: the task has its own interface and address.
     Awsvpc,
 }
 
 impl NetworkMode {
-    /// As on the wire.
+    /// Returns the wire name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -117,7 +117,7 @@ impl NetworkMode {
         }
     }
 
-    /// Reads the name on the wire.
+    /// Parses a wire name.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         match text {
@@ -131,7 +131,7 @@ impl NetworkMode {
 }
 
 impl TaskDefinitionSpec {
-    /// A definition that says nothing but its containers.
+    /// Creates a definition with the given containers and defaults for all other fields.
     #[must_use]
     pub fn new(family: Family, containers: Vec<ContainerDefinition>) -> Self {
         Self {
@@ -157,23 +157,29 @@ impl TaskDefinitionSpec {
         }
     }
 
-    /// What placement reserves for one task: the task's own amounts, else the sum of its containers'.
+    /// Returns the resources that placement reserves for a task: the task-level amounts, or else the sum over
+    /// its containers.
     #[must_use]
     pub fn reserved(&self) -> Resources {
         self.reserved_with(&TaskOverride::default())
     }
 
-    /// What placement reserves for one task with these overrides: the task's own amounts, else the sum of its
-    /// containers', each overridden where the overrides say so.
+    /// Returns the resources that placement reserves for a task after applying `overrides`.
     #[must_use]
     pub fn reserved_with(&self, overrides: &TaskOverride) -> Resources {
         let mut sum = Resources::default();
         for container in &self.containers {
-            let over = overrides.of(&container.name);
-            let cpu_units = over.and_then(|over| over.cpu_units).unwrap_or(container.cpu_units);
-            let soft = over.and_then(|over| over.memory_reservation_mib).or(container.memory_reservation_mib);
-            let hard = over.and_then(|over| over.memory_mib).or(container.memory_mib);
-            sum = sum.plus(Resources { cpu_units, memory_mib: soft.or(hard).unwrap_or_default() });
+            let container_override = overrides.for_container(&container.name);
+            let cpu_units = container_override
+                .and_then(|container_override| container_override.cpu_units)
+                .unwrap_or(container.cpu_units);
+            let soft = container_override
+                .and_then(|container_override| container_override.memory_reservation_mib)
+                .or(container.memory_reservation_mib);
+            let hard = container_override
+                .and_then(|container_override| container_override.memory_mib)
+                .or(container.memory_mib);
+            sum = sum.saturating_add(Resources { cpu_units, memory_mib: soft.or(hard).unwrap_or_default() });
         }
         Resources {
             cpu_units: overrides.cpu_units.or(self.cpu_units).unwrap_or(sum.cpu_units),
@@ -181,21 +187,22 @@ impl TaskDefinitionSpec {
         }
     }
 
-    /// Host ports that one task takes, in order, each once. Dynamic ports are the machine's own business.
+    /// Returns the static host ports of a task, sorted and without duplicates. The host assigns dynamic
+    /// ports.
     #[must_use]
     pub fn static_ports(&self) -> Vec<Port> {
-        // With an interface of its own a task takes none of the host's.
+        // An `awsvpc` task has its own interface and uses no host ports.
         if self.network_mode == NetworkMode::Awsvpc {
             return Vec::new();
         }
-        let host = self.network_mode == NetworkMode::Host;
+        let is_host_mode = self.network_mode == NetworkMode::Host;
         let mut ports: Vec<Port> = self
             .containers
             .iter()
             .flat_map(|container| &container.port_mappings)
             .map(|mapping| Port {
                 protocol: mapping.protocol,
-                number: if host { mapping.container_port } else { mapping.host_port },
+                number: if is_host_mode { mapping.container_port } else { mapping.host_port },
             })
             .filter(|port| port.number != 0)
             .collect();
@@ -204,13 +211,13 @@ impl TaskDefinitionSpec {
         ports
     }
 
-    /// The container of this name.
+    /// Returns the container with the given name.
     #[must_use]
     pub fn container(&self, name: &str) -> Option<&ContainerDefinition> {
         self.containers.iter().find(|container| container.name == name)
     }
 
-    /// The container that routes what the others write (FireLens).
+    /// Returns the FireLens log router container, if any.
     #[must_use]
     pub fn log_router(&self) -> Option<&ContainerDefinition> {
         self.containers.iter().find(|container| container.firelens_configuration.is_some())

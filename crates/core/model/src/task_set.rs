@@ -1,4 +1,4 @@
-//! Task sets: deployments of a service that somebody else steers.
+//! Task sets: deployments of a service that are managed by an external controller.
 
 use crate::capacity_provider::StrategyItem;
 use crate::network::NetworkConfiguration;
@@ -8,19 +8,20 @@ use crate::tag::Tag;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// What a deployment is told if the service's controller is EXTERNAL. Its id is the deployment's.
+/// Attributes of a deployment whose service has the EXTERNAL controller. The task set's ID is that of the
+/// deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskSet {
-    /// What others call it; may be empty, and need not be unique.
+    /// Caller-defined identifier; may be empty and need not be unique.
     pub external_id: String,
-    /// Which part of the service's count it has.
+    /// Share of the service's desired count.
     pub scale: Share,
-    /// How tasks are launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// Which capacity providers get which part of the tasks; empty if the launch type says it all.
+    /// Capacity provider strategy; empty if a launch type is used instead.
     pub capacity_provider_strategy: Vec<StrategyItem>,
-    /// Where the interfaces of its tasks belong; `None` is as the service has it.
+    /// Network configuration of the tasks; `None` means that of the service.
     pub network: Option<NetworkConfiguration>,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
 }

@@ -1,4 +1,4 @@
-//! Points in time. The core has no clock: every [`Timestamp`] came in with an entry.
+//! Timestamps. The core crates have no clock: every [`Timestamp`] comes from a log entry.
 
 use core::fmt;
 
@@ -7,13 +7,13 @@ use core::fmt;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The same point, `ms` milliseconds later; stays at the end of time instead of wrapping.
+    /// Adds `ms` milliseconds, saturating on overflow.
     #[must_use]
     pub const fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
 
-    /// Milliseconds from `earlier` to here; 0 if `earlier` is later.
+    /// Returns the milliseconds elapsed since `earlier`, or 0 if `earlier` is later.
     #[must_use]
     pub const fn since_ms(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)

@@ -1,4 +1,4 @@
-//! Who may sign requests, and the policies that say what for. Names and limits are IAM's.
+//! Users, access keys and policies, with IAM's naming rules and limits.
 
 use crate::error::Invalid;
 use crate::limits;
@@ -19,10 +19,11 @@ macro_rules! iam_name {
         pub struct $name(String);
 
         impl $name {
-            /// Reads a name of letters, digits and `+=,.@_-`.
+            /// Parses a name of letters, digits and `+=,.@_-`.
             ///
             /// # Errors
-            /// `InvalidParameterException` for anything else.
+            ///
+            /// Returns `InvalidParameterException` for other characters or an invalid length.
             pub fn new(text: &str) -> Result<Self, Invalid> {
                 let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"+=,.@_-".contains(&byte);
                 if (1..=$length_max).contains(&text.len()) && text.bytes().all(is_plain) {
@@ -34,7 +35,7 @@ macro_rules! iam_name {
                 )))
             }
 
-            /// The name as text.
+            /// Returns the name as a string slice.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -57,7 +58,7 @@ macro_rules! iam_name {
 }
 
 iam_name!(
-    /// Name of a user. An operator whose certificate has this name is the same person.
+    /// Name of a user. An operator certificate with this name authenticates as the user.
     UserName,
     "User",
     64
@@ -69,69 +70,73 @@ iam_name!(
     128
 );
 
-/// Somebody with access keys of his own.
+/// A user with access keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// His name.
+    /// User name.
     pub name: UserName,
-    /// `AIDA` and 16 more characters, never given twice.
+    /// `AIDA` and 16 more characters; never reused.
     pub id: String,
-    /// When he came to be.
+    /// Creation time.
     pub created_at: Timestamp,
     /// For conditions on `aws:PrincipalTag`.
     pub tags: Vec<Tag>,
-    /// What he may do; none means nothing.
+    /// Attached policies; a user without any has no permissions.
     pub policies: BTreeSet<PolicyName>,
-    /// Whether he has or had a policy. An operator is an administrator until then, and never by losing one.
+    /// Whether a policy has ever been attached. Until then an operator has full permissions; detaching all
+    /// policies does not restore them.
     pub is_limited: bool,
-    /// Keys, oldest first.
+    /// Access keys, oldest first.
     pub access_keys: Vec<AccessKey>,
 }
 
-/// A key that requests to the AWS endpoint are signed with.
+/// A key for signing requests to the AWS endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccessKey {
-    /// `AKIA` and 16 more characters, never given twice.
+    /// `AKIA` and 16 more characters; never reused.
     pub id: String,
-    /// Its secret, encrypted with a key that is not in the state.
+    /// The secret, encrypted with a key that is not part of the state.
     pub sealed_secret: Vec<u8>,
-    /// Whether it may be used now.
+    /// Whether the key is active.
     pub is_active: bool,
-    /// When it came to be.
+    /// Creation time.
     pub created_at: Timestamp,
 }
 
-/// A policy document under a name.
+/// A named policy document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
-    /// Its name.
+    /// The name.
     pub name: PolicyName,
-    /// JSON, as it was given.
+    /// The JSON document, as submitted.
     pub document: String,
-    /// When it came to be.
+    /// Creation time.
     pub created_at: Timestamp,
-    /// When its document was given last.
+    /// When the document was last set.
     pub updated_at: Timestamp,
 }
 
-/// Checks the tags of a user. Policies put their values into patterns, where these characters mean something else.
+/// Validates a user's tags. Policies substitute tag values into patterns, so the values must not contain `*`,
+/// `?` or `$`.
 ///
 /// # Errors
-/// `InvalidParameterException` that names the first bad key.
+///
+/// Returns `InvalidParameterException`, naming the first invalid tag.
 pub fn validate_tags(tags: &[Tag]) -> Result<(), Invalid> {
     tag::validate(tags)?;
     match tags.iter().find(|tag| tag.value.contains(['*', '?', '$'])) {
         None => Ok(()),
         Some(tag) => {
-            Err(Invalid::parameter(format!("Value of tag '{}' of a user cannot have *, ? or $", tag.key)))
+            Err(Invalid::parameter(format!("Value of user tag '{}' cannot contain *, ? or $", tag.key)))
         }
     }
 }
 
-/// Checks the size of a policy document. What it says is checked where policies are judged.
+/// Validates the size of a policy document. Its contents are validated where policies are evaluated.
 ///
 /// # Errors
-/// `InvalidParameterException` if it has too many characters, white space not counted.
+///
+/// Returns `InvalidParameterException` if the document exceeds the character or byte limit.
 pub fn validate_document_size(document: &str) -> Result<(), Invalid> {
     let length = document.chars().filter(|character| !character.is_whitespace()).count();
     if length <= limits::POLICY_LENGTH_MAX && document.len() <= limits::POLICY_BYTES_MAX {

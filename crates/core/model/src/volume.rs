@@ -5,56 +5,56 @@ use alloc::string::String;
 
 use crate::status::wire_enum;
 
-/// Storage that containers of a task mount by its name.
+/// A volume that a task's containers mount by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Volume {
-    /// Unique in its task definition.
+    /// Name, unique within the task definition.
     pub name: String,
-    /// Where it comes from.
+    /// The volume's source.
     pub source: VolumeSource,
 }
 
-/// Where a volume comes from.
+/// The source of a volume.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum VolumeSource {
-    /// Empty when the task starts, gone with it (`host` without a path).
+    /// Starts empty and is removed with the task (`host` without a path).
     #[default]
     Scratch,
-    /// A path of the machine (`host.sourcePath`), which stays.
+    /// A host path (`host.sourcePath`) that outlives the task.
     Host(String),
-    /// A volume with a name, made by a driver.
+    /// A named volume created by a driver.
     Docker(DockerVolume),
-    /// A file system of Amazon EFS.
+    /// An Amazon EFS file system.
     Efs(EfsVolume),
-    /// A share of Amazon FSx for Windows File Server.
+    /// An Amazon FSx for Windows File Server share.
     FsxWindows(FsxWindowsVolume),
-    /// A file system over a bucket.
+    /// A file system backed by a bucket.
     S3Files(S3FilesVolume),
-    /// Whoever starts the task says.
+    /// Configured when the task is started.
     AtLaunch,
 }
 
 /// `dockerVolumeConfiguration`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DockerVolume {
-    /// How long it lives; `task` if unset.
+    /// Lifetime of the volume; `task` if unset.
     pub scope: Option<VolumeScope>,
-    /// Whether a shared one is made when it is not there.
+    /// Whether a shared volume is created if it does not exist.
     pub autoprovision: Option<bool>,
-    /// Who makes it; empty means `local`.
+    /// Volume driver; empty means `local`.
     pub driver: String,
-    /// The driver's own settings.
+    /// Driver options.
     pub driver_options: BTreeMap<String, String>,
     /// Labels of the volume.
     pub labels: BTreeMap<String, String>,
 }
 
 wire_enum!(
-    /// How long a volume with a name lives.
+    /// The lifetime of a named volume.
     VolumeScope {
-        /// As long as its task.
+        /// Removed with its task.
         Task = "task",
-        /// Until somebody removes it.
+        /// Kept until it is removed explicitly.
         Shared = "shared",
     }
 );
@@ -62,42 +62,42 @@ wire_enum!(
 /// `efsVolumeConfiguration`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EfsVolume {
-    /// Which file system.
+    /// File system ID.
     pub file_system_id: String,
     /// Directory that is mounted; empty means `/`.
     pub root_directory: String,
-    /// Whether the way there is encrypted.
+    /// Whether traffic is encrypted in transit.
     pub transit_encryption: Option<bool>,
-    /// Port for that.
+    /// Port for encrypted traffic.
     pub transit_encryption_port: Option<u32>,
     /// Access point; may be empty.
     pub access_point_id: String,
-    /// Whether the task's role is asked.
+    /// Whether the task role is used for authorization.
     pub iam: Option<bool>,
 }
 
 /// `fsxWindowsFileServerVolumeConfiguration`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FsxWindowsVolume {
-    /// Which file system.
+    /// File system ID.
     pub file_system_id: String,
     /// Directory that is mounted.
     pub root_directory: String,
     /// Secret or parameter with the credentials.
     pub credentials_parameter: String,
-    /// Domain of Active Directory.
+    /// Active Directory domain.
     pub domain: String,
 }
 
 /// `s3filesVolumeConfiguration`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct S3FilesVolume {
-    /// Which file system.
+    /// File system ARN.
     pub file_system_arn: String,
     /// Directory that is mounted; empty means `/`.
     pub root_directory: String,
     /// Access point; may be empty.
     pub access_point_arn: String,
-    /// Port for the encrypted way there.
+    /// Port for encrypted traffic.
     pub transit_encryption_port: Option<u32>,
 }

@@ -8,29 +8,29 @@ use barque_model::placement::BinpackField;
 use barque_model::{ContainerInstance, Port, Resources};
 use barque_query::Subject;
 
-/// An instance as placement sees it.
+/// An instance as seen by placement.
 #[derive(Debug, Clone)]
 pub struct Candidate {
-    /// The instance itself.
+    /// The instance.
     pub instance: Arc<ContainerInstance>,
-    /// What its tasks leave of it.
+    /// Unreserved CPU and memory.
     pub free: Resources,
-    /// What they leave of its GPUs and other devices.
+    /// Unreserved GPUs and other devices.
     pub devices: Devices,
-    /// Host ports that its tasks take.
-    pub taken_ports: BTreeSet<Port>,
-    /// How many more tasks with an interface of their own it can have.
+    /// Host ports in use by tasks.
+    pub used_ports: BTreeSet<Port>,
+    /// Number of free network interfaces.
     pub free_interfaces: u32,
-    /// Its tasks that are not STOPPED, running or on their way: what `runningTasksCount` compares, so that a burst of
-    /// tasks cannot pass a bound that each of them alone keeps.
+    /// Number of tasks that are not STOPPED. `runningTasksCount` compares this, including pending tasks, so
+    /// that a burst cannot exceed a limit that each task satisfies individually.
     pub task_count: u32,
     /// Its tasks by group: all groups in a kept view, else at least those that the request asks for
-    /// ([`Request::groups_wanted`](crate::Request::groups_wanted)).
+    /// ([`Request::required_groups`](crate::Request::required_groups)).
     pub groups: BTreeMap<String, GroupCount>,
 }
 
 impl Candidate {
-    /// An instance without tasks.
+    /// Creates a candidate without tasks.
     #[must_use]
     pub fn empty(instance: Arc<ContainerInstance>) -> Self {
         let free = instance.registered;
@@ -39,19 +39,19 @@ impl Candidate {
             instance,
             free,
             devices: Devices::default(),
-            taken_ports: BTreeSet::new(),
+            used_ports: BTreeSet::new(),
             free_interfaces,
             task_count: 0,
             groups: BTreeMap::new(),
         }
     }
 
-    /// Whether it takes tasks at all.
+    /// Returns whether the instance accepts tasks.
     pub(crate) fn is_open(&self) -> bool {
-        self.instance.takes_tasks()
+        self.instance.accepts_tasks()
     }
 
-    /// How many tasks of a group it has.
+    /// Returns the task counts of a group.
     #[must_use]
     pub fn group(&self, name: &str) -> GroupCount {
         if self.groups.is_empty() {
@@ -95,19 +95,20 @@ impl Subject for Candidate {
     }
 }
 
-/// How many tasks of a group are on an instance.
+/// The number of a group's tasks on an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupCount {
-    /// All that are not STOPPED: what `distinctInstance` looks at.
+    /// Tasks that are not STOPPED; used by `distinctInstance`.
     pub present: u32,
-    /// Those of them that should go on running: what `spread` balances.
+    /// Those that are not stopping; balanced by `spread`.
     pub staying: u32,
 }
 
-/// The amount that a binpack strategy looks at.
+/// Returns the amount that a binpack strategy compares.
 pub(crate) fn amount(field: BinpackField, resources: Resources) -> u32 {
     match field {
-        // GPUs are packed by rank, before all strategies. Where no workload is known, CPU says how full an instance is.
+        // GPUs are packed by rank, before all strategies. Without a known workload, CPU measures how full an
+        // instance is.
         BinpackField::Cpu | BinpackField::Gpu => resources.cpu_units,
         BinpackField::Memory => resources.memory_mib,
     }

@@ -1,4 +1,4 @@
-//! Devices that are reserved one by one, and of which a task may want a part: GPUs above all.
+//! Devices, mainly GPUs, that are reserved individually and may be shared in fractions.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -7,17 +7,18 @@ use barque_model::container_definition::ResourceType;
 use barque_model::device::{Device, WHOLE_DEVICE};
 use barque_model::task_definition::TaskDefinitionSpec;
 
-/// A whole device, in the unit of all amounts here.
+/// A whole device, in thousandths, the unit of all amounts in this module.
 pub const WHOLE: u32 = WHOLE_DEVICE;
 
-/// Devices by their kind: of an instance what is free of each, of a task what it wants of each, in thousandths.
+/// Device amounts by kind, in thousandths: the free amount of each device of an instance, or the amounts that
+/// a task requires.
 ///
-/// Another kind of device is one more [`ResourceType`]; nothing here names one.
+/// This module is generic over [`ResourceType`], so a new device kind needs no change here.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Devices(BTreeMap<ResourceType, Vec<u32>>);
 
 impl Devices {
-    /// Devices of one kind.
+    /// Creates a set of devices of one kind.
     #[must_use]
     pub fn of(kind: ResourceType, parts: impl IntoIterator<Item = u32>) -> Self {
         let mut devices = Self::default();
@@ -25,20 +26,20 @@ impl Devices {
         devices
     }
 
-    /// What is left of the devices of an instance, if so much is taken of each.
+    /// Returns the free amount of each device, given a function that returns its allocated amount.
     #[must_use]
-    pub fn left_of(all: &[Device], taken: impl Fn(&Device) -> u32) -> Self {
+    pub fn remaining(all: &[Device], allocated: impl Fn(&Device) -> u32) -> Self {
         let mut devices = Self::default();
         for device in all {
-            devices.add(device.kind, [WHOLE.saturating_sub(taken(device))]);
+            devices.add(device.kind, [WHOLE.saturating_sub(allocated(device))]);
         }
         devices
     }
 
-    /// What the containers of a task want. A share by memory counts as a whole device: nobody knows yet how much memory
-    /// the devices of an instance have.
+    /// Returns the devices that a task's containers require. A share by memory counts as a whole device,
+    /// because device memory is not known yet.
     #[must_use]
-    pub fn wanted_by(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Self {
+    pub fn required_by(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Self {
         let mut devices = Self::default();
         for requirement in
             spec.containers.iter().flat_map(|container| overrides.resource_requirements(container))
@@ -51,39 +52,40 @@ impl Devices {
         devices
     }
 
-    /// More of one kind.
+    /// Adds amounts of one kind.
     pub fn add(&mut self, kind: ResourceType, parts: impl IntoIterator<Item = u32>) {
-        let known = self.0.entry(kind).or_default();
-        known.extend(parts);
-        // The largest first: they are the hardest to place.
-        known.sort_unstable_by(|a, b| b.cmp(a));
+        let amounts = self.0.entry(kind).or_default();
+        amounts.extend(parts);
+        // Largest first, because those are the hardest to place.
+        amounts.sort_unstable_by(|a, b| b.cmp(a));
     }
 
-    /// Each part of a kind.
+    /// Returns the amounts of one kind.
     #[must_use]
     pub fn parts(&self, kind: ResourceType) -> &[u32] {
         self.0.get(&kind).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no devices.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// What is left after taking `wanted`: each part from the device with the least left that has it. `None` if one finds
-    /// none.
+    /// Allocates each required amount from the best-fitting device and returns the remainder, or `None` if
+    /// one does not fit.
     #[must_use]
-    pub fn minus(&self, wanted: &Self) -> Option<Self> {
+    pub fn checked_sub(&self, required: &Self) -> Option<Self> {
         let mut left = self.clone();
-        wanted.0.iter().all(|(kind, parts)| left.take(*kind, parts)).then_some(left)
+        required.0.iter().all(|(kind, parts)| left.allocate(*kind, parts)).then_some(left)
     }
 
-    /// What is left after `given` was given back: each part to the device with the least left that can have given it.
+    /// Returns each released amount to the fullest device that could have supplied it, and returns the
+    /// result.
     #[must_use]
-    pub fn plus(&self, given: &Self) -> Self {
+    pub fn with_released(&self, released: &Self) -> Self {
         let mut left = self.clone();
-        for (kind, parts) in &given.0 {
+        for (kind, parts) in &released.0 {
             for part in parts {
                 let devices = left.0.entry(*kind).or_default().iter_mut();
                 let device = devices.filter(|free| **free + part <= WHOLE).min();
@@ -95,7 +97,7 @@ impl Devices {
         left
     }
 
-    fn take(&mut self, kind: ResourceType, parts: &[u32]) -> bool {
+    fn allocate(&mut self, kind: ResourceType, parts: &[u32]) -> bool {
         let Some(free) = self.0.get_mut(&kind) else { return parts.is_empty() };
         parts.iter().all(|part| {
             let device = free.iter_mut().filter(|free| **free >= *part).min();
@@ -103,10 +105,10 @@ impl Devices {
         })
     }
 
-    /// The first kind of which `wanted` does not fit.
-    pub(crate) fn lacks(&self, wanted: &Self) -> Option<ResourceType> {
-        let is_lacking = |(kind, parts): &(&ResourceType, &Vec<u32>)| !self.clone().take(**kind, parts);
-        wanted.0.iter().find(is_lacking).map(|(kind, _)| *kind)
+    /// Returns the first kind for which `required` does not fit.
+    pub(crate) fn first_shortage(&self, required: &Self) -> Option<ResourceType> {
+        let is_lacking = |(kind, parts): &(&ResourceType, &Vec<u32>)| !self.clone().allocate(**kind, parts);
+        required.0.iter().find(is_lacking).map(|(kind, _)| *kind)
     }
 }
 
@@ -115,24 +117,27 @@ mod tests {
     use super::*;
     use alloc::vec;
 
-    fn left(free: &[u32], wanted: &[u32]) -> Option<Vec<u32>> {
-        let of = |parts: &[u32]| Devices::of(ResourceType::Gpu, parts.iter().copied());
-        of(free).minus(&of(wanted)).map(|left| left.parts(ResourceType::Gpu).to_vec())
+    fn remaining_after(free: &[u32], required: &[u32]) -> Option<Vec<u32>> {
+        let gpus = |parts: &[u32]| Devices::of(ResourceType::Gpu, parts.iter().copied());
+        gpus(free).checked_sub(&gpus(required)).map(|left| left.parts(ResourceType::Gpu).to_vec())
     }
 
     #[test]
-    fn a_part_comes_from_the_fullest_device_and_never_from_two() {
-        assert_eq!(left(&[1000, 600, 400], &[300]), Some(vec![1000, 600, 100]));
-        assert_eq!(left(&[500, 500], &[600]), None);
-        assert_eq!(left(&[1000, 1000], &[1000, 500]), Some(vec![0, 500]));
-        assert_eq!(left(&[1000, 900], &[1000, 1000]), None);
-        assert_eq!(left(&[], &[1]), None);
+    fn fraction_comes_from_single_best_fit_device() {
+        assert_eq!(remaining_after(&[1000, 600, 400], &[300]), Some(vec![1000, 600, 100]));
+        assert_eq!(remaining_after(&[500, 500], &[600]), None);
+        assert_eq!(remaining_after(&[1000, 1000], &[1000, 500]), Some(vec![0, 500]));
+        assert_eq!(remaining_after(&[1000, 900], &[1000, 1000]), None);
+        assert_eq!(remaining_after(&[], &[1]), None);
     }
 
     #[test]
-    fn what_was_taken_can_be_given_back() {
-        let of = |parts: &[u32]| Devices::of(ResourceType::Gpu, parts.iter().copied());
-        let (all, wanted) = (of(&[1000, 1000]), of(&[1000, 300]));
-        assert_eq!(all.minus(&wanted).unwrap().plus(&wanted).parts(ResourceType::Gpu), [1000, 1000]);
+    fn released_devices_are_restored() {
+        let gpus = |parts: &[u32]| Devices::of(ResourceType::Gpu, parts.iter().copied());
+        let (all, required) = (gpus(&[1000, 1000]), gpus(&[1000, 300]));
+        assert_eq!(
+            all.checked_sub(&required).unwrap().with_released(&required).parts(ResourceType::Gpu),
+            [1000, 1000]
+        );
     }
 }

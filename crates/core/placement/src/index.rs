@@ -1,9 +1,9 @@
-//! What a kept view knows beside its instances, so that a decision looks at few of them.
+//! Indexes of a view that let a decision examine only a few instances.
 //!
-//! A [`Partition`] divides the instances into buckets by the value of one attribute (their zone, as a rule), or leaves
-//! them all in one. It knows for each bucket the open instances in the order of what is free, and for each group of
-//! tasks how many are in the bucket and how they are spread over its instances. A partition is made when a request asks
-//! for it first, and follows each change from then on.
+//! A [`Partition`] divides the instances into buckets by the value of one attribute (usually the zone), or
+//! puts them all in one. For each bucket it keeps the open instances ordered by free resources and, for each
+//! task group, the number of tasks and their distribution over instances. A partition is built on first use
+//! and updated incrementally afterwards.
 
 use crate::candidate::{Candidate, amount};
 use crate::membership::Memberships;
@@ -16,11 +16,11 @@ use alloc::vec::Vec;
 use barque_model::Resources;
 use barque_model::placement::BinpackField;
 
-/// Most partitions that are kept. Each costs something at every change; a fleet spreads over its zones, and perhaps over
-/// its racks or hosts.
+/// Maximum number of partitions kept. Each adds to the cost of every change; a fleet typically spreads over
+/// zones, and perhaps racks or hosts.
 const PARTITIONS_MAX: usize = 4;
 
-/// All partitions of a view, the one used last in front.
+/// The indexes of a view. Partitions are in most-recently-used order.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Index {
     partitions: Vec<Partition>,
@@ -29,16 +29,16 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// The partition by an attribute, made if it is not there.
+    /// Makes the partition by `attribute` the current one, building it if necessary.
     pub(crate) fn partition(&mut self, attribute: Option<&str>, candidates: &[Candidate]) {
-        let known = self.partitions.iter().position(|known| known.attribute.as_deref() == attribute);
-        match known {
-            Some(at) => self.partitions[..=at].rotate_right(1),
+        let existing = self.partitions.iter().position(|existing| existing.attribute.as_deref() == attribute);
+        match existing {
+            Some(position) => self.partitions[..=position].rotate_right(1),
             None => {
                 let mut partition =
                     Partition { attribute: attribute.map(ToOwned::to_owned), ..Partition::default() };
-                for (at, candidate) in candidates.iter().enumerate() {
-                    partition.add(at, candidate);
+                for (position, candidate) in candidates.iter().enumerate() {
+                    partition.add(position, candidate);
                 }
                 self.partitions.insert(0, partition);
                 self.partitions.truncate(PARTITIONS_MAX);
@@ -46,92 +46,103 @@ impl Index {
         }
     }
 
-    /// The partition asked for last.
+    /// Returns the most recently requested partition.
     pub(crate) fn current(&self) -> Option<&Partition> {
         self.partitions.first()
     }
 
-    /// An instance has come to this place.
-    pub(crate) fn add(&mut self, at: usize, candidate: &Candidate) {
-        self.ranks.forget(at);
-        self.memberships.put(at, candidate);
+    /// Adds the instance at this position.
+    pub(crate) fn add(&mut self, position: usize, candidate: &Candidate) {
+        self.ranks.invalidate(position);
+        self.memberships.put(position, candidate);
         for partition in &mut self.partitions {
-            partition.add(at, candidate);
+            partition.add(position, candidate);
         }
     }
 
-    /// The instance at this place goes.
-    pub(crate) fn remove(&mut self, at: usize, candidate: &Candidate) {
+    /// Removes the instance at this position.
+    pub(crate) fn remove(&mut self, position: usize, candidate: &Candidate) {
         for partition in &mut self.partitions {
-            partition.remove(at, candidate);
+            partition.remove(position, candidate);
         }
     }
 
-    /// The instance at this place was `before` and is `after`.
-    pub(crate) fn change(&mut self, at: usize, before: &Candidate, after: &Candidate) {
-        self.ranks.forget(at);
+    /// Updates the instance at this position from `before` to `after`.
+    pub(crate) fn change(&mut self, position: usize, before: &Candidate, after: &Candidate) {
+        self.ranks.invalidate(position);
         if !alloc::sync::Arc::ptr_eq(&before.instance, &after.instance) {
-            self.remove(at, before);
-            self.add(at, after);
+            self.remove(position, before);
+            self.add(position, after);
             return;
         }
         if before.free != after.free {
-            self.refill(at, after, before.free);
+            self.update_free(position, after, before.free);
         }
         if before.groups == after.groups {
             return;
         }
         for (group, count) in &before.groups {
-            self.regroup(at, after, group, (count.staying, after.group(group).staying));
+            self.update_group_count(position, after, group, (count.staying, after.group(group).staying));
         }
         for (group, count) in after.groups.iter().filter(|(group, _)| !before.groups.contains_key(*group)) {
-            self.regroup(at, after, group, (0, count.staying));
+            self.update_group_count(position, after, group, (0, count.staying));
         }
     }
 
-    /// The instance at this place has taken one more task of a group, of which `staying` are there now.
+    /// Records one more task of a group on the instance at this position. `staying` is the group's new count.
     pub(crate) fn charge(
         &mut self,
-        at: usize,
+        position: usize,
         candidate: &Candidate,
-        was_free: Resources,
+        previous_free: Resources,
         (group, staying): (&str, u32),
     ) {
-        self.ranks.forget(at);
-        self.refill(at, candidate, was_free);
-        self.regroup(at, candidate, group, (staying - 1, staying));
+        self.ranks.invalidate(position);
+        self.update_free(position, candidate, previous_free);
+        self.update_group_count(position, candidate, group, (staying - 1, staying));
     }
 
-    /// What is free on the instance has changed.
-    fn refill(&mut self, at: usize, candidate: &Candidate, was_free: Resources) {
+    /// Updates the free resources of an instance.
+    fn update_free(&mut self, position: usize, candidate: &Candidate, previous_free: Resources) {
         if candidate.is_open() {
             for partition in &mut self.partitions {
-                partition.withdraw(at, was_free);
-                partition.offer(at, candidate.free);
+                partition.remove_from_orders(position, previous_free);
+                partition.insert_into_orders(position, candidate.free);
             }
         }
     }
 
-    /// Tasks of a group on the instance that stay: how many they were, and how many they are.
-    fn regroup(&mut self, at: usize, candidate: &Candidate, group: &str, (was, is): (u32, u32)) {
-        if was != is {
+    /// Updates the number of a group's non-stopping tasks on an instance, given the old and the new count.
+    fn update_group_count(
+        &mut self,
+        position: usize,
+        candidate: &Candidate,
+        group: &str,
+        (before_count, after_count): (u32, u32),
+    ) {
+        if before_count != after_count {
             for partition in &mut self.partitions {
-                partition.regroup(at, group, candidate.is_open(), (was, is));
+                partition.update_group_count(
+                    position,
+                    group,
+                    candidate.is_open(),
+                    (before_count, after_count),
+                );
             }
         }
     }
 }
 
-/// The instances divided by an attribute.
+/// The instances, partitioned by an attribute.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Partition {
     attribute: Option<String>,
-    /// The bucket of each value; an absent attribute is a value of its own.
-    numbers: BTreeMap<Option<String>, usize>,
+    /// The bucket for each value; an absent attribute counts as a separate value.
+    bucket_by_value: BTreeMap<Option<String>, usize>,
     buckets: Vec<Bucket>,
-    /// The bucket of each place of the view.
+    /// The bucket for each position in the view.
     bucket_of: Vec<usize>,
-    /// Per group, its tasks in each bucket. Groups without tasks are not kept.
+    /// Each group's tasks per bucket. Groups without tasks are removed.
     groups: BTreeMap<String, Vec<Tally>>,
 }
 
@@ -142,26 +153,26 @@ struct Bucket {
     open: u32,
 }
 
-/// The tasks of a group in a bucket that stay.
+/// A group's non-stopping tasks in one bucket.
 #[derive(Debug, Clone, Default)]
 struct Tally {
     tasks: u64,
-    /// How many open instances have one of them, two of them and so on.
+    /// Histogram: the number of open instances with one such task, with two, and so on.
     hosts: Vec<u32>,
 }
 
 impl Partition {
-    /// How many buckets there are, empty ones too.
+    /// Returns the number of buckets, including empty ones.
     pub(crate) fn len(&self) -> usize {
         self.buckets.len()
     }
 
-    /// The bucket of a place.
-    pub(crate) fn bucket_of(&self, at: usize) -> usize {
-        self.bucket_of[at]
+    /// Returns the bucket of a position.
+    pub(crate) fn bucket_of(&self, position: usize) -> usize {
+        self.bucket_of[position]
     }
 
-    /// Open instances in the order of what is free of a resource.
+    /// Returns a bucket's open instances, ordered by the free amount of a resource.
     pub(crate) fn order(&self, bucket: usize, field: BinpackField) -> &Order {
         match field {
             BinpackField::Cpu | BinpackField::Gpu => &self.buckets[bucket].by_cpu,
@@ -169,7 +180,7 @@ impl Partition {
         }
     }
 
-    /// How many tasks of a group are in each bucket with open instances: `(tasks, bucket)`.
+    /// Returns `(tasks, bucket)` with a group's task count for each bucket that has open instances.
     pub(crate) fn tasks(&self, group: &str) -> Vec<(u64, usize)> {
         let tallies = self.groups.get(group);
         let tasks =
@@ -178,13 +189,13 @@ impl Partition {
         open.map(|(number, _)| (tasks(number), number)).collect()
     }
 
-    /// How many tasks of a group are in the bucket of this place.
-    pub(crate) fn tasks_beside(&self, at: usize, group: &str) -> u64 {
+    /// Returns a group's task count in the bucket of this position.
+    pub(crate) fn tasks_in_bucket_of(&self, position: usize, group: &str) -> u64 {
         let tallies = self.groups.get(group);
-        tallies.and_then(|tallies| tallies.get(self.bucket_of(at))).map_or(0, |tally| tally.tasks)
+        tallies.and_then(|tallies| tallies.get(self.bucket_of(position))).map_or(0, |tally| tally.tasks)
     }
 
-    /// The least number of tasks of a group on an open instance of the bucket.
+    /// Returns the lowest number of a group's tasks on any open instance of the bucket.
     pub(crate) fn fewest(&self, bucket: usize, group: &str) -> u32 {
         let Some(tally) = self.groups.get(group).and_then(|tallies| tallies.get(bucket)) else { return 0 };
         if tally.hosts.iter().sum::<u32>() < self.buckets[bucket].open {
@@ -194,78 +205,86 @@ impl Partition {
         u32::try_from(fewest + 1).unwrap_or(u32::MAX)
     }
 
-    fn add(&mut self, at: usize, candidate: &Candidate) {
+    fn add(&mut self, position: usize, candidate: &Candidate) {
         let value = self.attribute.as_ref().and_then(|name| candidate.instance.attribute(name));
         let next = self.buckets.len();
-        let bucket = *self.numbers.entry(value.map(ToOwned::to_owned)).or_insert(next);
+        let bucket = *self.bucket_by_value.entry(value.map(ToOwned::to_owned)).or_insert(next);
         if bucket == next {
             self.buckets.push(Bucket::default());
         }
-        if self.bucket_of.len() <= at {
-            self.bucket_of.resize(at + 1, 0);
+        if self.bucket_of.len() <= position {
+            self.bucket_of.resize(position + 1, 0);
         }
-        self.bucket_of[at] = bucket;
+        self.bucket_of[position] = bucket;
         if candidate.is_open() {
             self.buckets[bucket].open += 1;
-            self.offer(at, candidate.free);
+            self.insert_into_orders(position, candidate.free);
         }
         for (group, count) in &candidate.groups {
-            self.regroup(at, group, candidate.is_open(), (0, count.staying));
+            self.update_group_count(position, group, candidate.is_open(), (0, count.staying));
         }
     }
 
-    fn remove(&mut self, at: usize, candidate: &Candidate) {
+    fn remove(&mut self, position: usize, candidate: &Candidate) {
         for (group, count) in &candidate.groups {
-            self.regroup(at, group, candidate.is_open(), (count.staying, 0));
+            self.update_group_count(position, group, candidate.is_open(), (count.staying, 0));
         }
         if candidate.is_open() {
-            let bucket = self.bucket_of(at);
+            let bucket = self.bucket_of(position);
             self.buckets[bucket].open -= 1;
-            self.withdraw(at, candidate.free);
+            self.remove_from_orders(position, candidate.free);
         }
     }
 
-    fn offer(&mut self, at: usize, free: Resources) {
-        let place = u32::try_from(at).unwrap_or(u32::MAX);
-        let item = |field| Item { amount: amount(field, free), at: place, free };
-        let bucket = &mut self.buckets[self.bucket_of[at]];
+    fn insert_into_orders(&mut self, position: usize, free: Resources) {
+        let item_position = u32::try_from(position).unwrap_or(u32::MAX);
+        let item = |field| Item { amount: amount(field, free), position: item_position, free };
+        let bucket = &mut self.buckets[self.bucket_of[position]];
         bucket.by_cpu.insert(item(BinpackField::Cpu));
         bucket.by_memory.insert(item(BinpackField::Memory));
     }
 
-    fn withdraw(&mut self, at: usize, free: Resources) {
-        let place = u32::try_from(at).unwrap_or(u32::MAX);
-        let bucket = &mut self.buckets[self.bucket_of[at]];
-        bucket.by_cpu.remove(amount(BinpackField::Cpu, free), place);
-        bucket.by_memory.remove(amount(BinpackField::Memory, free), place);
+    fn remove_from_orders(&mut self, position: usize, free: Resources) {
+        let item_position = u32::try_from(position).unwrap_or(u32::MAX);
+        let bucket = &mut self.buckets[self.bucket_of[position]];
+        bucket.by_cpu.remove(amount(BinpackField::Cpu, free), item_position);
+        bucket.by_memory.remove(amount(BinpackField::Memory, free), item_position);
     }
 
-    fn regroup(&mut self, at: usize, group: &str, is_open: bool, (was, is): (u32, u32)) {
-        if was == is {
+    fn update_group_count(
+        &mut self,
+        position: usize,
+        group: &str,
+        is_open: bool,
+        (before_count, after_count): (u32, u32),
+    ) {
+        if before_count == after_count {
             return;
         }
         if !self.groups.contains_key(group) {
             self.groups.insert(group.to_owned(), Vec::new());
         }
         let Some(tallies) = self.groups.get_mut(group) else { return };
-        let bucket = self.bucket_of[at];
+        let bucket = self.bucket_of[position];
         if tallies.len() <= bucket {
             tallies.resize(bucket + 1, Tally::default());
         }
         let tally = &mut tallies[bucket];
-        tally.tasks = (tally.tasks + u64::from(is)).saturating_sub(u64::from(was));
+        tally.tasks = (tally.tasks + u64::from(after_count)).saturating_sub(u64::from(before_count));
         if is_open {
-            if let Some(hosts) = (was as usize).checked_sub(1).and_then(|most| tally.hosts.get_mut(most)) {
+            if let Some(hosts) =
+                (before_count as usize).checked_sub(1).and_then(|slot| tally.hosts.get_mut(slot))
+            {
                 *hosts = hosts.saturating_sub(1);
             }
-            if let Some(most) = (is as usize).checked_sub(1) {
-                if tally.hosts.len() <= most {
-                    tally.hosts.resize(most + 1, 0);
+            if let Some(slot) = (after_count as usize).checked_sub(1) {
+                if tally.hosts.len() <= slot {
+                    tally.hosts.resize(slot + 1, 0);
                 }
-                tally.hosts[most] += 1;
+                tally.hosts[slot] += 1;
             }
         }
-        if is == 0 && tallies.iter().all(|tally| tally.tasks == 0) {
+        if after_count == 0 && tallies.iter().all(|tally| tally.tasks == 0) {
             self.groups.remove(group);
         }
     }

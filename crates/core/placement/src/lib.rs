@@ -1,33 +1,35 @@
-//! Where tasks go, and which tasks go away.
+//! Task placement and scale-in selection.
 //!
 //! ```text
 //! Request + View --(filters: fit, then constraints)--> feasible instances --(strategies in order)--> pick, charge
-//!                                  \--> a verdict for every instance that did not fit
+//!                                  \--> a reason for every instance that did not fit
 //! ```
 //!
-//! [`place`] puts a batch of like tasks on instances, [`scale_in`] chooses which of a set of tasks to stop. Both follow
-//! the documented order of Amazon ECS: CPU, memory, ports and attributes must fit, constraints bind, strategies are
-//! preferences in the order given. What ECS leaves open (ties) is decided by a seed, so that a decision can be repeated.
+//! [`place`] assigns a batch of identical tasks to instances, and [`scale_in`] chooses which tasks to stop.
+//! Both follow the documented order of Amazon ECS: CPU, memory, ports and attributes must fit, constraints
+//! are mandatory, and strategies are preferences in the order given. Ties, which ECS leaves unspecified, are
+//! broken by a seed so that decisions are reproducible.
 //!
 //! **Invariants**
-//! - A task is never placed on an instance that fails a filter, and each task placed is charged to the view before the
-//!   next one is: what [`place`] answers fits together.
-//! - The same request, view and seed give the same answer.
-//! - A task that is not placed comes with a verdict for every instance of the view that is open to it.
-//! - In a view that is kept ([`View::kept`]) a decision for a few tasks does not look through the fleet: it costs about
+//! - A task is never placed on an instance that fails a filter, and each placement is charged to the view
+//!   before the next, so the results of [`place`] fit together.
+//! - The same request, view and seed give the same result.
+//! - An unplaced task comes with a reason for every instance of the view that is visible to it.
+//! - With an indexed view ([`View::indexed`]), placing a few tasks does not scan the fleet. It costs about
 //!   the square root of the number of instances, unless a constraint leaves only a few of them or the request
-//!   has outgoing tasks or penalties. It is the same decision
-//!   that a look at all of them gives.
-//! - A batch of `k` tasks over `n` instances of any other view costs one look at each instance and `k` steps of
-//!   `log n + b`, where `b` is the number of distinct values of the attributes spread over (the zones, as a rule).
+//!   has outgoing tasks or penalties. The result equals that of a full scan.
+//! - With any other view, a batch of `k` tasks over `n` instances costs one scan and `k` steps of
+//!   `log n + b`, where `b` is the number of distinct values of the spread attributes (usually the zones).
 //!
-//! **Not here**: services and deployments (`barque-reconcile`), where a view comes from (`barque_reconcile::view`), the
-//! final word: `barque-state` checks every placement again against the true state.
+//! **Not here**: services and deployments (`barque-reconcile`), building views (`barque_reconcile::view`),
+//! and the final check: `barque-state` validates every placement again against the current state.
 //!
-//! Map: [`request`] what to place, [`view`] where it could go, `filter/` one file per reason not to, [`verdict`] how
-//! that is said, `place` and `scale_in` the two decisions, `ranking` the order of all that fit, `search` the best one
-//! without a look at all, `index`, `membership` and `order` what it knows of them, [`devices`] GPUs and
-//! the like, [`fragmentation`] how they stay usable, `seed` the ties.
+//! **Modules**
+//! - Input and output: [`request`], [`view`], and [`failure`] for the reasons why an instance does not fit.
+//! - Decisions: `place` and `scale_in`, with one file per filter in `filter/`, `ranking` for the order of
+//!   feasible instances and `seed` for ties.
+//! - Indexed search: `search`, backed by `index`, `membership` and `order`.
+//! - Devices: [`devices`] such as GPUs, and [`fragmentation`] to keep them usable.
 #![no_std]
 #![warn(missing_docs)]
 
@@ -35,6 +37,7 @@ extern crate alloc;
 
 mod candidate;
 pub mod devices;
+pub mod failure;
 mod filter;
 pub mod fragmentation;
 mod index;
@@ -46,16 +49,15 @@ pub mod request;
 mod scale_in;
 mod search;
 mod seed;
-pub mod verdict;
 pub mod view;
 mod workload;
 
 pub use candidate::{Candidate, GroupCount};
 pub use devices::Devices;
+pub use failure::{FilterFailure, PlacementFailure};
 pub use filter::check;
 pub use place::{Placed, Placement, place};
-pub use request::{GroupsWanted, Request, service_strategies};
+pub use request::{Request, RequiredGroups, service_strategies};
 pub use scale_in::{Stoppable, scale_in};
-pub use verdict::{Refusal, Verdict};
 pub use view::View;
 pub use workload::Workload;

@@ -1,32 +1,33 @@
-//! Which instances of a kept view meet an expression, so that a decision need not ask each of them again.
+//! Caches which instances of an indexed view match an expression, so that decisions need not re-evaluate it.
 //!
-//! Most `memberOf` expressions look at what an instance is and not at its tasks: their answer holds until the instance
-//! describes itself anew.
+//! Most `memberOf` expressions depend on an instance's properties rather than its tasks, so their result is
+//! valid until the instance changes.
 
 use crate::candidate::Candidate;
 use alloc::vec::Vec;
 use barque_query::Expr;
 
-/// Most expressions that are kept. Each costs an evaluation when an instance changes; a fleet is cut in a few ways.
+/// Maximum number of cached expressions. Each costs one evaluation per instance change, and a fleet uses few
+/// distinct ones.
 const EXPRESSIONS_MAX: usize = 16;
 
-/// Expressions with their answers, the one asked for last in front.
+/// Expressions with their results, in most-recently-used order.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Memberships(Vec<Membership>);
 
 #[derive(Debug, Clone)]
 struct Membership {
     expression: Expr,
-    /// For each place of the view, whether its instance meets the expression.
+    /// Whether the instance at each position of the view matches.
     members: Vec<bool>,
 }
 
 impl Memberships {
-    /// Sees to it that the answers to these expressions are known, as far as they can be kept.
-    pub(crate) fn learn(&mut self, expressions: &[Expr], candidates: &[Candidate]) {
-        for expression in expressions.iter().filter(|expression| !expression.looks_at_tasks()) {
-            match self.0.iter().position(|known| known.expression == *expression) {
-                Some(at) => self.0[..=at].rotate_right(1),
+    /// Caches the results of those expressions that do not depend on tasks.
+    pub(crate) fn ensure_cached(&mut self, expressions: &[Expr], candidates: &[Candidate]) {
+        for expression in expressions.iter().filter(|expression| !expression.depends_on_tasks()) {
+            match self.0.iter().position(|cached| cached.expression == *expression) {
+                Some(position) => self.0[..=position].rotate_right(1),
                 None => {
                     let members = candidates.iter().map(|candidate| expression.matches(candidate)).collect();
                     self.0.insert(0, Membership { expression: expression.clone(), members });
@@ -36,19 +37,19 @@ impl Memberships {
         }
     }
 
-    /// The answers to those of the expressions that are known.
-    pub(crate) fn of(&self, expressions: &[Expr]) -> Vec<&[bool]> {
-        let known = |expression: &Expr| self.0.iter().find(|known| known.expression == *expression);
-        expressions.iter().filter_map(known).map(|known| known.members.as_slice()).collect()
+    /// Returns the results of those expressions that are cached.
+    pub(crate) fn lookup(&self, expressions: &[Expr]) -> Vec<&[bool]> {
+        let cached = |expression: &Expr| self.0.iter().find(|cached| cached.expression == *expression);
+        expressions.iter().filter_map(cached).map(|cached| cached.members.as_slice()).collect()
     }
 
-    /// Another instance, or one that has changed, is at this place.
-    pub(crate) fn put(&mut self, at: usize, candidate: &Candidate) {
+    /// Re-evaluates the expressions for a new or changed instance at this position.
+    pub(crate) fn put(&mut self, position: usize, candidate: &Candidate) {
         for Membership { expression, members } in &mut self.0 {
-            if members.len() <= at {
-                members.resize(at + 1, false);
+            if members.len() <= position {
+                members.resize(position + 1, false);
             }
-            members[at] = expression.matches(candidate);
+            members[position] = expression.matches(candidate);
         }
     }
 }

@@ -1,29 +1,29 @@
-//! The open instances of a bucket in the order of what is free on them of one resource.
+//! The open instances of a bucket, ordered by the free amount of one resource.
 //!
-//! A sorted list in blocks. Each block knows the most that is free on any of its instances, so that a search passes over
-//! whole blocks on which nothing fits: with `n` instances it looks at about the square root of `n` things, and each of
-//! them is a few bytes beside the last.
+//! The list is stored in sorted blocks. Each block records the maximum free resources of its instances, so a
+//! search skips blocks in which nothing fits. With `n` instances it examines about the square root of `n`
+//! items, all contiguous in memory.
 
 use alloc::vec::Vec;
 use barque_model::Resources;
 
-/// Entries of a block after it was split; it is split at twice as many. About the square root of the fleets that this is
-/// made for (some thousands of instances).
-const HALF: usize = 48;
+/// Length of a block after a split; a block is split at twice this length. About the square root of the
+/// target fleet size (a few thousand instances).
+const BLOCK_SPLIT_LEN: usize = 48;
 
 /// An open instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Item {
-    /// What it is ordered by.
+    /// The sort key.
     pub(crate) amount: u32,
-    /// Its place in the view.
-    pub(crate) at: u32,
+    /// Position in the view.
+    pub(crate) position: u32,
     pub(crate) free: Resources,
 }
 
 impl Item {
     const fn key(&self) -> (u32, u32) {
-        (self.amount, self.at)
+        (self.amount, self.position)
     }
 }
 
@@ -31,14 +31,15 @@ impl Item {
 struct Block {
     /// Never empty.
     items: Vec<Item>,
-    /// The most of each resource.
-    most: Resources,
+    /// Maximum of each resource over the items.
+    max_free: Resources,
 }
 
 impl Block {
     fn new(items: Vec<Item>) -> Self {
-        let most = items.iter().fold(Resources::default(), |most, item| most.most(item.free));
-        Self { items, most }
+        let max_free =
+            items.iter().fold(Resources::default(), |max_free, item| max_free.componentwise_max(item.free));
+        Self { items, max_free }
     }
 
     fn last(&self) -> (u32, u32) {
@@ -46,14 +47,14 @@ impl Block {
     }
 }
 
-/// Instances by what is free, the least first.
+/// Instances in ascending order of free resources.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Order {
     blocks: Vec<Block>,
 }
 
 impl Order {
-    /// Puts an instance in that is not in it.
+    /// Inserts an instance that is not present yet.
     pub(crate) fn insert(&mut self, item: Item) {
         let Some(last) = self.blocks.len().checked_sub(1) else {
             self.blocks.push(Block::new(Vec::from([item])));
@@ -61,23 +62,23 @@ impl Order {
         };
         let number = self.blocks.partition_point(|block| block.last() < item.key()).min(last);
         let block = &mut self.blocks[number];
-        let position = block.items.partition_point(|known| known.key() < item.key());
-        block.items.insert(position, item);
-        block.most = block.most.most(item.free);
-        if block.items.len() >= 2 * HALF {
-            let upper = Block::new(block.items.split_off(HALF));
+        let offset = block.items.partition_point(|existing| existing.key() < item.key());
+        block.items.insert(offset, item);
+        block.max_free = block.max_free.componentwise_max(item.free);
+        if block.items.len() >= 2 * BLOCK_SPLIT_LEN {
+            let upper = Block::new(block.items.split_off(BLOCK_SPLIT_LEN));
             *block = Block::new(core::mem::take(&mut block.items));
             self.blocks.insert(number + 1, upper);
         }
     }
 
-    /// Takes the instance out that was put in with this amount.
-    pub(crate) fn remove(&mut self, amount: u32, at: u32) {
-        let key = (amount, at);
+    /// Removes the instance that was inserted with this amount.
+    pub(crate) fn remove(&mut self, amount: u32, position: u32) {
+        let key = (amount, position);
         let number = self.blocks.partition_point(|block| block.last() < key);
         let Some(block) = self.blocks.get_mut(number) else { return };
-        let Ok(position) = block.items.binary_search_by_key(&key, Item::key) else { return };
-        block.items.remove(position);
+        let Ok(offset) = block.items.binary_search_by_key(&key, Item::key) else { return };
+        block.items.remove(offset);
         if block.items.is_empty() {
             self.blocks.remove(number);
         } else {
@@ -85,13 +86,14 @@ impl Order {
         }
     }
 
-    /// The instances on which `wanted` is free and at least `least` of what this is ordered by, the fullest first.
-    pub(crate) fn fitting(&self, wanted: Resources, least: u32) -> impl Iterator<Item = &Item> {
-        let first = self.blocks.partition_point(|block| block.last() < (least, 0));
-        let blocks = self.blocks.iter().skip(first).filter(move |block| block.most.covers(wanted));
+    /// Returns the instances on which `required` fits and whose sort key is at least `min_amount`, fullest
+    /// first.
+    pub(crate) fn fitting(&self, required: Resources, min_amount: u32) -> impl Iterator<Item = &Item> {
+        let first = self.blocks.partition_point(|block| block.last() < (min_amount, 0));
+        let blocks = self.blocks.iter().skip(first).filter(move |block| block.max_free.covers(required));
         blocks
             .flat_map(|block| &block.items)
-            .filter(move |item| item.amount >= least && item.free.covers(wanted))
+            .filter(move |item| item.amount >= min_amount && item.free.covers(required))
     }
 }
 
@@ -103,28 +105,30 @@ mod tests {
     use barque_model::Resources;
 
     #[test]
-    fn it_answers_as_a_sorted_list_does() {
+    fn matches_sorted_list_model() {
         let mut order = Order::default();
-        let mut plain: BTreeMap<u32, Resources> = BTreeMap::new();
-        // A fixed walk through numbers: instances come, change and go.
-        let mut word = 1_u32;
+        let mut model: BTreeMap<u32, Resources> = BTreeMap::new();
+        // A deterministic pseudo-random sequence of inserts, updates and removals.
+        let mut rng_state = 1_u32;
         for _ in 0..5000 {
-            word = word.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            let at = word >> 22;
-            if let Some(free) = plain.remove(&at) {
-                order.remove(free.memory_mib, at);
+            rng_state = rng_state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+            let position = rng_state >> 22;
+            if let Some(free) = model.remove(&position) {
+                order.remove(free.memory_mib, position);
             }
-            if word & 0x300 != 0 {
-                let free = Resources { cpu_units: word >> 10 & 0xff, memory_mib: word >> 16 & 0x3f };
-                order.insert(Item { amount: free.memory_mib, at, free });
-                plain.insert(at, free);
+            if rng_state & 0x300 != 0 {
+                let free =
+                    Resources { cpu_units: rng_state >> 10 & 0xff, memory_mib: rng_state >> 16 & 0x3f };
+                order.insert(Item { amount: free.memory_mib, position, free });
+                model.insert(position, free);
             }
         }
         for (cpu_units, memory_mib) in [(0, 0), (200, 0), (10, 60), (255, 63), (256, 0)] {
-            let wanted = Resources { cpu_units, memory_mib };
-            let found: Vec<(u32, u32)> = order.fitting(wanted, memory_mib).map(Item::key).collect();
-            let fits = plain.iter().filter(|(_, free)| free.covers(wanted));
-            let mut expected: Vec<(u32, u32)> = fits.map(|(at, free)| (free.memory_mib, *at)).collect();
+            let required = Resources { cpu_units, memory_mib };
+            let found: Vec<(u32, u32)> = order.fitting(required, memory_mib).map(Item::key).collect();
+            let fits = model.iter().filter(|(_, free)| free.covers(required));
+            let mut expected: Vec<(u32, u32)> =
+                fits.map(|(position, free)| (free.memory_mib, *position)).collect();
             expected.sort_unstable();
             assert_eq!(found, expected);
         }

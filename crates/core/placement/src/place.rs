@@ -1,128 +1,136 @@
-//! Putting a batch of tasks on instances.
+//! Places a batch of tasks on instances.
 
 use alloc::vec::Vec;
 use barque_model::InstanceId;
 use barque_model::placement::{PlacementStrategy, SpreadField};
 
 use crate::candidate::{Candidate, amount};
+use crate::failure::PlacementFailure;
 use crate::filter::{admits, check, is_open};
 use crate::ranking::{Entry, Keys, Prefer, Ranking};
 use crate::request::Request;
-use crate::seed::Turns;
-use crate::verdict::Refusal;
+use crate::seed::TieBreaker;
 use crate::view::View;
 use crate::{fragmentation, search};
 
-/// The best rank of an instance with a penalty.
+/// The best rank that a penalized instance can have.
 const PENALIZED: u32 = u32::MAX - u8::MAX as u32;
 
-/// What became of a batch.
+/// The result of placing a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Placement {
-    /// The tasks that found a place, in the order of the batch.
+    /// The placed tasks, in batch order.
     pub placed: Vec<Placed>,
-    /// The others, always the last of the batch, as all are alike.
-    pub refused: Option<Refusal>,
+    /// The unplaced tasks. They are always the last of the batch, because all tasks are identical.
+    pub unplaced: Option<PlacementFailure>,
 }
 
-/// A task that found a place.
+/// A placed task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placed {
-    /// Its number in the batch, from 0.
+    /// Zero-based position in the batch.
     pub slot: u32,
-    /// Where it goes.
+    /// The selected instance.
     pub instance: InstanceId,
 }
 
-/// Places the tasks of a request one after the other. Each is charged to the view, so that the view is ready for the
-/// next request of the same decision.
+/// Places the tasks of a request one by one. Each is charged to the view, so the view can be reused for
+/// further requests of the same decision.
 #[must_use]
 pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
-    let turns = Turns::new(view.candidates().len(), seed);
-    // The indexes of a view know nothing of one request's outgoing tasks and penalties.
-    let quick = if request.outgoing.is_empty() && request.penalties.is_empty() {
-        search::places(request, view, turns).or_else(|| fragmentation::places(request, view, turns))
+    let tie_breaker = TieBreaker::new(view.candidates().len(), seed);
+    // The view's indexes do not account for a request's outgoing tasks and penalties.
+    let indexed_result = if request.outgoing.is_empty() && request.penalties.is_empty() {
+        search::positions(request, view, tie_breaker)
+            .or_else(|| fragmentation::positions(request, view, tie_breaker))
     } else {
         None
     };
-    let places = match quick {
-        Some(places) => places,
-        None => places_by_scan(request, view, turns),
+    let positions = match indexed_result {
+        Some(positions) => positions,
+        None => place_by_scan(request, view, tie_breaker),
     };
     let mut placement = Placement::default();
-    for at in places {
+    for position in positions {
         let slot = u32::try_from(placement.placed.len()).unwrap_or(u32::MAX);
-        placement.placed.push(Placed { slot, instance: view.candidates()[at].instance.id });
+        placement.placed.push(Placed { slot, instance: view.candidates()[position].instance.id });
     }
     let placed = u32::try_from(placement.placed.len()).unwrap_or(u32::MAX);
     if placed < request.count {
-        let verdict = |candidate: &Candidate| Some((candidate.instance.id, check(request, candidate).err()?));
-        // Callers know nothing of instances that are closed to them.
-        let known = view.in_order().filter(|candidate| is_open(request, candidate));
-        let verdicts = known.filter_map(verdict).collect();
-        placement.refused = Some(Refusal { count: request.count - placed, verdicts });
+        let reason_for =
+            |candidate: &Candidate| Some((candidate.instance.id, check(request, candidate).err()?));
+        // Do not reveal Fargate instances that the request cannot use.
+        let visible = view.in_order().filter(|candidate| is_open(request, candidate));
+        let reasons = visible.filter_map(reason_for).collect();
+        placement.unplaced = Some(PlacementFailure { count: request.count - placed, reasons });
     }
     placement
 }
 
-/// Where the tasks go, as places in the view, each charged: by one look at all instances.
-fn places_by_scan(request: &Request, view: &mut View, turns: Turns) -> Vec<usize> {
+/// Places the tasks with one scan of all instances, charging each, and returns their positions in the view.
+fn place_by_scan(request: &Request, view: &mut View, tie_breaker: TieBreaker) -> Vec<usize> {
     let mut ranking = Ranking::new(&request.strategies, Prefer::Least, view.candidates());
-    for (at, candidate) in view.candidates().iter().enumerate() {
-        ranking.count(at, staying(request, candidate));
+    for (position, candidate) in view.candidates().iter().enumerate() {
+        ranking.count(position, staying(request, candidate));
         if admits(request, candidate) {
-            ranking.push(entry(request, ranking.strategies(), candidate, (at, 0), turns));
+            ranking.push(entry(request, ranking.strategies(), candidate, (position, 0), tie_breaker));
         }
     }
-    let mut places = Vec::new();
-    while places.len() < request.count as usize {
+    let mut positions = Vec::new();
+    while positions.len() < request.count as usize {
         let Some(best) = ranking.pop() else { break };
-        places.push(best.at);
-        view.charge(best.at, request);
-        ranking.count(best.at, 1);
-        let candidate = &view.candidates()[best.at];
+        positions.push(best.position);
+        view.charge(best.position, request);
+        ranking.count(best.position, 1);
+        let candidate = &view.candidates()[best.position];
         if admits(request, candidate) {
             let charged = best.tie.0 + 1;
-            ranking.push(entry(request, ranking.strategies(), candidate, (best.at, charged), turns));
+            ranking.push(entry(
+                request,
+                ranking.strategies(),
+                candidate,
+                (best.position, charged),
+                tie_breaker,
+            ));
         }
     }
-    places
+    positions
 }
 
-/// An instance in the order, after `charged` tasks of this batch.
+/// Builds the ranking entry of an instance that has received `charged` tasks of this batch.
 fn entry(
     request: &Request,
     strategies: &[PlacementStrategy],
     candidate: &Candidate,
-    (at, charged): (usize, u32),
-    turns: Turns,
+    (position, charged): (usize, u32),
+    tie_breaker: TieBreaker,
 ) -> Entry {
     let mut keys = Keys::default();
     for (key, strategy) in keys.iter_mut().zip(strategies) {
-        *key = own_key(strategy, request, candidate, (at, charged), turns);
+        *key = instance_key(strategy, request, candidate, (position, charged), tie_breaker);
     }
-    // Where strategies leave a choice, a batch goes round: the instance with fewer tasks of it comes first.
+    // Where strategies tie, a batch is placed round-robin: the instance with fewer of its tasks comes first.
     let rank = request.workload.as_ref().map_or(0, |workload| workload.rank(request, candidate));
     let rank = match request.penalties.get(&candidate.instance.id) {
         Some(penalty) => PENALIZED + u32::from(*penalty),
         None => rank.min(PENALIZED - 1),
     };
-    Entry { rank, keys, tie: (charged, turns.ties.rank(at)), at }
+    Entry { rank, keys, tie: (charged, tie_breaker.ties.rank(position)), position }
 }
 
-/// The tasks on an instance that `spread` balances.
+/// Returns the number of tasks on an instance that `spread` balances.
 fn staying(request: &Request, candidate: &Candidate) -> u64 {
     let outgoing = request.outgoing.get(&candidate.instance.id).copied().unwrap_or_default();
     u64::from(candidate.group(&request.group).staying.saturating_sub(outgoing))
 }
 
-/// What a strategy sees in an instance itself, the smaller the better.
-pub(crate) fn own_key(
+/// Returns a strategy's key for the instance itself, as opposed to its bucket. Lower is better.
+pub(crate) fn instance_key(
     strategy: &PlacementStrategy,
     request: &Request,
     candidate: &Candidate,
-    (at, charged): (usize, u32),
-    turns: Turns,
+    (position, charged): (usize, u32),
+    tie_breaker: TieBreaker,
 ) -> u64 {
     match strategy {
         PlacementStrategy::Binpack(field) => {
@@ -130,7 +138,7 @@ pub(crate) fn own_key(
         }
         PlacementStrategy::Spread(SpreadField::Instance) => staying(request, candidate),
         PlacementStrategy::Spread(SpreadField::Attribute(_)) => 0,
-        // A new draw after each task, so that a batch does not fill one instance after the other.
-        PlacementStrategy::Random => turns.drawn(at, charged),
+        // A new random key after each task keeps a batch from filling one instance after another.
+        PlacementStrategy::Random => tie_breaker.random_rank(position, charged),
     }
 }

@@ -1,10 +1,10 @@
-//! The order of instances under a chain of strategies.
+//! Orders instances by a chain of strategies.
 //!
-//! Instances that share the values of all attributes spread over (the same zone, say) form a bucket. What a strategy
-//! looks at is either the same for a whole bucket (tasks in its zone) or the instance's own (free memory, tasks on it).
-//! So the order inside a bucket depends on the instance's own keys only and is kept in a heap; the best instance of all
-//! is the best of the buckets' heads. Placing a task changes the keys of one instance and the count of one value per
-//! spread attribute: one heap operation, and a look at the head of each bucket.
+//! Instances with the same values for all spread attributes (such as the same zone) form a bucket. A
+//! strategy's key is either shared by the bucket (tasks in the zone) or specific to the instance (free
+//! memory, tasks on it). The order within a bucket therefore depends only on instance keys and is kept in a
+//! heap, and the best instance is the best of the buckets' heads. Placing a task changes one instance's keys
+//! and one count per spread attribute, which costs one heap operation and a comparison of the bucket heads.
 
 use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::vec::Vec;
@@ -14,37 +14,37 @@ use core::cmp::Reverse;
 
 use crate::candidate::Candidate;
 
-/// One key per strategy, the smaller the better. Positions of strategies over attributes stay 0: their keys are the
-/// bucket's.
+/// One key per strategy; lower is better. Keys of attribute strategies stay 0, because they belong to the
+/// bucket.
 pub(crate) type Keys = [u64; PLACEMENT_STRATEGIES_MAX];
 
-/// Which value of its attribute an instance has, per strategy over an attribute.
+/// For each attribute strategy, the index of the instance's attribute value.
 type Values = [usize; PLACEMENT_STRATEGIES_MAX];
 
-/// An instance in the order.
+/// An instance in the ranking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
-    /// Goes before all strategies.
+    /// Takes precedence over all strategies.
     pub(crate) rank: u32,
-    /// Its own keys.
+    /// The instance's own keys.
     pub(crate) keys: Keys,
-    /// Decides where the strategies do not.
+    /// Breaks ties between equal keys.
     pub(crate) tie: (u32, u64),
-    /// Its place in the view.
-    pub(crate) at: usize,
+    /// Position in the view.
+    pub(crate) position: usize,
 }
 
-/// Which end of a count is the better one.
+/// Whether lower or higher amounts are preferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Prefer {
-    /// Fewer tasks, less left: where to start.
+    /// Fewer tasks or fewer free resources; used for placement.
     Least,
-    /// More tasks, more left: where to stop.
+    /// More tasks or more free resources; used for scale-in.
     Most,
 }
 
 impl Prefer {
-    /// Turns an amount into a key of which the smaller is the better.
+    /// Converts an amount to a key where lower is better.
     pub(crate) const fn key(self, amount: u64) -> u64 {
         match self {
             Self::Least => amount,
@@ -59,28 +59,28 @@ struct Bucket {
     heap: BinaryHeap<Reverse<Entry>>,
 }
 
-/// The order itself.
+/// A priority queue of instances.
 #[derive(Debug)]
 pub(crate) struct Ranking<'a> {
     strategies: &'a [PlacementStrategy],
     prefer: Prefer,
-    /// Per strategy and value, the tasks counted.
+    /// Task counts per strategy and attribute value.
     counts: Vec<Vec<u64>>,
-    /// The values of each instance of the view.
+    /// The attribute values of each instance in the view.
     values: Vec<Values>,
     buckets: Vec<Bucket>,
     bucket_of: BTreeMap<Values, usize>,
 }
 
 impl<'a> Ranking<'a> {
-    /// An order over nobody yet; it numbers the values of the attributes, and their counts start at 0.
+    /// Creates an empty ranking, numbering the attribute values with all counts at 0.
     pub(crate) fn new(strategies: &'a [PlacementStrategy], prefer: Prefer, candidates: &[Candidate]) -> Self {
         let strategies = strategies.get(..PLACEMENT_STRATEGIES_MAX).unwrap_or(strategies);
         let mut values: Vec<Values> = candidates.iter().map(|_| Values::default()).collect();
         let mut counts: Vec<Vec<u64>> = strategies.iter().map(|_| Vec::from([0])).collect();
         for (level, strategy) in strategies.iter().enumerate() {
             let PlacementStrategy::Spread(SpreadField::Attribute(name)) = strategy else { continue };
-            // An absent attribute is a value of its own.
+            // An absent attribute counts as a separate value.
             let mut numbers: BTreeMap<Option<&str>, usize> = BTreeMap::new();
             for (candidate, values) in candidates.iter().zip(&mut values) {
                 let next = numbers.len();
@@ -91,32 +91,32 @@ impl<'a> Ranking<'a> {
         Self { strategies, prefer, counts, values, buckets: Vec::new(), bucket_of: BTreeMap::new() }
     }
 
-    /// The strategies in force.
+    /// Returns the effective strategies.
     pub(crate) fn strategies(&self) -> &'a [PlacementStrategy] {
         self.strategies
     }
 
-    /// Adds tasks to the counts of the values that the instance has.
-    pub(crate) fn count(&mut self, at: usize, tasks: u64) {
-        for (level, value) in self.values[at].iter().enumerate().take(self.strategies.len()) {
+    /// Adds tasks to the counts of the instance's attribute values.
+    pub(crate) fn count(&mut self, position: usize, tasks: u64) {
+        for (level, value) in self.values[position].iter().enumerate().take(self.strategies.len()) {
             if let Some(count) = self.counts[level].get_mut(*value) {
                 *count += tasks;
             }
         }
     }
 
-    /// Takes one task from the counts of the values that the instance has.
-    pub(crate) fn uncount(&mut self, at: usize) {
-        for (level, value) in self.values[at].iter().enumerate().take(self.strategies.len()) {
+    /// Subtracts one task from the counts of the instance's attribute values.
+    pub(crate) fn uncount(&mut self, position: usize) {
+        for (level, value) in self.values[position].iter().enumerate().take(self.strategies.len()) {
             if let Some(count) = self.counts[level].get_mut(*value) {
                 *count = count.saturating_sub(1);
             }
         }
     }
 
-    /// Puts an instance into the order.
+    /// Inserts an instance.
     pub(crate) fn push(&mut self, entry: Entry) {
-        let values = self.values[entry.at];
+        let values = self.values[entry.position];
         let next = self.buckets.len();
         let bucket = *self.bucket_of.entry(values).or_insert(next);
         if bucket == next {
@@ -125,18 +125,19 @@ impl<'a> Ranking<'a> {
         self.buckets[bucket].heap.push(Reverse(entry));
     }
 
-    /// Takes the best instance out of the order.
+    /// Removes and returns the best instance.
     pub(crate) fn pop(&mut self) -> Option<Entry> {
         let heads = self.buckets.iter().enumerate();
         let heads =
             heads.filter_map(|(number, bucket)| bucket.heap.peek().map(|head| (number, bucket, head.0)));
-        let (best, ..) =
-            heads.min_by_key(|(_, bucket, head)| (head.rank, self.whole(bucket, head), head.tie, head.at))?;
+        let (best, ..) = heads.min_by_key(|(_, bucket, head)| {
+            (head.rank, self.full_keys(bucket, head), head.tie, head.position)
+        })?;
         self.buckets[best].heap.pop().map(|entry| entry.0)
     }
 
-    /// The keys of a head with those of its bucket filled in.
-    fn whole(&self, bucket: &Bucket, head: &Entry) -> Keys {
+    /// Returns the keys of a bucket's head, with the bucket's keys filled in.
+    fn full_keys(&self, bucket: &Bucket, head: &Entry) -> Keys {
         let mut keys = head.keys;
         for (level, strategy) in self.strategies.iter().enumerate() {
             if matches!(strategy, PlacementStrategy::Spread(SpreadField::Attribute(_))) {

@@ -1,4 +1,4 @@
-//! What to place.
+//! Placement requests.
 
 use crate::devices::Devices;
 use crate::workload::Workload;
@@ -12,60 +12,62 @@ use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{Attribute, InstanceId, Port, Resources, TaskOverride, attribute, capability};
 use barque_query::{Expr, ParseError};
 
-/// A batch of tasks that are all alike.
+/// A batch of identical tasks to place.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// How many.
+    /// Number of tasks.
     pub count: u32,
-    /// What each of them reserves.
+    /// Resources that each task reserves.
     pub resources: Resources,
-    /// GPUs and other devices that each of them takes.
+    /// GPUs and other devices that each task requires.
     pub devices: Devices,
-    /// Host ports that each of them takes, in order. An instance can hold one task per port.
+    /// Static host ports of each task, sorted. An instance can hold one task per port.
     pub ports: Vec<Port>,
-    /// Interfaces that each of them takes: 1 in network mode `awsvpc`, else 0.
+    /// Network interfaces per task: 1 in `awsvpc` mode, otherwise 0.
     pub interfaces: u32,
-    /// Zones whose subnets it may be in; `None` means any.
+    /// Zones of the allowed subnets; `None` means any.
     pub zones: Option<Vec<String>>,
-    /// Their group: `family:NAME`, `service:NAME` or the caller's. `spread` and `distinctInstance` count within it.
+    /// The task group: `family:NAME`, `service:NAME` or caller-defined. `spread` and `distinctInstance` apply
+    /// within it.
     pub group: String,
     /// Attributes that an instance must have; one with a value must have that value.
     pub attributes: Vec<Attribute>,
-    /// Every task of the group on an instance of its own.
+    /// Each task of the group runs on a different instance.
     pub distinct_instance: bool,
-    /// Expressions that an instance must match, all of them.
+    /// Expressions that an instance must all match.
     pub member_of: Vec<Expr>,
-    /// Preferences in order; those beyond ECS's limit of five are passed over. None means any instance.
+    /// Strategies, in order; those beyond ECS's limit of five are ignored. Empty means any instance.
     pub strategies: Vec<PlacementStrategy>,
-    /// Goes before all strategies: keep the GPUs usable for these kinds of tasks.
+    /// The workload for which GPUs are kept usable. Takes precedence over all strategies.
     pub workload: Option<Arc<Workload>>,
-    /// Tasks of the group that `spread` does not count, per instance, because this batch or a later one replaces them.
+    /// Per instance, the group's tasks that `spread` ignores because this or a later batch replaces them.
     pub outgoing: BTreeMap<InstanceId, u32>,
     /// Instances that are used only if no other fits, those with the lowest penalty first.
     pub penalties: BTreeMap<InstanceId, u8>,
 }
 
-/// Which groups a request looks at, so that a view need count no others.
+/// The task groups that a request depends on, so that a view need not count others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GroupsWanted {
-    /// None.
+pub enum RequiredGroups {
+    /// No groups.
     None,
-    /// The request's own.
+    /// Only the request's own group.
     Own,
-    /// All: an expression asks for `task:group`.
+    /// All groups, because an expression queries `task:group`.
     All,
 }
 
 impl Request {
-    /// Tasks of a definition, with the constraints that the definition itself makes, no strategy yet.
+    /// Creates a request for tasks of a definition, with the definition's constraints and no strategies.
     ///
     /// # Errors
-    /// A constraint of the definition cannot be read.
+    ///
+    /// Returns an error if a constraint of the definition cannot be parsed.
     pub fn new(spec: &TaskDefinitionSpec, group: impl Into<String>, count: u32) -> Result<Self, ParseError> {
         let request = Self {
             count,
             resources: spec.reserved(),
-            devices: Devices::wanted_by(spec, &TaskOverride::default()),
+            devices: Devices::required_by(spec, &TaskOverride::default()),
             ports: spec.static_ports(),
             interfaces: u32::from(spec.network_mode == NetworkMode::Awsvpc),
             zones: None,
@@ -81,10 +83,11 @@ impl Request {
         request.with_constraints(&spec.placement_constraints)
     }
 
-    /// Adds constraints: those of the call to those of the definition.
+    /// Adds constraints to the existing ones.
     ///
     /// # Errors
-    /// The first expression that cannot be read.
+    ///
+    /// Returns the error of the first expression that cannot be parsed.
     pub fn with_constraints(mut self, constraints: &[PlacementConstraint]) -> Result<Self, ParseError> {
         for constraint in constraints {
             match constraint {
@@ -97,7 +100,7 @@ impl Request {
         Ok(self)
     }
 
-    /// Adds what the definition asks of an instance, as far as an instance must say that it has it.
+    /// Adds those required attributes that an instance must advertise.
     #[must_use]
     pub fn with_attributes(mut self, required: &[Attribute]) -> Self {
         let advertised = required.iter().filter(|attribute| capability::must_be_advertised(attribute));
@@ -105,24 +108,24 @@ impl Request {
         self
     }
 
-    /// Changes what each of them takes and asks for as its overrides say.
+    /// Applies task overrides to the resources, devices and required attributes.
     #[must_use]
     pub fn with_overrides(mut self, spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Self {
         self.resources = spec.reserved_with(overrides);
-        self.devices = Devices::wanted_by(spec, overrides);
+        self.devices = Devices::required_by(spec, overrides);
         self.with_attributes(&capability::required_by_overrides(spec, overrides))
     }
 
-    /// Bounds them to the zones of their subnets. Tasks without an interface of their own are in none.
+    /// Restricts the tasks to the zones of their subnets. Has no effect unless they use `awsvpc` mode.
     #[must_use]
     pub fn with_zones(mut self, zones: Option<Vec<String>>) -> Self {
         self.zones = zones.filter(|_| self.interfaces > 0);
         self
     }
 
-    /// Bounds them to instances that keep from them what their security groups do not allow, if there is anything.
+    /// Restricts `awsvpc` tasks to instances that enforce security groups, if `is_filtered` is set.
     #[must_use]
-    pub fn with_filter(mut self, is_filtered: bool) -> Self {
+    pub fn with_security_group_filter(mut self, is_filtered: bool) -> Self {
         if is_filtered && self.interfaces > 0 {
             self.attributes.push(Attribute { name: capability::SECURITY_GROUPS.into(), value: None });
         }
@@ -136,26 +139,26 @@ impl Request {
         self
     }
 
-    /// Which groups of tasks must be counted in the view for this request.
+    /// Returns the task groups that the view must count for this request.
     #[must_use]
-    pub fn groups_wanted(&self) -> GroupsWanted {
-        let spreads = self.strategies.iter().any(|each| matches!(each, PlacementStrategy::Spread(_)));
-        if self.member_of.iter().any(asks_for_groups) {
-            GroupsWanted::All
+    pub fn required_groups(&self) -> RequiredGroups {
+        let spreads = self.strategies.iter().any(|strategy| matches!(strategy, PlacementStrategy::Spread(_)));
+        if self.member_of.iter().any(queries_task_groups) {
+            RequiredGroups::All
         } else if self.distinct_instance || spreads {
-            GroupsWanted::Own
+            RequiredGroups::Own
         } else {
-            GroupsWanted::None
+            RequiredGroups::None
         }
     }
 }
 
-/// The strategies of a service: those it names, else ECS's default for services, which is to spread over zones and in
-/// a zone to favour the instance with the fewest tasks of the service.
+/// Returns a service's effective strategies: those specified, or else ECS's default, which spreads over zones
+/// and then prefers the instance with the fewest tasks of the service.
 #[must_use]
-pub fn service_strategies(named: &[PlacementStrategy]) -> Vec<PlacementStrategy> {
-    if !named.is_empty() {
-        return named.to_vec();
+pub fn service_strategies(specified: &[PlacementStrategy]) -> Vec<PlacementStrategy> {
+    if !specified.is_empty() {
+        return specified.to_vec();
     }
     vec![
         PlacementStrategy::Spread(SpreadField::Attribute(attribute::AVAILABILITY_ZONE.into())),
@@ -163,11 +166,11 @@ pub fn service_strategies(named: &[PlacementStrategy]) -> Vec<PlacementStrategy>
     ]
 }
 
-fn asks_for_groups(expression: &Expr) -> bool {
+fn queries_task_groups(expression: &Expr) -> bool {
     use barque_query::{Test, TextField};
     match expression {
         Expr::Test(test) => matches!(test, Test::Text(TextField::TaskGroup, _)),
-        Expr::Not(inner) => asks_for_groups(inner),
-        Expr::And(parts) | Expr::Or(parts) => parts.iter().any(asks_for_groups),
+        Expr::Not(inner) => queries_task_groups(inner),
+        Expr::And(parts) | Expr::Or(parts) => parts.iter().any(queries_task_groups),
     }
 }

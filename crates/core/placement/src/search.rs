@@ -1,77 +1,79 @@
-//! Choosing an instance in a kept view without looking through it.
+//! Selects an instance in an indexed view without scanning it.
 //!
-//! It chooses the same instance as a look at all of them would. Only a chain that begins with one attribute at most is
-//! served (`spread` over zones, then over instances; `binpack`; `random`): the buckets with the fewest tasks come first,
-//! and in them the instances with the best key of the next strategy. Whom to look at is then a matter of numbers: where
-//! many share the best key, the first that will do in the order of the seed is found soon; where few do, they are
-//! compared. What is left, such as a constraint that few instances meet, is a look at all on which the task fits.
+//! The result equals that of a full scan. Only strategy chains with at most one attribute, in first place,
+//! are supported (`spread` over zones, then over instances; `binpack`; `random`). Buckets with the fewest
+//! tasks come first, and within them the instances with the best key of the next strategy. If many instances
+//! share the best key, probing in seeded order soon finds a feasible one; if few do, they are compared
+//! directly. Otherwise, as with a constraint that few instances meet, the search scans all instances with
+//! enough free resources.
 
 use crate::candidate::{Candidate, amount};
 use crate::filter::admits;
 use crate::index::Partition;
-use crate::place::own_key;
+use crate::place::instance_key;
 use crate::ranking::Keys;
 use crate::request::Request;
-use crate::seed::{Turn, Turns};
+use crate::seed::{Permutation, TieBreaker};
 use crate::view::View;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::placement::{BinpackField, PlacementStrategy, SpreadField};
 
-/// Instances that are asked in the order of the seed before all are compared: the square root of a large fleet, where
-/// both ways cost about the same.
+/// Number of instances probed in seeded order before all are compared: about the square root of a large
+/// fleet, where both methods cost the same.
 const PROBES_MAX: usize = 128;
 
-/// Instances with the same key that are compared one by one, before the order of the seed is tried.
-const EQUALS_MAX: usize = 64;
+/// Maximum number of tied instances that are compared directly instead of probing in seeded order.
+const TIES_MAX: usize = 64;
 
-/// Tasks of one batch that are placed this way; more are cheaper to place by one look at all instances.
+/// Maximum batch size for the indexed search; larger batches are cheaper with one full scan.
 const TASKS_MAX: u32 = 64;
 
-/// Where the tasks go, as places in the view, each charged. `None` if this is not the way for the request or the view.
-pub(crate) fn places(request: &Request, view: &mut View, turns: Turns) -> Option<Vec<usize>> {
+/// Places the tasks using the indexes, charging each, and returns their positions in the view. Returns `None`
+/// if this method does not apply to the request or the view.
+pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBreaker) -> Option<Vec<usize>> {
     if request.workload.is_some() {
         return None;
     }
-    let chain = Chain::of(&request.strategies, turns)?;
+    let chain = Chain::of(&request.strategies, tie_breaker)?;
     let (partition, candidates, _) = view.partition(chain.attribute, &request.member_of)?;
-    let is_split_finely = partition.len() > 1 && partition.len() * 8 > candidates.len();
-    if request.count > TASKS_MAX || is_split_finely {
+    let has_many_buckets = partition.len() > 1 && partition.len() * 8 > candidates.len();
+    if request.count > TASKS_MAX || has_many_buckets {
         return None;
     }
     let mut places = Vec::new();
     let mut charged: BTreeMap<usize, u32> = BTreeMap::new();
     while places.len() < request.count as usize {
         let (partition, candidates, memberships) = view.partition(chain.attribute, &request.member_of)?;
-        let members = memberships.of(&request.member_of);
+        let members = memberships.lookup(&request.member_of);
         let search =
-            Search { request, candidates, partition, members, chain: &chain, turns, charged: &charged };
-        let Some(at) = search.best() else { break };
-        view.charge(at, request);
-        *charged.entry(at).or_default() += 1;
-        places.push(at);
+            Search { request, candidates, partition, members, chain: &chain, tie_breaker, charged: &charged };
+        let Some(position) = search.best() else { break };
+        view.charge(position, request);
+        *charged.entry(position).or_default() += 1;
+        places.push(position);
     }
     Some(places)
 }
 
-/// A chain of strategies taken apart.
+/// A chain of strategies, split into the parts that the search handles.
 struct Chain<'a> {
-    /// `spread` over this attribute comes first.
+    /// The attribute of a leading `spread` strategy.
     attribute: Option<&'a str>,
-    /// Then what an instance has of itself.
+    /// The first strategy with a per-instance key.
     first: Option<&'a PlacementStrategy>,
-    /// How instances that are equal so far are told apart, if by nothing but an order.
-    order: Option<Turn>,
+    /// The permutation that breaks the remaining ties, if no further strategy does.
+    order: Option<Permutation>,
 }
 
 impl<'a> Chain<'a> {
-    fn of(strategies: &'a [PlacementStrategy], turns: Turns) -> Option<Self> {
+    fn of(strategies: &'a [PlacementStrategy], tie_breaker: TieBreaker) -> Option<Self> {
         use PlacementStrategy::{Binpack, Random, Spread};
         let (attribute, rest) = match strategies {
             [Spread(SpreadField::Attribute(name)), rest @ ..] => (Some(name.as_str()), rest),
             rest => (None, rest),
         };
-        if rest.iter().any(|each| matches!(each, Spread(SpreadField::Attribute(_)))) {
+        if rest.iter().any(|item| matches!(item, Spread(SpreadField::Attribute(_)))) {
             return None;
         }
         let (first, rest) = match rest {
@@ -79,8 +81,8 @@ impl<'a> Chain<'a> {
             rest => (None, rest),
         };
         let order = match rest {
-            [] => Some(turns.ties),
-            [Random, ..] => Some(turns.first_draw),
+            [] => Some(tie_breaker.ties),
+            [Random, ..] => Some(tie_breaker.first_draw),
             [Binpack(_) | Spread(_), ..] => None,
         };
         Some(Self { attribute, first, order })
@@ -91,26 +93,27 @@ struct Search<'a> {
     request: &'a Request,
     candidates: &'a [Candidate],
     partition: &'a Partition,
-    /// For each expression whose answers are known, which places meet it.
+    /// For each cached expression, whether each position matches.
     members: Vec<&'a [bool]>,
     chain: &'a Chain<'a>,
-    turns: Turns,
-    /// Tasks of this batch, per place.
+    tie_breaker: TieBreaker,
+    /// Number of this batch's tasks at each position.
     charged: &'a BTreeMap<usize, u32>,
 }
 
 impl Search<'_> {
-    /// The best instance for the next task.
+    /// Returns the best instance for the next task.
     fn best(&self) -> Option<usize> {
         let mut buckets = self.partition.tasks(&self.request.group);
         buckets.sort_unstable();
-        let fresh = buckets.chunk_by(|a, b| a.0 == b.0).find_map(|equal| self.best_of(equal));
-        // The few that have a task of this batch already are compared with the best of the others.
-        let charged = self.charged.keys().copied().filter(|at| admits(self.request, &self.candidates[*at]));
-        charged.chain(fresh).min_by_key(|at| self.key(*at))
+        let best_uncharged = buckets.chunk_by(|a, b| a.0 == b.0).find_map(|equal| self.best_of(equal));
+        // Compare the few instances that already have a task of this batch with the best of the others.
+        let charged =
+            self.charged.keys().copied().filter(|position| admits(self.request, &self.candidates[*position]));
+        charged.chain(best_uncharged).min_by_key(|position| self.key(*position))
     }
 
-    /// The best instance without a task of this batch in buckets that are equally good.
+    /// Returns the best instance without a task of this batch among equally good buckets.
     fn best_of(&self, buckets: &[(u64, usize)]) -> Option<usize> {
         match self.chain.first {
             Some(PlacementStrategy::Binpack(field)) => self.fullest(buckets, *field),
@@ -123,31 +126,37 @@ impl Search<'_> {
         }
     }
 
-    /// Of the instances with the least left that still fits, the first in order.
+    /// Returns the first, in tie-break order, of the feasible instances with the least free resource.
     fn fullest(&self, buckets: &[(u64, usize)], field: BinpackField) -> Option<usize> {
-        let wanted = amount(field, self.request.resources);
-        let least = buckets.iter().filter_map(|bucket| {
-            let first = self.fitting(bucket, field, wanted).find(|at| self.is_fresh(*at))?;
+        let required = amount(field, self.request.resources);
+        let min_free = buckets.iter().filter_map(|bucket| {
+            let first = self
+                .fitting(bucket, field, required)
+                .find(|position| self.is_uncharged_and_feasible(*position))?;
             Some(amount(field, self.candidates[first].free))
         });
-        let least = least.min()?;
-        let is_least = |at: &usize| amount(field, self.candidates[*at].free) == least;
-        let equals = || {
-            let equals = |bucket| self.fitting(bucket, field, least).take_while(is_least);
-            buckets.iter().flat_map(equals).filter(|at| self.is_fresh(*at))
+        let min_free = min_free.min()?;
+        let is_least = |position: &usize| amount(field, self.candidates[*position].free) == min_free;
+        let ties = || {
+            let ties = |bucket| self.fitting(bucket, field, min_free).take_while(is_least);
+            buckets.iter().flat_map(ties).filter(|position| self.is_uncharged_and_feasible(*position))
         };
-        let are_few = equals().nth(EQUALS_MAX).is_none();
-        let first = || self.first_in_order(buckets, |candidate| amount(field, candidate.free) == least);
-        if are_few { None } else { first() }.or_else(|| equals().min_by_key(|at| self.key(*at)))
+        let has_few_ties = ties().nth(TIES_MAX).is_none();
+        let first = || self.first_in_order(buckets, |candidate| amount(field, candidate.free) == min_free);
+        if has_few_ties { None } else { first() }
+            .or_else(|| ties().min_by_key(|position| self.key(*position)))
     }
 
-    /// The first in order of those that are as good as any can be, else the best of all.
+    /// Returns the first instance in seeded order that has the best possible key, or else the best of all.
     fn emptiest(&self, buckets: &[(u64, usize)], is_best: impl Fn(&Candidate) -> bool) -> Option<usize> {
         let fitting = || buckets.iter().flat_map(|bucket| self.fitting(bucket, BinpackField::Memory, 0));
-        // Where nothing fits, asking one after the other would only find that out slowly.
-        fitting().find(|at| self.is_member(*at))?;
-        self.first_in_order(buckets, is_best)
-            .or_else(|| fitting().filter(|at| self.is_fresh(*at)).min_by_key(|at| self.key(*at)))
+        // Probing would be a slow way to find out that nothing fits.
+        fitting().find(|position| self.is_member(*position))?;
+        self.first_in_order(buckets, is_best).or_else(|| {
+            fitting()
+                .filter(|position| self.is_uncharged_and_feasible(*position))
+                .min_by_key(|position| self.key(*position))
+        })
     }
 
     fn first_in_order(
@@ -155,46 +164,61 @@ impl Search<'_> {
         buckets: &[(u64, usize)],
         is_best: impl Fn(&Candidate) -> bool,
     ) -> Option<usize> {
-        // Buckets of equal counts come in the order of their numbers.
-        let is_in =
-            |at: usize| buckets.binary_search_by_key(&self.partition.bucket_of(at), |each| each.1).is_ok();
-        let mut asked = self.chain.order?.walk().take(PROBES_MAX);
-        asked.find(|at| {
-            self.is_member(*at) && is_in(*at) && is_best(&self.candidates[*at]) && self.is_fresh(*at)
+        // Buckets with equal counts are sorted by bucket number.
+        let is_in_buckets = |position: usize| {
+            buckets.binary_search_by_key(&self.partition.bucket_of(position), |item| item.1).is_ok()
+        };
+        let mut probes = self.chain.order?.positions().take(PROBES_MAX);
+        probes.find(|position| {
+            self.is_member(*position)
+                && is_in_buckets(*position)
+                && is_best(&self.candidates[*position])
+                && self.is_uncharged_and_feasible(*position)
         })
     }
 
-    /// Open instances of a bucket that have the room, the fullest first.
-    fn fitting(&self, bucket: &(u64, usize), field: BinpackField, least: u32) -> impl Iterator<Item = usize> {
+    /// Returns the open instances of a bucket that have enough free resources, fullest first.
+    fn fitting(
+        &self,
+        bucket: &(u64, usize),
+        field: BinpackField,
+        min_free: u32,
+    ) -> impl Iterator<Item = usize> {
         let order = self.partition.order(bucket.1, field);
-        order.fitting(self.request.resources, least).map(|item| item.at as usize)
+        order.fitting(self.request.resources, min_free).map(|item| item.position as usize)
     }
 
-    /// Whether the instance meets all expressions whose answers are known.
-    fn is_member(&self, at: usize) -> bool {
-        self.members.iter().all(|members| members.get(at).copied().unwrap_or_default())
+    /// Returns whether the instance matches all cached expressions.
+    fn is_member(&self, position: usize) -> bool {
+        self.members.iter().all(|members| members.get(position).copied().unwrap_or_default())
     }
 
-    /// Whether the instance may take a task and has none of this batch.
-    fn is_fresh(&self, at: usize) -> bool {
-        let candidate = &self.candidates[at];
-        self.is_member(at)
+    /// Returns whether the instance can accept a task and has none of this batch.
+    fn is_uncharged_and_feasible(&self, position: usize) -> bool {
+        let candidate = &self.candidates[position];
+        self.is_member(position)
             && candidate.free.covers(self.request.resources)
-            && !self.charged.contains_key(&at)
+            && !self.charged.contains_key(&position)
             && admits(self.request, candidate)
     }
 
-    /// As [`crate::ranking::Entry`] is ordered.
-    fn key(&self, at: usize) -> (Keys, (u32, u64)) {
-        let charged = self.charged.get(&at).copied().unwrap_or_default();
+    /// Returns the sort key, in the same order as [`crate::ranking::Entry`].
+    fn key(&self, position: usize) -> (Keys, (u32, u64)) {
+        let charged = self.charged.get(&position).copied().unwrap_or_default();
         let mut keys = Keys::default();
         for (key, strategy) in keys.iter_mut().zip(&self.request.strategies) {
             *key = if let PlacementStrategy::Spread(SpreadField::Attribute(_)) = strategy {
-                self.partition.tasks_beside(at, &self.request.group)
+                self.partition.tasks_in_bucket_of(position, &self.request.group)
             } else {
-                own_key(strategy, self.request, &self.candidates[at], (at, charged), self.turns)
+                instance_key(
+                    strategy,
+                    self.request,
+                    &self.candidates[position],
+                    (position, charged),
+                    self.tie_breaker,
+                )
             };
         }
-        (keys, (charged, self.turns.ties.rank(at)))
+        (keys, (charged, self.tie_breaker.ties.rank(position)))
     }
 }

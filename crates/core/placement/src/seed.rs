@@ -1,17 +1,18 @@
-//! Order from a seed: the same seed gives the same order, another seed another one.
+//! Deterministic pseudo-random orders derived from a seed.
 
 use barque_rng::{GAMMA, mix};
 
-/// An order of the places of a view, drawn from a seed: every place is first equally often.
+/// A seeded permutation of the positions of a view, in which every position is equally likely to be first.
 ///
-/// It steps through the numbers below a prime, so that it can be read both ways without being written down: which place
-/// comes next ([`Turn::walk`]), and where a place comes ([`Turn::rank`]). Whoever looks for the first instance that will
-/// do walks until he meets one; whoever has a few to choose from compares their ranks. Both choose the same.
+/// It steps through the integers modulo a prime, so both directions can be computed without storing it: the
+/// sequence of positions ([`Permutation::positions`]) and the rank of a position ([`Permutation::rank`]). A
+/// search for the first feasible instance iterates, and a choice among a few compares ranks; both select the
+/// same instance.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Turn {
+pub(crate) struct Permutation {
     seed: u64,
-    places: u64,
-    /// The least prime that is not below the number of places.
+    len: u64,
+    /// The smallest prime that is at least the number of positions.
     modulus: u64,
     start: u64,
     step: u64,
@@ -19,61 +20,61 @@ pub(crate) struct Turn {
     inverse: u64,
 }
 
-impl Turn {
-    pub(crate) fn new(places: usize, seed: u64) -> Self {
-        let places = places as u64;
-        let modulus = (places.max(2)..).find(|number| is_prime(*number)).unwrap_or(2);
-        Self::drawn(places, modulus, seed)
+impl Permutation {
+    pub(crate) fn new(len: usize, seed: u64) -> Self {
+        let len = len as u64;
+        let modulus = (len.max(2)..).find(|number| is_prime(*number)).unwrap_or(2);
+        Self::from_seed(len, modulus, seed)
     }
 
-    /// Another order of the same places, one per round.
-    pub(crate) fn again(&self, round: u32) -> Self {
+    /// Returns another permutation of the same positions for each round.
+    pub(crate) fn for_round(&self, round: u32) -> Self {
         let seed = mix(self.seed.wrapping_add(u64::from(round).wrapping_mul(GAMMA)));
-        Self::drawn(self.places, self.modulus, seed)
+        Self::from_seed(self.len, self.modulus, seed)
     }
 
-    fn drawn(places: u64, modulus: u64, seed: u64) -> Self {
+    fn from_seed(len: u64, modulus: u64, seed: u64) -> Self {
         let step = 1 + mix(seed) % (modulus - 1);
         let start = mix(!seed) % modulus;
-        // Fermat: to the power of the prime less one it is 1.
+        // By Fermat's little theorem, step^(p-2) is the inverse of step modulo p.
         let inverse = power(step, modulus - 2, modulus);
-        Self { seed, places, modulus, start, step, inverse }
+        Self { seed, len, modulus, start, step, inverse }
     }
 
-    /// Where a place comes in this order, from 0.
-    pub(crate) const fn rank(&self, place: usize) -> u64 {
-        (place as u64 + self.modulus - self.start) % self.modulus * self.inverse % self.modulus
+    /// Returns the zero-based rank of a position.
+    pub(crate) const fn rank(&self, position: usize) -> u64 {
+        (position as u64 + self.modulus - self.start) % self.modulus * self.inverse % self.modulus
     }
 
-    /// All places in this order.
-    pub(crate) fn walk(self) -> impl Iterator<Item = usize> {
-        let next = move |at: &u64| Some((at + self.step) % self.modulus);
+    /// Returns all positions in permuted order.
+    pub(crate) fn positions(self) -> impl Iterator<Item = usize> {
+        let next = move |position: &u64| Some((position + self.step) % self.modulus);
         core::iter::successors(Some(self.start), next)
             .take(self.modulus as usize)
-            .filter(move |at| *at < self.places)
-            .map(|at| at as usize)
+            .filter(move |position| *position < self.len)
+            .map(|position| position as usize)
     }
 }
 
-/// The orders of one decision.
+/// The permutations used by one decision.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Turns {
-    /// Decides where strategies leave a choice.
-    pub(crate) ties: Turn,
-    /// The first draw of the `random` strategy.
-    pub(crate) first_draw: Turn,
+pub(crate) struct TieBreaker {
+    /// Breaks ties that the strategies leave.
+    pub(crate) ties: Permutation,
+    /// The first permutation of the `random` strategy.
+    pub(crate) first_draw: Permutation,
 }
 
-impl Turns {
-    pub(crate) fn new(places: usize, seed: u64) -> Self {
-        let ties = Turn::new(places, seed);
-        Self { ties, first_draw: ties.again(1) }
+impl TieBreaker {
+    pub(crate) fn new(len: usize, seed: u64) -> Self {
+        let ties = Permutation::new(len, seed);
+        Self { ties, first_draw: ties.for_round(1) }
     }
 
-    /// Where a place comes in a draw of the `random` strategy, from draw 0.
-    pub(crate) fn drawn(&self, place: usize, draw: u32) -> u64 {
-        let turn = if draw == 0 { self.first_draw } else { self.ties.again(draw + 1) };
-        turn.rank(place)
+    /// Returns a position's rank in the given zero-based round of the `random` strategy.
+    pub(crate) fn random_rank(&self, position: usize, draw: u32) -> u64 {
+        let permutation = if draw == 0 { self.first_draw } else { self.ties.for_round(draw + 1) };
+        permutation.rank(position)
     }
 }
 
@@ -95,29 +96,29 @@ const fn power(base: u64, mut exponent: u64, modulus: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::Turn;
+    use super::Permutation;
     use alloc::vec::Vec;
 
     #[test]
-    fn an_order_has_each_place_once_and_ranks_are_its_positions() {
-        for places in [0, 1, 2, 3, 4, 10, 97, 1000] {
+    fn permutation_is_complete_and_rank_is_its_inverse() {
+        for len in [0, 1, 2, 3, 4, 10, 97, 1000] {
             for seed in 0..20 {
-                let turn = Turn::new(places, seed).again(seed as u32);
-                let order: Vec<usize> = turn.walk().collect();
+                let permutation = Permutation::new(len, seed).for_round(seed as u32);
+                let order: Vec<usize> = permutation.positions().collect();
                 let mut sorted = order.clone();
                 sorted.sort_unstable();
-                assert!(sorted.into_iter().eq(0..places));
-                assert!(order.is_sorted_by_key(|place| turn.rank(*place)));
+                assert!(sorted.into_iter().eq(0..len));
+                assert!(order.is_sorted_by_key(|position| permutation.rank(*position)));
             }
         }
     }
 
     #[test]
-    fn of_some_places_each_comes_first_about_equally_often() {
-        // Two of three will do: neither gains by standing behind the one that does not.
+    fn first_feasible_position_is_uniform() {
+        // Two of three positions are feasible; neither is favoured by following the infeasible one.
         let mut firsts = [0_u32; 3];
         for seed in 0..6000 {
-            firsts[Turn::new(3, seed).walk().find(|place| *place != 0).unwrap()] += 1;
+            firsts[Permutation::new(3, seed).positions().find(|position| *position != 0).unwrap()] += 1;
         }
         assert!(firsts[1].abs_diff(firsts[2]) < 300, "{firsts:?}");
     }

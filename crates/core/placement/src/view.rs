@@ -1,4 +1,4 @@
-//! Where tasks could go: the instances of a cluster with what is free on them.
+//! A cluster's instances with their free resources, as input to placement.
 
 use crate::candidate::Candidate;
 use crate::index::{Index, Partition};
@@ -10,96 +10,98 @@ use alloc::vec::Vec;
 use barque_model::InstanceId;
 use barque_query::Expr;
 
-/// The instances of one cluster. A decision charges what it places here before it goes on.
+/// The instances of one cluster. A decision charges each placement to the view before making the next.
 ///
-/// A view that serves one decision is looked through. One that is kept ([`View::kept`]) and brought up to date
-/// ([`View::put`], [`View::remove`]) has an index beside it, and a decision for a few tasks looks at few instances.
+/// A view for a single decision is scanned. A long-lived view ([`View::indexed`]) that is updated with
+/// [`View::put`] and [`View::remove`] has an index, so placing a few tasks examines few instances.
 #[derive(Debug, Clone, Default)]
 pub struct View {
-    /// Each once; an instance keeps its place while it is here, but for the last one, which fills gaps.
+    /// One entry per instance. Positions are stable, except that the last entry moves into the gap left by a
+    /// removal.
     candidates: Vec<Candidate>,
-    places: BTreeMap<InstanceId, usize>,
+    positions: BTreeMap<InstanceId, usize>,
     index: Option<Index>,
 }
 
 impl View {
-    /// Gathers candidates; of two with the same id the later one counts.
+    /// Creates a view. Of two candidates with the same ID, the later one wins.
     pub fn new(candidates: impl IntoIterator<Item = Candidate>) -> Self {
         let by_id: BTreeMap<InstanceId, Candidate> =
             candidates.into_iter().map(|candidate| (candidate.instance.id, candidate)).collect();
-        let places = by_id.keys().enumerate().map(|(at, id)| (*id, at)).collect();
-        Self { candidates: by_id.into_values().collect(), places, index: None }
+        let positions = by_id.keys().enumerate().map(|(slot, id)| (*id, slot)).collect();
+        Self { candidates: by_id.into_values().collect(), positions, index: None }
     }
 
-    /// For many decisions: with an index beside the instances.
+    /// Adds an index, for a view that serves many decisions.
     #[must_use]
-    pub fn kept(self) -> Self {
+    pub fn indexed(self) -> Self {
         Self { index: Some(Index::default()), ..self }
     }
 
-    /// All candidates, in no order that means anything.
+    /// Returns all candidates, in unspecified order.
     #[must_use]
     pub fn candidates(&self) -> &[Candidate] {
         &self.candidates
     }
 
-    /// All candidates in order of their ids.
+    /// Returns all candidates, sorted by ID.
     pub fn in_order(&self) -> impl Iterator<Item = &Candidate> {
-        self.places.values().filter_map(|at| self.candidates.get(*at))
+        self.positions.values().filter_map(|slot| self.candidates.get(*slot))
     }
 
-    /// The candidate of this id.
+    /// Returns the candidate with the given ID.
     #[must_use]
     pub fn get(&self, id: InstanceId) -> Option<&Candidate> {
-        self.position(id).and_then(|at| self.candidates.get(at))
+        self.position(id).and_then(|slot| self.candidates.get(slot))
     }
 
-    /// Where the candidate of this id stands in [`View::candidates`].
+    /// Returns a candidate's position in [`View::candidates`].
     pub(crate) fn position(&self, id: InstanceId) -> Option<usize> {
-        self.places.get(&id).copied()
+        self.positions.get(&id).copied()
     }
 
-    /// Adds a candidate or replaces the one of its id: how a view is kept up to date.
+    /// Adds a candidate or replaces the one with the same ID.
     pub fn put(&mut self, candidate: Candidate) {
         let id = candidate.instance.id;
         match self.position(id) {
-            Some(at) => {
-                let before = core::mem::replace(&mut self.candidates[at], candidate);
+            Some(slot) => {
+                let before = core::mem::replace(&mut self.candidates[slot], candidate);
                 if let Some(index) = &mut self.index {
-                    index.change(at, &before, &self.candidates[at]);
+                    index.change(slot, &before, &self.candidates[slot]);
                 }
             }
             None => {
-                let at = self.candidates.len();
+                let slot = self.candidates.len();
                 if let Some(index) = &mut self.index {
-                    index.add(at, &candidate);
+                    index.add(slot, &candidate);
                 }
                 self.candidates.push(candidate);
-                self.places.insert(id, at);
+                self.positions.insert(id, slot);
             }
         }
     }
 
-    /// Takes a candidate out.
+    /// Removes a candidate.
     pub fn remove(&mut self, id: InstanceId) {
-        let Some(at) = self.places.remove(&id) else { return };
+        let Some(slot) = self.positions.remove(&id) else { return };
         let last = self.candidates.len() - 1;
         if let Some(index) = &mut self.index {
-            index.remove(at, &self.candidates[at]);
-            if at != last {
+            index.remove(slot, &self.candidates[slot]);
+            if slot != last {
                 index.remove(last, &self.candidates[last]);
             }
         }
-        self.candidates.swap_remove(at);
-        if let Some(moved) = self.candidates.get(at) {
-            self.places.insert(moved.instance.id, at);
+        self.candidates.swap_remove(slot);
+        if let Some(moved) = self.candidates.get(slot) {
+            self.positions.insert(moved.instance.id, slot);
             if let Some(index) = &mut self.index {
-                index.add(at, moved);
+                index.add(slot, moved);
             }
         }
     }
 
-    /// The instances divided by an attribute, and which of them meet the expressions, if this view is kept.
+    /// Returns the partition by `attribute` and the cached expression results, or `None` if the view has no
+    /// index.
     pub(crate) fn partition(
         &mut self,
         attribute: Option<&str>,
@@ -107,26 +109,26 @@ impl View {
     ) -> Option<(&Partition, &[Candidate], &Memberships)> {
         let index = self.index.as_mut()?;
         index.partition(attribute, &self.candidates);
-        index.memberships.learn(member_of, &self.candidates);
+        index.memberships.ensure_cached(member_of, &self.candidates);
         let index = self.index.as_ref()?;
         Some((index.current()?, &self.candidates, &index.memberships))
     }
 
-    /// Ranks that are kept beside the instances, if this view is kept.
+    /// Returns the cached fragmentation ranks, or `None` if the view has no index.
     pub(crate) fn ranks(&mut self) -> Option<(&mut Ranks, &[Candidate])> {
         let index = self.index.as_mut()?;
         Some((&mut index.ranks, &self.candidates))
     }
 
-    /// Counts one more task of the request on the candidate at this place.
-    pub(crate) fn charge(&mut self, at: usize, request: &Request) {
-        let Some(candidate) = self.candidates.get_mut(at) else { return };
+    /// Charges one task of the request to the candidate at this position.
+    pub(crate) fn charge(&mut self, slot: usize, request: &Request) {
+        let Some(candidate) = self.candidates.get_mut(slot) else { return };
         let free = candidate.free;
-        candidate.free = free.minus(request.resources).unwrap_or_default();
+        candidate.free = free.checked_sub(request.resources).unwrap_or_default();
         if !request.devices.is_empty() {
-            candidate.devices = candidate.devices.minus(&request.devices).unwrap_or_default();
+            candidate.devices = candidate.devices.checked_sub(&request.devices).unwrap_or_default();
         }
-        candidate.taken_ports.extend(request.ports.iter().copied());
+        candidate.used_ports.extend(request.ports.iter().copied());
         candidate.free_interfaces = candidate.free_interfaces.saturating_sub(request.interfaces);
         candidate.task_count += 1;
         let count = candidate.groups.entry(request.group.clone()).or_default();
@@ -134,7 +136,7 @@ impl View {
         count.staying += 1;
         let staying = count.staying;
         if let Some(index) = &mut self.index {
-            index.charge(at, candidate, free, (&request.group, staying));
+            index.charge(slot, candidate, free, (&request.group, staying));
         }
     }
 }

@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 use barque_model::Resources;
 use barque_model::container_definition::ResourceType;
 
-/// Kinds of tasks that a fleet is for, and how often each comes.
+/// The kinds of tasks that a fleet runs, with their frequencies.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Workload {
     pub(crate) kinds: Vec<Kind>,
 }
 
 impl Workload {
-    /// Adds a kind of task that comes `weight` times.
+    /// Adds a kind of task with relative frequency `weight`.
     #[must_use]
     pub fn with(mut self, resources: Resources, devices: &Devices, weight: u32) -> Self {
         let gpus = Devices::of(ResourceType::Gpu, devices.parts(ResourceType::Gpu).iter().copied());
@@ -24,19 +24,19 @@ impl Workload {
         self
     }
 
-    /// What is free but of no use, in thousandths of a GPU, as a kind of task that comes finds it on the average.
+    /// Returns the expected unusable free GPU capacity over all kinds of tasks, in thousandths of a GPU.
     pub(crate) fn fragments(&self, free: Resources, devices: &Devices) -> i64 {
         let parts = devices.parts(ResourceType::Gpu);
-        let all: u64 = parts.iter().map(|part| u64::from(*part)).sum();
+        let total: u64 = parts.iter().map(|part| u64::from(*part)).sum();
         let (mut sum, mut weights) = (0, 0);
         for kind in &self.kinds {
-            let wanted = kind.gpus.parts(ResourceType::Gpu);
-            let fits = free.covers(kind.resources) && has(parts, wanted);
-            let fragments = match wanted.first() {
-                Some(wanted) if fits => {
-                    parts.iter().filter(|part| *part < wanted).map(|part| u64::from(*part)).sum()
+            let required = kind.gpus.parts(ResourceType::Gpu);
+            let fits = free.covers(kind.resources) && fits_gpus(parts, required);
+            let fragments = match required.first() {
+                Some(required) if fits => {
+                    parts.iter().filter(|part| *part < required).map(|part| u64::from(*part)).sum()
                 }
-                _ => all,
+                _ => total,
             };
             sum += fragments * u64::from(kind.weight);
             weights += u64::from(kind.weight);
@@ -44,13 +44,13 @@ impl Workload {
         i64::try_from(sum / weights.max(1)).unwrap_or(i64::MAX)
     }
 
-    /// The rank of an instance for one more task of the request, which must fit: the smaller the better.
+    /// Returns the instance's rank for one more task of the request, which must fit. Lower is better.
     pub(crate) fn rank(&self, request: &Request, candidate: &Candidate) -> u32 {
-        let free = candidate.free.minus(request.resources).unwrap_or_default();
-        let left = candidate.devices.minus(&request.devices).unwrap_or_default();
-        let growth = self.fragments(free, &left) - self.fragments(candidate.free, &candidate.devices);
-        // A GPU weighs as much as sixteen cores, about what machines have for each.
-        let gpus: u32 = left.parts(ResourceType::Gpu).iter().sum();
+        let free = candidate.free.checked_sub(request.resources).unwrap_or_default();
+        let remaining = candidate.devices.checked_sub(&request.devices).unwrap_or_default();
+        let growth = self.fragments(free, &remaining) - self.fragments(candidate.free, &candidate.devices);
+        // A GPU is weighted as sixteen cores, a typical ratio for GPU hosts.
+        let gpus: u32 = remaining.parts(ResourceType::Gpu).iter().sum();
         let fullness = (gpus.saturating_mul(16).saturating_add(free.cpu_units)) >> 4;
         let steps = growth.div_euclid(STEP).clamp(-2048, 2047) + 2048;
         u32::try_from(steps).unwrap_or_default() << 20 | fullness.min((1 << 20) - 1)
@@ -64,11 +64,12 @@ pub(crate) struct Kind {
     pub(crate) weight: u32,
 }
 
-/// A difference that counts, in thousandths of a GPU. The authors round their score to a hundredth of a logistic curve,
-/// which near zero is the same step.
+/// The smallest significant difference, in thousandths of a GPU. The authors round their score to a hundredth
+/// of a logistic curve, which near zero is the same step.
 pub(crate) const STEP: i64 = 40;
 
-/// The ranks of the instances of a kept view, by what a task takes. A change of an instance concerns only its own.
+/// Cached instance ranks of an indexed view, by task shape. A change to an instance invalidates only its own
+/// ranks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ranks {
     pub(crate) workload: Arc<Workload>,
@@ -76,16 +77,16 @@ pub(crate) struct Ranks {
 }
 
 impl Ranks {
-    /// The instance at this place has changed, or is another one.
-    pub(crate) fn forget(&mut self, at: usize) {
+    /// Invalidates the ranks of the instance at this position.
+    pub(crate) fn invalidate(&mut self, position: usize) {
         for ranks in self.by_shape.values_mut() {
-            if let Some(rank) = ranks.get_mut(at) {
+            if let Some(rank) = ranks.get_mut(position) {
                 *rank = None;
             }
         }
     }
 
-    pub(crate) fn of(
+    pub(crate) fn for_request(
         &mut self,
         workload: &Arc<Workload>,
         request: &Request,
@@ -100,11 +101,12 @@ impl Ranks {
     }
 }
 
-/// Shapes of tasks whose ranks are kept at most; then all are made again. More are seldom in use at once.
+/// Maximum number of cached task shapes, beyond which the cache is reset. More are rarely in use at once.
 pub(crate) const SHAPES_MAX: usize = 1000;
 
-/// Whether each wanted part finds a GPU. The parts wanted of more than one GPU are whole ones.
-pub(crate) fn has(free: &[u32], wanted: &[u32]) -> bool {
-    let Some(largest) = wanted.first() else { return true };
-    free.iter().filter(|free| *free >= largest).count() >= wanted.len()
+/// Returns whether each required amount fits on its own GPU. Requests for more than one GPU are for whole
+/// GPUs.
+pub(crate) fn fits_gpus(free: &[u32], required: &[u32]) -> bool {
+    let Some(largest) = required.first() else { return true };
+    free.iter().filter(|free| *free >= largest).count() >= required.len()
 }

@@ -5,10 +5,11 @@ use core::fmt::{self, Display, Formatter};
 
 const MS_PER_SECOND: i64 = 1_000;
 const SECONDS_PER_DAY: i64 = 86_400;
-/// The widest offset from UTC that Java's `ZoneOffset` knows, and far beyond any zone in use.
+/// The largest UTC offset that Java's `ZoneOffset` accepts, well beyond any zone in use.
 const OFFSET_SECONDS_MAX: i64 = 18 * 3_600;
 
-/// A moment between the years 1 and 9999, precise to the second or, if a fraction was written, to the millisecond.
+/// An instant between the years 1 and 9999, with second precision or, if a fraction was written, millisecond
+/// precision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Date {
     at_ms: i64,
@@ -16,7 +17,8 @@ pub struct Date {
 }
 
 impl Date {
-    /// Reads one of the forms of the language; `None` if the text is not one or names no moment (30 February).
+    /// Parses one of the language's date formats. Returns `None` for other text or a date that does not
+    /// exist, such as 30 February.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut reader = Reader { rest: text };
@@ -38,7 +40,7 @@ impl Date {
         (reader.rest.is_empty() && (1..=9999).contains(&year)).then_some(date)
     }
 
-    /// How this date stands to a moment in milliseconds since 1970 UTC, in the precision it was written in.
+    /// Compares this date, at its own precision, with a time in milliseconds since the Unix epoch.
     #[must_use]
     pub fn compare_ms(self, other_ms: u64) -> Ordering {
         let other_ms = i64::try_from(other_ms).unwrap_or(i64::MAX);
@@ -64,7 +66,7 @@ impl Display for Date {
     }
 }
 
-/// Takes fixed-width fields off the front of a text.
+/// Consumes fixed-width fields from the front of a string.
 struct Reader<'a> {
     rest: &'a str,
 }
@@ -89,7 +91,8 @@ impl Reader<'_> {
         (hour < 24 && minute < 60 && second < 60).then_some((hour * 60 + minute) * 60 + second)
     }
 
-    /// `Some(None)` without a fraction; one to nine digits otherwise, cut to milliseconds.
+    /// Parses an optional fraction of one to nine digits, truncated to milliseconds. Returns `Some(None)` if
+    /// there is none.
     fn fraction_ms(&mut self) -> Option<Option<i64>> {
         if self.literal('.').is_none() {
             return Some(None);
@@ -103,7 +106,7 @@ impl Reader<'_> {
         Some(Some((3..count).fold(ms, |value, _| value / 10)))
     }
 
-    /// `Z`, `+00:00` and nothing are UTC.
+    /// Parses the UTC offset. `Z`, `+00:00` and no offset all mean UTC.
     fn offset_seconds(&mut self) -> Option<i64> {
         if self.rest.is_empty() || self.literal('Z').is_some() {
             return Some(0);
@@ -116,8 +119,8 @@ impl Reader<'_> {
         (minutes < 60 && seconds <= OFFSET_SECONDS_MAX).then_some(sign * seconds)
     }
 
-    fn literal(&mut self, wanted: char) -> Option<()> {
-        self.rest = self.rest.strip_prefix(wanted)?;
+    fn literal(&mut self, expected: char) -> Option<()> {
+        self.rest = self.rest.strip_prefix(expected)?;
         Some(())
     }
 
@@ -141,7 +144,7 @@ fn days_in_month(year: i64, month: i64) -> i64 {
     }
 }
 
-/// Days since 1970-01-01. Years are counted from March, so that the leap day is the last of its year.
+/// Returns the days since 1970-01-01. Years start in March, so that the leap day is the last day of its year.
 fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;

@@ -1,4 +1,4 @@
-//! What is wrong with a text, where, and what would be right.
+//! Parse errors, with their location and a suggested correction.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,57 +6,57 @@ use alloc::vec::Vec;
 use core::fmt::{self, Display, Formatter};
 use core::ops::Range;
 
-/// How much of a long text stands on each side of the caret, in characters.
+/// Characters of context shown on each side of the caret.
 const WINDOW_CHARS: usize = 40;
 
-/// A text that is not an expression.
+/// An error from parsing an expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError {
     span: Range<usize>,
     kind: ParseErrorKind,
 }
 
-/// The ways to be wrong.
+/// The kinds of parse errors.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParseErrorKind {
     /// The text has more characters than allowed.
     TooLong {
-        /// How many it has.
+        /// Actual length.
         chars: usize,
-        /// How many it may have.
+        /// Maximum length.
         chars_max: usize,
     },
-    /// More `not` and `(` inside each other than allowed.
+    /// `not` and `(` are nested too deeply.
     TooDeep {
-        /// How many there may be.
+        /// Maximum nesting depth.
         nesting_max: usize,
     },
-    /// A quote that nothing closes.
+    /// A quote is not closed.
     UnclosedQuote {
-        /// Which one.
+        /// The quote character.
         quote: char,
     },
-    /// Something stands where something else should.
+    /// An unexpected token.
     Unexpected {
-        /// What stands there, in backquotes, or the end.
+        /// The token in backquotes, or "the end".
         found: String,
-        /// What could stand there.
+        /// Description of what was expected.
         expected: String,
-        /// What was probably meant, in backquotes.
+        /// Suggested correction, in backquotes.
         hint: Option<String>,
     },
-    /// The subject does not know the operator.
+    /// The subject does not support the operator.
     BadOperator {
         /// The subject.
         subject: String,
         /// The operator as it was written.
         operator: String,
-        /// The operators the subject knows.
+        /// The operators that the subject supports.
         allowed: &'static str,
     },
-    /// The argument of `=~` is not a pattern.
+    /// The argument of `=~` is not a valid regular expression.
     BadPattern {
-        /// What the engine says.
+        /// The regex engine's error message.
         reason: String,
     },
 }
@@ -66,24 +66,27 @@ impl ParseError {
         Self { span, kind }
     }
 
-    /// The bytes of the text that are wrong; empty at the end of the text.
+    /// Returns the byte range of the error; empty at the end of the text.
     #[must_use]
     pub fn span(&self) -> Range<usize> {
         self.span.clone()
     }
 
-    /// What is wrong with them.
+    /// Returns the kind of error.
     #[must_use]
     pub fn kind(&self) -> &ParseErrorKind {
         &self.kind
     }
 
-    /// The text, a caret under what is wrong, and why; for a terminal. A long text is cut around the caret.
+    /// Renders the text with carets under the error, followed by the message, for a terminal. Long text is
+    /// truncated around the carets.
     ///
-    /// `text` must be the text that was parsed; any other gives a caret somewhere in it.
+    /// `text` must be the text that was parsed; otherwise the caret position is arbitrary.
     #[must_use]
     pub fn render(&self, text: &str) -> String {
-        let printable = |each: char| if each.is_control() || each.is_whitespace() { ' ' } else { each };
+        let printable = |character: char| {
+            if character.is_control() || character.is_whitespace() { ' ' } else { character }
+        };
         let characters: Vec<char> = text.chars().map(printable).collect();
         let column = text.char_indices().filter(|(position, _)| *position < self.span.start).count();
         let width = text.char_indices().filter(|(position, _)| self.span.contains(position)).count();
@@ -91,10 +94,10 @@ impl ParseError {
         let to = characters.len().min(column + width.min(WINDOW_CHARS) + WINDOW_CHARS);
         let before = if from > 0 { "... " } else { "" };
         let after = if to < characters.len() { " ..." } else { "" };
-        let shown: String = characters.iter().skip(from).take(to.saturating_sub(from)).collect();
+        let excerpt: String = characters.iter().skip(from).take(to.saturating_sub(from)).collect();
         let carets = "^".repeat(width.clamp(1, to.saturating_sub(column).max(1)));
         let indent = " ".repeat(before.len() + column - from);
-        format!("{before}{shown}{after}\n{indent}{carets} {}", self.kind)
+        format!("{before}{excerpt}{after}\n{indent}{carets} {}", self.kind)
     }
 }
 
@@ -113,7 +116,7 @@ impl Display for ParseErrorKind {
                 write!(f, "the expression has {chars} characters, at most {chars_max} are allowed")
             }
             Self::TooDeep { nesting_max } => {
-                write!(f, "more than {nesting_max} `not` and `(` inside each other")
+                write!(f, "`not` and `(` are nested more than {nesting_max} deep")
             }
             Self::UnclosedQuote { quote } => write!(f, "the quote {quote} is not closed"),
             Self::Unexpected { found, expected, hint } => {
@@ -121,16 +124,20 @@ impl Display for ParseErrorKind {
                 hint.as_ref().map_or(Ok(()), |hint| write!(f, "; did you mean {hint}?"))
             }
             Self::BadOperator { subject, operator, allowed } => {
-                write!(f, "{subject} has no operator `{operator}`, it has {allowed}")
+                write!(
+                    f,
+                    "{subject} does not support the operator `{operator}`; supported operators: {allowed}"
+                )
             }
-            Self::BadPattern { reason } => write!(f, "not a pattern: {reason}"),
+            Self::BadPattern { reason } => write!(f, "invalid pattern: {reason}"),
         }
     }
 }
 
-/// The candidate that a person most likely meant by `word`: the same but for case, or at most two letters away.
+/// Returns the candidate closest to `word`, ignoring case, if it is within an edit distance of two.
 pub(crate) fn nearest(word: &str, candidates: &[&str]) -> Option<String> {
-    // A long word is no typing error of these short ones, and the distance costs the product of the lengths.
+    // A long word cannot be a typo of the short candidates, and the distance costs the product of the
+    // lengths.
     if word.len() > 32 {
         return None;
     }
@@ -143,7 +150,7 @@ pub(crate) fn nearest(word: &str, candidates: &[&str]) -> Option<String> {
         .map(|(_, candidate)| format!("`{candidate}`"))
 }
 
-/// How many letters must be added, dropped or changed, by rows of the usual table.
+/// Returns the Levenshtein distance, computed row by row.
 fn edit_distance(left: &str, right: &str) -> usize {
     let mut row: Vec<usize> = (0..=right.chars().count()).collect();
     for (position, left) in left.chars().enumerate() {

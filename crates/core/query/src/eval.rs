@@ -1,4 +1,4 @@
-//! From an expression and a subject to an answer.
+//! Evaluation of an expression against a subject.
 
 use alloc::string::String;
 use core::cmp::Ordering;
@@ -8,7 +8,8 @@ use crate::subject::Subject;
 use crate::version::Version;
 
 impl Expr {
-    /// Whether the expression holds for the subject. Total, and linear in the expression and the values.
+    /// Returns whether `subject` satisfies the expression. Never fails; the cost is linear in the expression
+    /// and the values.
     #[must_use]
     pub fn matches(&self, subject: &dyn Subject) -> bool {
         match self {
@@ -25,10 +26,10 @@ impl Test {
         match self {
             Self::Text(TextField::TaskGroup, test) => task_group_matches(test, subject),
             Self::Text(field, test) => test.matches(text_of(field, subject)),
-            Self::AgentVersion(comparison, wanted) => subject
+            Self::AgentVersion(comparison, argument) => subject
                 .agent_version()
                 .and_then(Version::parse)
-                .is_some_and(|version| comparison.holds(version.compare(wanted))),
+                .is_some_and(|version| comparison.holds(version.compare(argument))),
             Self::RegisteredAt(comparison, date) => {
                 comparison.holds(date.compare_ms(subject.registered_at_ms()).reverse())
             }
@@ -44,28 +45,30 @@ fn text_of<'a>(field: &TextField, subject: &'a dyn Subject) -> Option<&'a str> {
         TextField::AgentConnected => Some(if subject.agent_connected() { "true" } else { "false" }),
         TextField::Ec2InstanceId => subject.ec2_instance_id(),
         TextField::Attribute(name) => subject.attribute(name),
-        // Many values at once: `task_group_matches` asks for them.
+        // Multi-valued; handled by `task_group_matches`.
         TextField::TaskGroup => None,
     }
 }
 
 impl TextTest {
-    /// Whether one value passes; an absent one passes only [`TextTest::Absent`].
+    /// Returns whether a single value passes the test. An absent value passes only [`TextTest::Absent`].
     fn matches(&self, value: Option<&str>) -> bool {
         let Some(value) = value else { return matches!(self, Self::Absent) };
         match self {
-            Self::Compare(comparison, wanted) => comparison.holds(compare_text(*comparison, value, wanted)),
+            Self::Compare(comparison, argument) => {
+                comparison.holds(compare_text(*comparison, value, argument))
+            }
             Self::Exists => true,
             Self::Absent => false,
-            Self::In(wanted) => is_one_of(value, wanted),
-            Self::NotIn(wanted) => !is_one_of(value, wanted),
+            Self::In(argument) => is_one_of(value, argument),
+            Self::NotIn(argument) => !is_one_of(value, argument),
             Self::Matches(pattern) => pattern.matches(value),
             Self::NotMatches(pattern) => !pattern.matches(value),
         }
     }
 }
 
-/// A positive test asks for one task that passes, a negative one for no task that passes its opposite.
+/// A positive test requires one matching task; a negative test requires that no task matches its opposite.
 fn task_group_matches(test: &TextTest, subject: &dyn Subject) -> bool {
     match test {
         TextTest::Compare(Comparison::Equal, name) => subject.has_task_group(name),
@@ -80,22 +83,22 @@ fn task_group_matches(test: &TextTest, subject: &dyn Subject) -> bool {
     }
 }
 
-fn is_one_of(value: &str, wanted: &[String]) -> bool {
-    wanted.iter().any(|each| each == value)
+fn is_one_of(value: &str, argument: &[String]) -> bool {
+    argument.iter().any(|candidate| candidate == value)
 }
 
-/// Equality is that of text (`01` is not `1`); order is that of numbers where both sides are whole numbers.
-fn compare_text(comparison: Comparison, value: &str, wanted: &str) -> Ordering {
+/// Compares as text for equality (`01` is not `1`), and numerically for ordering if both sides are integers.
+fn compare_text(comparison: Comparison, value: &str, argument: &str) -> Ordering {
     if !matches!(comparison, Comparison::Equal | Comparison::NotEqual)
-        && let (Ok(value), Ok(wanted)) = (value.parse::<i128>(), wanted.parse::<i128>())
+        && let (Ok(value), Ok(argument)) = (value.parse::<i128>(), argument.parse::<i128>())
     {
-        return value.cmp(&wanted);
+        return value.cmp(&argument);
     }
-    value.cmp(wanted)
+    value.cmp(argument)
 }
 
 impl Comparison {
-    /// Whether the comparison holds when the value stands so to the argument.
+    /// Returns whether the comparison holds, given the ordering of the value relative to the argument.
     #[must_use]
     pub fn holds(self, value_to_argument: Ordering) -> bool {
         match self {

@@ -1,4 +1,4 @@
-//! The tree of an expression, and the canonical text of it.
+//! The syntax tree of an expression and its canonical text.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -15,18 +15,18 @@ use crate::version::Version;
 pub enum Expr {
     /// A single test.
     Test(Test),
-    /// The opposite.
+    /// Negation.
     Not(Box<Expr>),
-    /// All of them; two or more.
+    /// Conjunction of two or more expressions.
     And(Vec<Expr>),
-    /// Any of them; two or more.
+    /// Disjunction of two or more expressions.
     Or(Vec<Expr>),
 }
 
-/// A subject, an operator it allows and the operator's argument.
+/// A subject, an operator that it supports and the operator's argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Test {
-    /// A subject that is text.
+    /// A test of a text-valued subject.
     Text(TextField, TextTest),
     /// `agentVersion`.
     AgentVersion(Comparison, Version),
@@ -36,7 +36,7 @@ pub enum Test {
     RunningTasksCount(Comparison, u64),
 }
 
-/// A subject that is text.
+/// A text-valued subject.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TextField {
     /// `agentConnected`: the text `true` or `false`.
@@ -45,14 +45,14 @@ pub enum TextField {
     Ec2InstanceId,
     /// `attribute:NAME`.
     Attribute(String),
-    /// `task:group`: as many texts as the instance's tasks have groups.
+    /// `task:group`: one value for each group of the instance's tasks.
     TaskGroup,
 }
 
-/// A test of text.
+/// A test of a text value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TextTest {
-    /// `==`, `<` and their like.
+    /// A comparison, such as `==` or `<`.
     Compare(Comparison, String),
     /// `exists`.
     Exists,
@@ -68,7 +68,7 @@ pub enum TextTest {
     NotMatches(Pattern),
 }
 
-/// How a value must stand to the argument.
+/// A comparison operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
     /// `==`
@@ -86,15 +86,15 @@ pub enum Comparison {
 }
 
 impl Expr {
-    /// Whether the answer may change with the tasks of an instance, and not only with the instance itself.
+    /// Returns whether the result can depend on an instance's tasks, not only on the instance itself.
     #[must_use]
-    pub fn looks_at_tasks(&self) -> bool {
+    pub fn depends_on_tasks(&self) -> bool {
         match self {
             Self::Test(test) => {
                 matches!(test, Test::RunningTasksCount(..) | Test::Text(TextField::TaskGroup, _))
             }
-            Self::Not(inner) => inner.looks_at_tasks(),
-            Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::looks_at_tasks),
+            Self::Not(inner) => inner.depends_on_tasks(),
+            Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::depends_on_tasks),
         }
     }
 }
@@ -194,7 +194,7 @@ fn write_list(f: &mut Formatter<'_>, operator: &str, values: &[String]) -> fmt::
     f.write_char(']')
 }
 
-/// Bare where the lexer would read the value as one word, else in single quotes.
+/// Writes the value unquoted if it lexes as one word, otherwise in single quotes.
 fn write_value(f: &mut Formatter<'_>, value: &str) -> fmt::Result {
     if !value.is_empty() && value.chars().all(is_word_char) {
         return f.write_str(value);

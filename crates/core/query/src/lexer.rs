@@ -1,5 +1,5 @@
-//! From text to tokens, on demand: what a character means depends on what the parser waits for, because a pattern
-//! (`(t2|m5)\..*`) may hold characters that mean something elsewhere.
+//! An on-demand lexer. The parser selects the lexing mode, because a pattern such as `(t2|m5)\..*` may
+//! contain characters that are otherwise special.
 
 use alloc::string::{String, ToString};
 use core::ops::Range;
@@ -32,12 +32,12 @@ pub(crate) enum TokenKind {
     End,
 }
 
-/// Whether a bare word may hold the character.
+/// Returns whether an unquoted word may contain the character.
 pub(crate) fn is_word_char(character: char) -> bool {
     !character.is_whitespace() && !character.is_control() && !"()[],'\"=!<>~&|".contains(character)
 }
 
-/// The longest first, so that `!=` is not read as `!`.
+/// Longest symbols first, so that `!=` is not lexed as `!`.
 const SYMBOLS: [(&str, TokenKind); 16] = [
     ("==", TokenKind::Comparison(Comparison::Equal)),
     ("!=", TokenKind::Comparison(Comparison::NotEqual)),
@@ -57,7 +57,7 @@ const SYMBOLS: [(&str, TokenKind); 16] = [
     (",", TokenKind::Comma),
 ];
 
-/// Reads one text from front to back.
+/// A cursor over the text of one expression.
 pub(crate) struct Lexer<'a> {
     text: &'a str,
     at: usize,
@@ -77,14 +77,14 @@ impl<'a> Lexer<'a> {
         self.at += rest.len() - rest.trim_start().len();
     }
 
-    /// Takes `length` bytes, which must end at a character's boundary.
+    /// Consumes `length` bytes, which must end on a character boundary.
     fn take(&mut self, length: usize, kind: TokenKind) -> Token {
         let start = self.at;
         self.at += length;
         Token { kind, span: start..self.at }
     }
 
-    /// The next token; [`TokenKind::End`] at the end, again and again.
+    /// Returns the next token, or [`TokenKind::End`] on every call after the end.
     pub(crate) fn token(&mut self) -> Result<Token, ParseError> {
         self.skip_space();
         let rest = self.rest();
@@ -95,16 +95,16 @@ impl<'a> Lexer<'a> {
             None => Ok(self.take(0, TokenKind::End)),
             Some(quote @ ('\'' | '"')) => self.quoted(quote),
             Some(character) if is_word_char(character) => {
-                let length = rest.find(|each| !is_word_char(each)).unwrap_or(rest.len());
+                let length = rest.find(|character| !is_word_char(character)).unwrap_or(rest.len());
                 let word = rest.get(..length).unwrap_or_default().to_string();
                 Ok(self.take(length, TokenKind::Word(word)))
             }
-            Some(character) => Err(self.stray(character)),
+            Some(character) => Err(self.unexpected_character(character)),
         }
     }
 
-    /// The argument of `=~`: quoted, or everything up to a space, a joining operator or a parenthesis that the
-    /// pattern itself did not open.
+    /// Lexes the argument of `=~`: a quoted string, or everything up to whitespace, a logical operator or an
+    /// unmatched closing parenthesis.
     pub(crate) fn pattern(&mut self) -> Result<Token, ParseError> {
         self.skip_space();
         let rest = self.rest();
@@ -119,7 +119,7 @@ impl<'a> Lexer<'a> {
         Ok(self.take(length, TokenKind::Word(pattern)))
     }
 
-    /// A doubled quote inside stands for itself.
+    /// Lexes a quoted string, in which a doubled quote is an escaped quote.
     fn quoted(&mut self, quote: char) -> Result<Token, ParseError> {
         let mut value = String::new();
         let mut characters = self.rest().char_indices().skip(1).peekable();
@@ -135,7 +135,7 @@ impl<'a> Lexer<'a> {
         Err(ParseError::new(self.at..self.text.len(), ParseErrorKind::UnclosedQuote { quote }))
     }
 
-    fn stray(&self, character: char) -> ParseError {
+    fn unexpected_character(&self, character: char) -> ParseError {
         let hint = match character {
             '=' => Some("`==`"),
             '&' => Some("`&&`"),
@@ -145,7 +145,7 @@ impl<'a> Lexer<'a> {
         };
         let found = alloc::format!("`{}`", character.escape_debug());
         let expected = match hint {
-            Some(_) => "a whole operator",
+            Some(_) => "a complete operator",
             None => "a word, an operator or a quoted value",
         };
         let kind =

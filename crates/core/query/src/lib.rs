@@ -1,8 +1,8 @@
 //! The cluster query language of Amazon ECS: `attribute:ecs.instance-type =~ g2.* and runningTasksCount < 5`.
 //!
-//! It says which container instances a `memberOf` placement constraint admits and which ones
-//! `ListContainerInstances` lists. [`parse`] turns text into an [`Expr`], [`Expr::matches`] asks it about a
-//! [`Subject`], and its `Display` prints the canonical text.
+//! Expressions select container instances for `memberOf` placement constraints and `ListContainerInstances`
+//! filters. [`parse`] turns text into an [`Expr`], [`Expr::matches`] evaluates it against a [`Subject`], and
+//! its `Display` prints the canonical text.
 //!
 //! ```text
 //! text --(lexer)--> tokens --(parser)--> Expr --(eval, Subject)--> bool
@@ -11,46 +11,49 @@
 //! ```
 //!
 //! # The language
-//! `expression := subject operator [argument]`, joined by `not`/`!`, `and`/`&&`, `or`/`||` (binding in this order,
-//! the tightest first) and grouped by parentheses.
+//! `expression := subject operator [argument]`, combined with `not`/`!`, `and`/`&&` and `or`/`||` (in
+//! decreasing precedence) and grouped by parentheses.
 //!
 //! | subject | operators | argument |
 //! |---|---|---|
 //! | `agentConnected` | `==` `!=` `in` `!in` `=~` `!~` | `true`, `false` |
 //! | `ec2InstanceId` | the same | text |
-//! | `task:group` | the same, `exists` `!exists` | text, as `service:web` or `family:job` |
-//! | `attribute:NAME` | all of them | text; `<` and its like compare whole numbers as numbers, other text by bytes |
-//! | `agentVersion` | `==` `!=` `>` `>=` `<` `<=` | a version, as `1.14.5` |
-//! | `registeredAt` | the same | `2018-06-18`, `2018-06-18T22:28:28`, the same with `Z` or `+02:00`, or with a fraction |
-//! | `runningTasksCount` | the same | a whole number |
+//! | `task:group` | the same, `exists` `!exists` | text, such as `service:web` or `family:job` |
+//! | `attribute:NAME` | all | text; ordering compares integers numerically, other text bytewise |
+//! | `agentVersion` | `==` `!=` `>` `>=` `<` `<=` | a version, such as `1.14.5` |
+//! | `registeredAt` | the same | `2018-06-18` or `2018-06-18T22:28:28`, optionally with a fraction and `Z` or `+02:00` |
+//! | `runningTasksCount` | the same | an integer |
 //!
-//! Every operator has its word: `equals` `not_equals` `greater_than` `greater_than_equal` `less_than`
-//! `less_than_equal` `not_exists` `not_in` `matches` `not_matches`. Arguments need quotes (`'..'` or `".."`, doubled
-//! inside to mean themselves) only if they hold spaces, parentheses, brackets, commas, quotes or one of `=!<>~&|`.
+//! Every operator has a keyword form: `equals` `not_equals` `greater_than` `greater_than_equal` `less_than`
+//! `less_than_equal` `not_exists` `not_in` `matches` `not_matches`. Arguments need quotes (`'..'` or `".."`;
+//! double a quote to escape it) only if they contain spaces, parentheses, brackets, commas, quotes or one of
+//! `=!<>~&|`.
 //!
-//! # Where AWS's documentation leaves it open
-//! - An absent attribute fails every test but `!exists`, also `!=`, `!in` and `!~`: AWS documents
-//!   `attribute:stack != prod` as "has the attribute, with another value". `not(..)` is the plain opposite.
-//! - `task:group` may hold many groups. Its negative operators mean "no task of such a group", so that an empty
-//!   instance passes an anti-affinity, as AWS's own form `not(task:group == database)` does.
-//! - `=~` must match the whole value: AWS writes `g2.*` for "G2 instances", as Java's `matches()` needs it.
-//! - A date is midnight UTC, a time without a zone is UTC, and a time written in seconds compares in seconds.
-//! - Patterns are those of linear-time engines: no look-around and no back-references (Java has both).
+//! # Behaviour that AWS leaves unspecified
+//! - An absent attribute fails every test except `!exists`, including `!=`, `!in` and `!~`: AWS documents
+//!   `attribute:stack != prod` as "has the attribute, with another value". `not(..)` is plain negation.
+//! - `task:group` can have many values. Its negative operators mean "no task of such a group", so an empty
+//!   instance satisfies an anti-affinity, as it does with AWS's own form `not(task:group == database)`.
+//! - `=~` must match the whole value: AWS writes `g2.*` for "G2 instances", as Java's `matches()` requires.
+//! - A date is midnight UTC, a time without a zone is UTC, and a time without a fraction is compared in whole
+//!   seconds.
+//! - Patterns use a linear-time engine: no look-around and no back-references (Java has both).
 //!
 //! # Invariants
-//! - Parsing and evaluation never panic, whatever the text, and recurse at most [`NESTING_MAX`] deep.
-//! - Text is at most [`TEXT_CHARS_MAX`] characters, a compiled pattern at most [`PATTERN_BYTES_MAX`] bytes, and
-//!   matching is linear: one evaluation costs at most (text) x (length of the values).
+//! - Parsing and evaluation never panic on any input, and recurse at most [`NESTING_MAX`] deep.
+//! - Text is at most [`TEXT_CHARS_MAX`] characters, a compiled pattern at most [`PATTERN_BYTES_MAX`] bytes,
+//!   and matching is linear: one evaluation costs at most (text length) x (length of the values).
 //! - `parse_canonical(expr.to_string()) == expr` for every `expr` that [`parse`] returned.
-//! - The same expression and subject give the same answer everywhere: no clock, no locale, no floating point.
+//! - Evaluation is deterministic: no clock, no locale, no floating point.
 //!
 //! # Not here
-//! The state that is asked (callers implement [`Subject`]), the placement that asks (`barque-placement`), and how an
-//! error is worded on the AWS wire (`barque-gateway`).
+//! The queried state (callers implement [`Subject`]), placement (`barque-placement`), and the wording of
+//! errors in the AWS API (`barque-gateway`).
 //!
-//! # Map
-//! `expr` the tree and its text, `lexer`, `vocabulary` and `parser` from text to tree, `eval` and `subject` from tree to answer,
-//! `version`, `date` and `pattern` the typed arguments, `error` what is said about bad text.
+//! # Modules
+//! `expr` defines the syntax tree and its canonical text; `lexer`, `vocabulary` and `parser` build it; `eval`
+//! and `subject` evaluate it; `version`, `date` and `pattern` are the typed arguments; `error` reports parse
+//! errors.
 #![no_std]
 
 extern crate alloc;

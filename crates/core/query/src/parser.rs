@@ -1,4 +1,4 @@
-//! From tokens to the tree: one function per level of binding.
+//! A recursive-descent parser with one function per precedence level.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -14,25 +14,33 @@ use crate::pattern::Pattern;
 use crate::version::Version;
 use crate::vocabulary::{ANY_OPERATOR, BadAttributeName, Operator, Subject};
 
-/// The longest text that [`parse`] takes, in characters: ECS's limit of `placementConstraints[].expression`.
+/// Maximum input length of [`parse`], in characters: ECS's limit for `placementConstraints[].expression`.
 pub const TEXT_CHARS_MAX: usize = 2_000;
 
-/// The longest text that [`parse_canonical`] takes. No text grows more than five times when it is printed
-/// canonically (`!` becomes `not()`), so that whatever [`parse`] took can be printed and read again.
+/// Maximum input length of [`parse_canonical`]. Canonical printing expands text at most fivefold (`!` becomes
+/// `not()`), so anything that [`parse`] accepts can be printed and parsed again.
 pub const CANONICAL_CHARS_MAX: usize = 5 * TEXT_CHARS_MAX;
 
-/// How deep `not` and parentheses may stand inside each other. It bounds the stack of parser, evaluator and printer.
+/// Maximum nesting depth of `not` and parentheses. Bounds the stack use of the parser, evaluator and printer.
 pub const NESTING_MAX: usize = 64;
 
-/// How much of a wrong token an error quotes, in characters.
+/// Maximum number of characters of a token quoted in an error.
 const EXCERPT_CHARS_MAX: usize = 48;
 
-/// Reads an expression that a person wrote.
+/// Parses a user-supplied expression.
+///
+/// # Errors
+///
+/// Returns a [`ParseError`] if the text is malformed, too long or nested too deeply.
 pub fn parse(text: &str) -> Result<Expr, ParseError> {
     parse_at_most(text, TEXT_CHARS_MAX)
 }
 
-/// Reads an expression that its `Display` wrote.
+/// Parses an expression printed by its `Display` implementation.
+///
+/// # Errors
+///
+/// Returns a [`ParseError`] if the text is malformed, too long or nested too deeply.
 pub fn parse_canonical(text: &str) -> Result<Expr, ParseError> {
     parse_at_most(text, CANONICAL_CHARS_MAX)
 }
@@ -43,7 +51,7 @@ fn parse_at_most(text: &str, chars_max: usize) -> Result<Expr, ParseError> {
         return Err(ParseError::new(0..text.len(), ParseErrorKind::TooLong { chars, chars_max }));
     }
     let mut parser = Parser { text, lexer: Lexer::new(text), peeked: None };
-    let expression = parser.alternatives(0)?;
+    let expression = parser.disjunction(0)?;
     let token = parser.next()?;
     if token.kind == TokenKind::End {
         return Ok(expression);
@@ -65,17 +73,17 @@ impl Parser<'_> {
         self.peeked.take().map_or_else(|| self.lexer.token(), Ok)
     }
 
-    /// Takes the next token if it is the one asked for.
-    fn next_if(&mut self, wanted: impl Fn(&TokenKind) -> bool) -> Result<Option<Token>, ParseError> {
+    /// Consumes the next token if it satisfies the predicate.
+    fn next_if(&mut self, predicate: impl Fn(&TokenKind) -> bool) -> Result<Option<Token>, ParseError> {
         let token = self.next()?;
-        if wanted(&token.kind) {
+        if predicate(&token.kind) {
             return Ok(Some(token));
         }
         self.peeked = Some(token);
         Ok(None)
     }
 
-    fn alternatives(&mut self, depth: usize) -> Result<Expr, ParseError> {
+    fn disjunction(&mut self, depth: usize) -> Result<Expr, ParseError> {
         self.joined(depth, |kind| *kind == TokenKind::Or || is_word(kind, "or"), Self::conjunction, Expr::Or)
     }
 
@@ -86,13 +94,13 @@ impl Parser<'_> {
     fn joined(
         &mut self,
         depth: usize,
-        is_joint: fn(&TokenKind) -> bool,
+        is_separator: fn(&TokenKind) -> bool,
         part: fn(&mut Self, usize) -> Result<Expr, ParseError>,
         join: fn(Vec<Expr>) -> Expr,
     ) -> Result<Expr, ParseError> {
         let first = part(self, depth)?;
         let mut parts = Vec::new();
-        while self.next_if(is_joint)?.is_some() {
+        while self.next_if(is_separator)?.is_some() {
             parts.push(part(self, depth)?);
         }
         if parts.is_empty() {
@@ -102,8 +110,8 @@ impl Parser<'_> {
         Ok(join(parts))
     }
 
-    /// A test, a group or the opposite of one. `not(` counts once towards the depth, so that canonical text is never
-    /// deeper than the text it came from.
+    /// Parses a test, a group or a negation. `not(` counts once towards the depth, so canonical text is never
+    /// deeper than its source.
     fn operand(&mut self, depth: usize) -> Result<Expr, ParseError> {
         let token = self.next()?;
         if token.kind == TokenKind::Bang || is_word(&token.kind, "not") {
@@ -121,9 +129,9 @@ impl Parser<'_> {
         self.test(&token).map(Expr::Test)
     }
 
-    /// What follows `(`.
+    /// Parses the rest of a group after `(`.
     fn group(&mut self, depth: usize) -> Result<Expr, ParseError> {
-        let inner = self.alternatives(depth)?;
+        let inner = self.disjunction(depth)?;
         let token = self.next()?;
         if token.kind == TokenKind::CloseParen {
             return Ok(inner);
@@ -134,13 +142,13 @@ impl Parser<'_> {
     fn test(&mut self, token: &Token) -> Result<Test, ParseError> {
         let subject = self.subject(token)?;
         let (operator, span) = self.operator()?;
-        let refuse = |allowed: &'static str| {
+        let reject = |allowed: &'static str| {
             let written = self.text.get(span.clone()).unwrap_or_default().to_string();
             let subject = self.text.get(token.span.clone()).unwrap_or_default().to_string();
             ParseError::new(span.clone(), ParseErrorKind::BadOperator { subject, operator: written, allowed })
         };
         if !operator.is_among(subject.operators()) {
-            return Err(refuse(subject.operators()));
+            return Err(reject(subject.operators()));
         }
         match (subject, operator) {
             (Subject::Text(field), operator) => {
@@ -148,7 +156,7 @@ impl Parser<'_> {
                 Ok(Test::Text(field, test))
             }
             (subject, Operator::Compare(comparison)) => self.ordered_test(&subject, comparison),
-            (subject, _) => Err(refuse(subject.operators())),
+            (subject, _) => Err(reject(subject.operators())),
         }
     }
 
@@ -198,12 +206,12 @@ impl Parser<'_> {
         let (test, expected) = match subject {
             Subject::AgentVersion => {
                 let version = text.and_then(Version::parse);
-                (version.map(|version| Test::AgentVersion(comparison, version)), "a version as 1.14.5")
+                (version.map(|version| Test::AgentVersion(comparison, version)), "a version such as 1.14.5")
             }
             Subject::RegisteredAt => {
                 let date = text.and_then(Date::parse);
-                let expected = "a date as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or \
-                                2018-06-18T22:28:28+00:00";
+                let expected = "a date such as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or \
+                 2018-06-18T22:28:28+00:00";
                 (date.map(|date| Test::RegisteredAt(comparison, date)), expected)
             }
             Subject::RunningTasksCount | Subject::Text(_) => {
@@ -228,16 +236,16 @@ impl Parser<'_> {
         Ok(value.to_string())
     }
 
-    /// `[a, 'b c']`, with one value or more.
+    /// Parses a non-empty list, such as `[a, 'b c']`.
     fn list(&mut self, field: &TextField) -> Result<Vec<String>, ParseError> {
         let open = self.next()?;
         if open.kind != TokenKind::OpenBracket {
-            return Err(self.unexpected(&open, "a list as [a, b]"));
+            return Err(self.unexpected(&open, "a list such as [a, b]"));
         }
         let mut values = Vec::new();
         loop {
             let token = self.next()?;
-            values.push(self.check_value(&token, field, "a value of the list")?);
+            values.push(self.check_value(&token, field, "a list element")?);
             let token = self.next()?;
             if token.kind == TokenKind::CloseBracket {
                 return Ok(values);
@@ -249,10 +257,10 @@ impl Parser<'_> {
     }
 
     fn pattern(&mut self) -> Result<Pattern, ParseError> {
-        // Nothing is peeked here: the operator was the last token taken.
+        // No token is buffered here: the operator was the last one consumed.
         let token = self.lexer.pattern()?;
         let Some(source) = argument(&token) else {
-            return Err(self.unexpected(&token, "a pattern as g2.*"));
+            return Err(self.unexpected(&token, "a pattern such as g2.*"));
         };
         Pattern::new(source).map_err(|error| {
             ParseError::new(token.span, ParseErrorKind::BadPattern { reason: error.to_string() })
@@ -263,19 +271,19 @@ impl Parser<'_> {
         self.unexpected_word(token, expected, |_| None)
     }
 
-    /// With a guess at what a wrong word was meant to be.
+    /// Builds an unexpected-token error with a suggested correction.
     fn unexpected_word(
         &self,
         token: &Token,
         expected: &str,
-        guess: fn(&str) -> Option<String>,
+        suggest_correction: fn(&str) -> Option<String>,
     ) -> ParseError {
         let found = if token.kind == TokenKind::End {
             "the end".to_string()
         } else {
             format!("`{}`", excerpt(self.text.get(token.span.clone()).unwrap_or_default()))
         };
-        let hint = if let TokenKind::Word(word) = &token.kind { guess(word) } else { None };
+        let hint = if let TokenKind::Word(word) = &token.kind { suggest_correction(word) } else { None };
         let kind = ParseErrorKind::Unexpected { found, expected: expected.to_string(), hint };
         ParseError::new(token.span.clone(), kind)
     }
@@ -288,21 +296,21 @@ fn check_depth(depth: usize, token: &Token) -> Result<(), ParseError> {
     Err(ParseError::new(token.span.clone(), ParseErrorKind::TooDeep { nesting_max: NESTING_MAX }))
 }
 
-fn is_word(kind: &TokenKind, wanted: &str) -> bool {
-    matches!(kind, TokenKind::Word(word) if word == wanted)
+fn is_word(kind: &TokenKind, keyword: &str) -> bool {
+    matches!(kind, TokenKind::Word(word) if word == keyword)
 }
 
-/// The text of a token that can be an argument.
+/// Returns the text of a token that can be an argument.
 fn argument(token: &Token) -> Option<&str> {
     if let TokenKind::Word(text) | TokenKind::Quoted(text) = &token.kind { Some(text) } else { None }
 }
 
-/// The front of a token, for a message that must stay readable.
+/// Truncates a token so that the error message stays readable.
 fn excerpt(text: &str) -> String {
-    let (mut shown, mut characters) = (String::new(), text.chars());
-    shown.extend(characters.by_ref().take(EXCERPT_CHARS_MAX));
+    let (mut truncated, mut characters) = (String::new(), text.chars());
+    truncated.extend(characters.by_ref().take(EXCERPT_CHARS_MAX));
     if characters.next().is_some() {
-        shown.push_str("..");
+        truncated.push_str("..");
     }
-    shown
+    truncated
 }

@@ -5,12 +5,12 @@ use alloc::string::{String, ToString};
 
 use regex_lite::{Regex, RegexBuilder};
 
-/// The most a compiled pattern may weigh. It bounds the cost of a match: a value is read once against a program of
-/// this size, about 200 states, so that the worst expression of 2 000 characters costs about a millisecond per
-/// instance. Far above any honest pattern; refuses `(a?){99}a{99}`.
+/// Maximum size of a compiled pattern, which bounds the cost of a match. A value is scanned once against
+/// about 200 states, so the worst 2 000-character expression costs about a millisecond per instance.
+/// Realistic patterns are far smaller; `(a?){99}a{99}` is rejected.
 pub const PATTERN_BYTES_MAX: usize = 16 * 1024;
 
-/// Groups inside groups; the compiler recurses on them.
+/// Maximum nesting depth of groups; the regex compiler recurses on them.
 const PATTERN_NESTING_MAX: u32 = 32;
 
 /// A regular expression that must match a whole value.
@@ -21,28 +21,32 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Compiles a pattern; the error says what the engine refuses.
+    /// Compiles a pattern.
+    ///
+    /// # Errors
+    ///
+    /// Returns the regex engine's message if the pattern is malformed or too large.
     pub fn new(source: &str) -> Result<Self, regex_lite::Error> {
-        // Alone first: `a)(b` must not become valid by being wrapped.
+        // Compile it unwrapped first: `a)(b` must not become valid by being wrapped.
         compile(source)?;
         let regex = compile(&format!("^(?:{source})$"))?;
         Ok(Self { source: source.to_string(), regex })
     }
 
-    /// The pattern as it was written.
+    /// Returns the pattern's source text.
     #[must_use]
     pub fn source(&self) -> &str {
         &self.source
     }
 
-    /// Whether the whole value matches.
+    /// Returns whether the whole value matches.
     #[must_use]
     pub fn matches(&self, value: &str) -> bool {
         self.regex.is_match(value)
     }
 }
 
-/// Patterns are equal when they are written equally.
+/// Patterns are equal if their source text is equal.
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
         self.source == other.source

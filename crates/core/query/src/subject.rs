@@ -1,31 +1,32 @@
-//! What an expression is asked about.
+//! The interface through which expressions read an instance.
 
-/// A container instance as the query language sees it.
+/// A container instance as seen by the query language.
 ///
-/// Methods borrow, so that a view over the state answers without copying.
+/// Methods return borrowed data, so that a view over the state needs no copies.
 pub trait Subject {
-    /// Whether the agent is connected.
+    /// Returns whether the agent is connected.
     fn agent_connected(&self) -> bool;
 
-    /// The agent's version, as `1.14.5`; `None` while it is unknown.
+    /// Returns the agent's version, such as `1.14.5`, or `None` if it is unknown.
     fn agent_version(&self) -> Option<&str>;
 
-    /// The EC2 instance id; `None` for an instance outside EC2.
+    /// Returns the EC2 instance ID, or `None` for an instance outside EC2.
     fn ec2_instance_id(&self) -> Option<&str>;
 
-    /// When the instance was registered, in milliseconds since 1970 UTC.
+    /// Returns the registration time in milliseconds since the Unix epoch.
     fn registered_at_ms(&self) -> u64;
 
-    /// How many tasks run on the instance.
+    /// Returns the number of running tasks.
     fn running_tasks_count(&self) -> u64;
 
-    /// The value of an attribute, built in or custom. An attribute without a value is `Some("")`: it exists.
+    /// Returns the value of a built-in or custom attribute. An attribute without a value is `Some("")`.
     fn attribute(&self, name: &str) -> Option<&str>;
 
-    /// Whether `accept` says yes to the group of any task on the instance; it may be asked in any order.
+    /// Returns whether `accept` returns true for the group of any task on the instance. The call order is
+    /// unspecified.
     fn any_task_group(&self, accept: &mut dyn FnMut(&str) -> bool) -> bool;
 
-    /// Whether a task of the group runs here. Override it where an index answers faster.
+    /// Returns whether a task of the group runs on the instance. Override this if an index is faster.
     fn has_task_group(&self, name: &str) -> bool {
         self.any_task_group(&mut |group| group == name)
     }

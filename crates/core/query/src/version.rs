@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt::{self, Display, Formatter};
 
-/// A version, as `1.14.5`, `v1.14`, `1.0.0-rc.2` or `1.0.0+build`.
+/// A version, such as `1.14.5`, `v1.14`, `1.0.0-rc.2` or `1.0.0+build`.
 ///
-/// `==` on the type is that of the written parts; [`Version::compare`] is the order of the language, where a
-/// missing part counts as zero (`1.14` is `1.14.0`) and a build part counts nothing.
+/// `==` compares the components as written. [`Version::compare`] is the language's ordering, in which a
+/// missing component is zero (`1.14` equals `1.14.0`) and build metadata is ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
     numbers: Vec<u64>,
@@ -16,7 +16,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// Reads a version; `None` if the text is not one.
+    /// Parses a version, returning `None` if the text is malformed.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_prefix('v').unwrap_or(text);
@@ -36,7 +36,7 @@ impl Version {
         Some(Self { numbers, pre_release: pre_release.to_string() })
     }
 
-    /// The order of versions; a pre-release comes before its release, as in semantic versioning.
+    /// Compares two versions. A pre-release precedes its release, as in semantic versioning.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Ordering {
         let parts = self.numbers.len().max(other.numbers.len());
@@ -60,14 +60,14 @@ impl Display for Version {
     }
 }
 
-/// Digits only: `u64::from_str` would also take a sign.
+/// Parses digits only; `u64::from_str` would also accept a sign.
 fn parse_number(part: &str) -> Option<u64> {
     if part.bytes().all(|byte| byte.is_ascii_digit()) { part.parse().ok() } else { None }
 }
 
 fn compare_pre_release(left: &str, right: &str) -> Ordering {
     if left.is_empty() || right.is_empty() {
-        // A release, whose part is empty, is above its pre-releases.
+        // A release, which has an empty pre-release part, sorts after its pre-releases.
         return left.is_empty().cmp(&right.is_empty());
     }
     let compare_part = |left: &str, right: &str| match (parse_number(left), parse_number(right)) {

@@ -1,4 +1,4 @@
-//! The words of the language: subjects, operators, and which go together.
+//! The language's subjects and operators, and their valid combinations.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,7 +7,7 @@ use crate::error::nearest;
 use crate::expr::{Comparison, TextField};
 use crate::lexer::TokenKind;
 
-/// An attribute's name, in characters, as ECS limits it.
+/// ECS's limit on attribute names, in characters.
 const ATTRIBUTE_NAME_CHARS_MAX: usize = 128;
 
 const SUBJECTS: [&str; 8] = [
@@ -25,7 +25,7 @@ const TEXTUAL: &str = "== != in !in =~ !~";
 const TEXTUAL_MANY: &str = "== != in !in =~ !~ exists !exists";
 pub(crate) const ANY_OPERATOR: &str = "== != > >= < <= in !in =~ !~ exists !exists";
 
-/// What a test asks.
+/// The operator of a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operator {
     Compare(Comparison),
@@ -52,7 +52,7 @@ const OPERATOR_WORDS: [(&str, Operator); 12] = [
     ("not_matches", Operator::NotMatches),
 ];
 
-/// What a test asks about.
+/// The subject of a test.
 pub(crate) enum Subject {
     Text(TextField),
     AgentVersion,
@@ -61,7 +61,8 @@ pub(crate) enum Subject {
 }
 
 impl Subject {
-    /// The subject that a word names; `Ok(None)` if none, an error if it is `attribute:` with a bad name.
+    /// Returns the subject named by `word`, `Ok(None)` if there is none, or an error for `attribute:` with an
+    /// invalid name.
     pub(crate) fn find(word: &str) -> Result<Option<Self>, BadAttributeName> {
         if let Some(name) = word.strip_prefix("attribute:") {
             if !is_attribute_name(name) {
@@ -80,7 +81,7 @@ impl Subject {
         })
     }
 
-    /// The operators the subject knows, as they are shown to people.
+    /// Returns the supported operators, formatted for error messages.
     pub(crate) fn operators(&self) -> &'static str {
         match self {
             Self::Text(TextField::Attribute(_)) => ANY_OPERATOR,
@@ -90,7 +91,7 @@ impl Subject {
         }
     }
 
-    /// The subject that was probably meant by a word that names none.
+    /// Suggests a subject for a misspelled word.
     pub(crate) fn nearest(word: &str) -> Option<String> {
         match word.split_once(':') {
             Some((prefix, name)) if is_attribute_name(name) && nearest(prefix, &["attribute"]).is_some() => {
@@ -101,11 +102,12 @@ impl Subject {
     }
 }
 
-/// What stands after `attribute:` is not a name.
+/// The text after `attribute:` is not a valid name.
 pub(crate) struct BadAttributeName;
 
 impl Operator {
-    /// An operator that is one token; those that begin with `!` and go on with a word are two.
+    /// Returns the operator for a single token. `!exists` and `!in` are two tokens and are handled by the
+    /// parser.
     pub(crate) fn find(kind: &TokenKind) -> Option<Self> {
         match kind {
             TokenKind::Word(word) => {
@@ -127,16 +129,16 @@ impl Operator {
         }
     }
 
-    /// The operator that was probably meant by a word that names none.
+    /// Suggests an operator for a misspelled word.
     pub(crate) fn nearest(word: &str) -> Option<String> {
         nearest(word, &OPERATOR_WORDS.map(|(word, _)| word))
     }
 
-    /// Whether the operator is among `operators`, as [`Subject::operators`] shows them.
+    /// Returns whether the operator is in `operators`, formatted as by [`Subject::operators`].
     pub(crate) fn is_among(self, operators: &str) -> bool {
         let symbol = match self {
             Self::Compare(comparison) => {
-                return operators.split(' ').any(|each| each == format!("{comparison}"));
+                return operators.split(' ').any(|candidate| candidate == format!("{comparison}"));
             }
             Self::Exists => "exists",
             Self::Absent => "!exists",
@@ -145,12 +147,12 @@ impl Operator {
             Self::Matches => "=~",
             Self::NotMatches => "!~",
         };
-        operators.split(' ').any(|each| each == symbol)
+        operators.split(' ').any(|candidate| candidate == symbol)
     }
 }
 
-/// ECS's characters, and `:` besides, which the built-in names of plugins hold.
+/// Accepts ECS's characters plus `:`, which occurs in built-in plugin attribute names.
 fn is_attribute_name(name: &str) -> bool {
-    let is_name_char = |each: char| each.is_ascii_alphanumeric() || "-_./\\:".contains(each);
+    let is_name_char = |character: char| character.is_ascii_alphanumeric() || "-_./\\:".contains(character);
     (1..=ATTRIBUTE_NAME_CHARS_MAX).contains(&name.len()) && name.chars().all(is_name_char)
 }

@@ -6,11 +6,12 @@ use barque_model::task::ContainerOverride;
 use barque_model::{PlacementConstraint, Tag};
 use barque_state::command::NewTask;
 
-/// Most tasks in one command: keeps its `apply` near a millisecond.
+/// Maximum number of tasks in one command, which keeps its `apply` near a millisecond.
 const TASKS_MAX: usize = 100;
 
-/// Most bytes of tags, constraints and overrides in one command: a quarter of what a log entry may have. The other fields
-/// of a task are names and identifiers, at most 3 KiB in all, so that [`TASKS_MAX`] tasks add less than a third.
+/// Maximum bytes of tags, constraints and overrides in one command: a quarter of the log entry limit. A
+/// task's other fields are names and identifiers of at most 3 KiB in total, so [`TASKS_MAX`] tasks add less
+/// than a third.
 const BYTES_MAX: usize = 256 << 10;
 
 /// Upper bound for the bytes that the encoding adds to a string or a small message.
@@ -38,7 +39,7 @@ pub fn split(tasks: impl IntoIterator<Item = NewTask>) -> Vec<Vec<NewTask>> {
     batches
 }
 
-/// Upper bound for the encoded size of what each task of a service repeats.
+/// Returns an upper bound for the encoded size of the fields that every task of a service repeats.
 pub(crate) fn shared_size_bytes(tags: &[Tag], constraints: &[PlacementConstraint]) -> usize {
     let expressions = constraints.iter().filter_map(|constraint| match constraint {
         PlacementConstraint::MemberOf(expression) => Some(expression),

@@ -1,92 +1,93 @@
-//! How the tasks of a service stand.
+//! Classifies the tasks of a service.
 
-use crate::drain::should_leave;
+use crate::drain::is_being_drained;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, TaskDefinitionId};
 use barque_model::{ContainerInstance, DesiredStatus, Service, Task, TaskDefinition, TaskStatus, Timestamp};
 use barque_state::State;
-use barque_state::health::{Health, counts, judge};
+use barque_state::health::{Health, evaluate, instance_counts};
 
-/// How far a task is that should run and whose agent we hear.
+/// The status of a task that should run and whose agent is connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
+pub(crate) enum MemberStatus {
     /// Not RUNNING yet.
     Starting,
-    /// RUNNING, but it failed its health check.
+    /// RUNNING, but failing its health check.
     Unhealthy,
-    /// RUNNING, and neither healthy nor unhealthy yet. It counts for the lower bound like a healthy task.
+    /// RUNNING, and neither healthy nor unhealthy yet. Counts towards the lower bound like a healthy task.
     Unproven,
-    /// RUNNING and well.
+    /// RUNNING and healthy.
     Healthy,
 }
 
-/// A task that should run and whose agent we hear, or need not hear.
+/// A task that should run and whose agent is connected, or whose service keeps disconnected tasks.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Member<'a> {
     pub(crate) task: &'a Task,
-    /// Where it is; `None` while it waits for capacity.
+    /// The task's instance; `None` while it waits for capacity.
     pub(crate) instance: Option<&'a ContainerInstance>,
-    pub(crate) standing: Standing,
-    /// It is one of those the service should have: of the primary deployment, on an ACTIVE instance and not UNHEALTHY.
-    /// The others are to be replaced.
-    pub(crate) keeper: bool,
-    /// It may not be stopped now, whatever there is too much of.
+    pub(crate) status: MemberStatus,
+    /// Whether the service retains the task: it belongs to the primary deployment, is on an ACTIVE instance
+    /// and is not UNHEALTHY. All other members are to be replaced.
+    pub(crate) retained: bool,
+    /// Whether the task is protected from scale-in and deployments.
     pub(crate) protected: bool,
-    /// It belongs to a former deployment and holds a place until a task of the primary one is healthy: see
-    /// [`fallback`](crate::deployment::fallback).
+    /// Whether the task belongs to an earlier deployment and serves until a task of the primary one is
+    /// healthy: see [`fallback`](crate::deployment::fallback).
     pub(crate) stand_in: bool,
 }
 
 impl Member<'_> {
-    /// Whether the service should have it, and it is healthy.
-    pub(crate) fn is_well(&self) -> bool {
-        self.keeper && self.standing == Standing::Healthy
+    /// Returns whether the task is retained and healthy.
+    pub(crate) fn is_retained_and_healthy(&self) -> bool {
+        self.retained && self.status == MemberStatus::Healthy
     }
 
-    /// Whether it is RUNNING and has not failed a health check.
+    /// Returns whether the task is RUNNING and has not failed a health check.
     pub(crate) fn is_up(&self) -> bool {
-        self.standing >= Standing::Unproven
+        self.status >= MemberStatus::Unproven
     }
 
-    /// Whether it counts for the lower bound when a task of another revision is stopped. An unproven task of the primary
-    /// deployment does not: it may be about to crash.
+    /// Returns whether the task counts towards the lower bound when a task of another revision is stopped. An
+    /// unproven task of the primary deployment does not, because it may be about to crash.
     pub(crate) fn serves(&self) -> bool {
-        self.is_well() || self.is_up() && !self.keeper
+        self.is_retained_and_healthy() || self.is_up() && !self.retained
     }
 
-    /// Whether its instance is being drained.
+    /// Returns whether the task's instance is draining.
     pub(crate) fn is_draining(&self) -> bool {
-        self.instance.is_some_and(should_leave)
+        self.instance.is_some_and(is_being_drained)
     }
 }
 
 /// All tasks of a service that are not STOPPED.
 #[derive(Debug, Default)]
 pub(crate) struct Census<'a> {
-    /// Those that should run and whose agents we hear.
+    /// Tasks that should run and are not lost.
     pub(crate) members: Vec<Member<'a>>,
-    /// Those on their way out, as far as we hear their agents.
-    pub(crate) going: Vec<&'a Task>,
-    /// Those that should run but whose instance is silent or gone, unless the service keeps such tasks.
+    /// Stopping tasks whose agents are connected.
+    pub(crate) stopping: Vec<&'a Task>,
+    /// Tasks that should run but whose instance is disconnected or deregistered, unless the service keeps
+    /// such tasks.
     pub(crate) lost: Vec<&'a Task>,
-    /// The deployment that the service should have tasks of.
+    /// The primary deployment.
     pub(crate) primary: Option<DeploymentId>,
-    /// The former deployment whose tasks are replaced until the primary one has taken over.
+    /// The earlier deployment that supplies replacement tasks until the primary one has taken over.
     pub(crate) fallback: Option<DeploymentId>,
-    /// When a member becomes healthy, or may be stopped, by the mere passing of time.
-    pub(crate) ripens_at: Option<Timestamp>,
+    /// The next time at which a member's health or protection changes without an event.
+    pub(crate) next_transition_at: Option<Timestamp>,
 }
 
 impl<'a> Census<'a> {
-    /// Of all tasks.
-    pub(crate) fn take(state: &'a State, service: &Service, now: Timestamp) -> Self {
+    /// Classifies all tasks of the service.
+    pub(crate) fn for_service(state: &'a State, service: &Service, now: Timestamp) -> Self {
         Self::of(state, service, state.live_tasks_of_service(&service.key), now)
     }
 
-    /// Of the tasks of the primary deployment, as if there were no others.
-    pub(crate) fn take_apart(state: &'a State, service: &Service, now: Timestamp) -> Self {
+    /// Classifies only the tasks of the primary deployment.
+    pub(crate) fn for_primary(state: &'a State, service: &Service, now: Timestamp) -> Self {
         let primary = service.primary().map(|deployment| deployment.id);
         let tasks = state.live_tasks_of_service(&service.key).filter(|task| deployment_of(task) == primary);
         Self::of(state, service, tasks, now)
@@ -100,103 +101,108 @@ impl<'a> Census<'a> {
     ) -> Self {
         let primary = service.primary().map(|deployment| deployment.id);
         let find = |id: &TaskDefinitionId| state.task_definition(id).map(AsRef::as_ref);
-        let ours: Option<&TaskDefinition> = service.primary().and_then(|primary| find(&primary.definition));
+        let primary_definition: Option<&TaskDefinition> =
+            service.primary().and_then(|primary| find(&primary.definition));
         let mut definitions: BTreeMap<&TaskDefinitionId, Option<&TaskDefinition>> = BTreeMap::new();
-        let mut other = |id: &'a TaskDefinitionId| *definitions.entry(id).or_insert_with(|| find(id));
+        let mut lookup_definition =
+            |id: &'a TaskDefinitionId| *definitions.entry(id).or_insert_with(|| find(id));
         let mut census = Self { primary, ..Self::default() };
         for task in tasks {
             let instance = state.instance_of(task).map(AsRef::as_ref);
-            // What waits for capacity has no agent to hear of, and is not lost.
-            let heard = task.is_waiting() || instance.is_some_and(|instance| instance.connected);
-            if is_going(task) {
-                if heard {
-                    census.going.push(task);
+            // A task that waits for capacity has no agent and is not lost.
+            let is_connected = task.is_waiting() || instance.is_some_and(|instance| instance.connected);
+            if is_stopping(task) {
+                if is_connected {
+                    census.stopping.push(task);
                 }
                 continue;
             }
-            if !heard && !counts(instance, service) {
+            if !is_connected && !instance_counts(instance, service) {
                 census.lost.push(task);
                 continue;
             }
-            let current = deployment_of(task) == primary;
-            // Nearly all tasks are of the primary deployment: theirs is not looked up for each.
-            let definition = if current { ours } else { other(&task.definition) };
+            let is_primary = deployment_of(task) == primary;
+            // Nearly all tasks belong to the primary deployment, so its definition is looked up only once.
+            let definition =
+                if is_primary { primary_definition } else { lookup_definition(&task.definition) };
             let health =
-                (task.last_status == TaskStatus::Running).then(|| judge(task, definition, service, now));
-            let standing = match health {
-                None => Standing::Starting,
-                Some(Health::Well) => Standing::Healthy,
-                Some(Health::Open(_)) => Standing::Unproven,
-                Some(Health::Unwell) => Standing::Unhealthy,
+                (task.last_status == TaskStatus::Running).then(|| evaluate(task, definition, service, now));
+            let status = match health {
+                None => MemberStatus::Starting,
+                Some(Health::Healthy) => MemberStatus::Healthy,
+                Some(Health::Pending(_)) => MemberStatus::Unproven,
+                Some(Health::Unhealthy) => MemberStatus::Unhealthy,
             };
-            if let Some(Health::Open(Some(at))) = health {
-                census.ripens_at = Some(census.ripens_at.map_or(at, |earlier| earlier.min(at)));
+            if let Some(Health::Pending(Some(at))) = health {
+                census.next_transition_at =
+                    Some(census.next_transition_at.map_or(at, |earlier| earlier.min(at)));
             }
-            let leaves = instance.is_some_and(should_leave);
-            let keeper = current && !leaves && health != Some(Health::Unwell);
-            // Protection is from scaling in and from deployments. What is unwell serves nobody and is replaced.
-            let protected = health != Some(Health::Unwell) && task.is_protected(now);
+            let is_draining = instance.is_some_and(is_being_drained);
+            let retained = is_primary && !is_draining && health != Some(Health::Unhealthy);
+            // Protection covers scale-in and deployments; an unhealthy task is replaced regardless.
+            let protected = health != Some(Health::Unhealthy) && task.is_protected(now);
             if let Some(until) = task.protected_until.filter(|_| protected) {
-                census.ripens_at = Some(census.ripens_at.map_or(until, |earlier| earlier.min(until)));
+                census.next_transition_at =
+                    Some(census.next_transition_at.map_or(until, |earlier| earlier.min(until)));
             }
-            census.members.push(Member { task, instance, standing, keeper, protected, stand_in: false });
+            census.members.push(Member { task, instance, status, retained, protected, stand_in: false });
         }
         census
     }
 
-    /// Members that match.
+    /// Counts the members that match.
     pub(crate) fn count(&self, matches: impl Fn(&Member<'a>) -> bool) -> u32 {
         count(self.members.iter().filter(|member| matches(member)))
     }
 
-    /// Whether a task of the primary deployment is on its way to becoming healthy.
-    pub(crate) fn has_pending_keepers(&self) -> bool {
-        self.members.iter().any(|member| member.keeper && !member.is_well())
+    /// Returns whether any retained task is not healthy yet.
+    pub(crate) fn has_pending_retained(&self) -> bool {
+        self.members.iter().any(|member| member.retained && !member.is_retained_and_healthy())
     }
 
-    /// Members that the service should have.
-    pub(crate) fn keepers(&self) -> u32 {
-        count(self.members.iter().filter(|member| member.keeper))
+    /// Counts the retained tasks.
+    pub(crate) fn retained_count(&self) -> u32 {
+        count(self.members.iter().filter(|member| member.retained))
     }
 
-    /// Members that the service should have and that are well.
-    pub(crate) fn healthy_keepers(&self) -> u32 {
-        count(self.members.iter().filter(|member| member.is_well()))
+    /// Counts the retained tasks that are healthy.
+    pub(crate) fn healthy_retained_count(&self) -> u32 {
+        count(self.members.iter().filter(|member| member.is_retained_and_healthy()))
     }
 
-    /// Whether there are so many tasks, all as they should be, and no others.
-    pub(crate) fn is_whole(&self, desired: u32) -> bool {
-        self.keepers() == desired
-            && self.healthy_keepers() == desired
-            && self.members.iter().all(|member| member.keeper)
-            && self.going.is_empty()
+    /// Returns whether there are exactly `desired` tasks, all retained and healthy, and none stopping.
+    pub(crate) fn is_converged(&self, desired: u32) -> bool {
+        self.retained_count() == desired
+            && self.healthy_retained_count() == desired
+            && self.members.iter().all(|member| member.retained)
+            && self.stopping.is_empty()
     }
 
-    /// What the upper bound of a deployment bounds. A lost task does not count: as long as its agent is silent it could
-    /// not be stopped to make room either, and a service at its upper bound would never be whole again.
+    /// Returns the count that `maximumPercent` limits. Lost tasks are excluded: they cannot be stopped to
+    /// free capacity, so a service at its upper bound would never recover.
     pub(crate) fn total(&self) -> u32 {
-        count(self.members.iter()) + count(self.going.iter())
+        count(self.members.iter()) + count(self.stopping.iter())
     }
 }
 
-/// Whether a task is on its way out, by our wish or its own end.
-pub(crate) fn is_going(task: &Task) -> bool {
-    task.is_leaving()
+/// Returns whether a task is stopping, on request or because it exited.
+pub(crate) fn is_stopping(task: &Task) -> bool {
+    task.is_terminating()
 }
 
-/// Whether a deployment or a service cannot end because of this task. One that was told to stop while its instance is
-/// silent does not keep anything from ending: its machine may never come back, and if it does, the task stops there.
-pub(crate) fn blocks_end(state: &State, task: &Task) -> bool {
-    let heard = state.instance_of(task).is_some_and(|instance| instance.connected);
-    !task.is_stopped() && (heard || task.desired_status == DesiredStatus::Running)
+/// Returns whether the task keeps its deployment or service from ending. A stopping task on a disconnected
+/// instance does not: the host may never return, and if it does, the task is stopped there.
+pub(crate) fn blocks_retirement(state: &State, task: &Task) -> bool {
+    let is_connected = state.instance_of(task).is_some_and(|instance| instance.connected);
+    !task.is_stopped() && (is_connected || task.desired_status == DesiredStatus::Running)
 }
 
-/// The deployment that a task belongs to.
+/// Returns the task's deployment.
 pub(crate) fn deployment_of(task: &Task) -> Option<DeploymentId> {
     task.service.as_ref().map(|(_, deployment)| *deployment)
 }
 
-/// A count as the model counts.
+/// Counts the items as a `u32`, saturating.
 pub(crate) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

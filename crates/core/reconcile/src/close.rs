@@ -1,6 +1,6 @@
-//! The end of a service: all its tasks stop, then it becomes INACTIVE.
+//! Shuts down a deleted service: stops all its tasks, then sets it to INACTIVE.
 
-use crate::census::{blocks_end, is_going};
+use crate::census::{blocks_retirement, is_stopping};
 use crate::plan::{Note, Plan};
 use crate::stop;
 use alloc::vec::Vec;
@@ -12,12 +12,12 @@ use barque_state::{Command, State};
 pub(crate) fn plan(state: &State, service: &Service) -> Plan {
     let mut plan = Plan::default();
     let tasks: Vec<&Task> = state.tasks_of_service(&service.key).map(AsRef::as_ref).collect();
-    if !tasks.iter().any(|task| blocks_end(state, task)) {
+    if !tasks.iter().any(|task| blocks_retirement(state, task)) {
         plan.commands.push(Command::CloseService(CloseService { key: service.key.clone() }));
         plan.note(Note::Closed);
         return plan;
     }
-    let staying: Vec<&Task> = tasks.into_iter().filter(|task| !is_going(task)).collect();
-    stop::command(&mut plan, service, &staying);
+    let staying: Vec<&Task> = tasks.into_iter().filter(|task| !is_stopping(task)).collect();
+    stop::emit(&mut plan, service, &staying);
     plan
 }

@@ -1,12 +1,11 @@
-//! Leaving instances that are DRAINING.
+//! Moves service tasks off DRAINING instances.
 //!
-//! What runs there is replaced like the tasks of an old deployment, under the same bounds; what does not run yet is
-//! stopped at once, as nobody would miss it. Tasks outside of services stay as they are: that is ECS's rule, and they
-//! never come here.
+//! Running tasks are replaced like those of an old deployment, under the same bounds. Tasks that are not
+//! running yet are stopped immediately. Standalone tasks are left alone, as in ECS.
 
 use barque_model::{ContainerInstance, InstanceStatus};
 
-/// Whether service tasks should leave the instance. Whatever is not ACTIVE is on its way out.
-pub(crate) fn should_leave(instance: &ContainerInstance) -> bool {
+/// Returns whether service tasks should leave the instance, which is the case unless it is ACTIVE.
+pub(crate) fn is_being_drained(instance: &ContainerInstance) -> bool {
     instance.status != InstanceStatus::Active
 }

@@ -1,30 +1,32 @@
-//! Tasks that failed, and how long their replacements wait. Everything is derived from the stopped tasks in the state.
+//! Failed tasks and the retry backoff of their replacements, derived entirely from the stopped tasks in the
+//! state.
 
 use barque_model::task::FAILED_HEALTH_CHECKS_REASON;
 use barque_model::{InstanceId, StopCode, Task, Timestamp};
 
-/// A task that exits sooner after its start has failed. One that exits later is replaced without a delay.
+/// A task that exits within this time of starting has failed. One that exits later is replaced without delay.
 pub(crate) const STABLE_AFTER_MS: u64 = 10_000;
 
-/// The same for a task that is stopped because of its health checks, which take minutes to give a verdict.
+/// The corresponding limit for a task that is stopped by its health checks, which take minutes to fail.
 const CHECKED_AFTER_MS: u64 = 10 * 60 * 1000;
 
-/// Delay after the first round of failures: short, as a single failure is often a race (a port just taken, a pull cut
-/// off), yet it spares a loop that fails within milliseconds from spinning.
+/// Delay after the first round of failures. It is short because a single failure is often a race (a port just
+/// taken, an interrupted pull), but keeps a task that fails within milliseconds from looping.
 const DELAY_MS_FIRST: u64 = 1000;
 
-/// Longest delay for tasks that never run: the fifteen minutes that ECS documents.
+/// Maximum delay for tasks that never run: the fifteen minutes that ECS documents.
 pub(crate) const DELAY_MS_MAX: u64 = 15 * 60 * 1000;
 
-/// Longest delay for tasks that run and then fail. They often wait for a dependency, and ECS does not delay them at all.
+/// Maximum delay for tasks that run and then fail. They are often waiting for a dependency, and ECS does not
+/// delay them at all.
 const RESTART_DELAY_MS_MAX: u64 = 60_000;
 
-/// A task that did not start, exited at once, or failed its first health checks.
+/// A task that did not start, exited immediately, or failed its first health checks.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Failure<'a> {
     pub(crate) task: &'a Task,
     pub(crate) instance: InstanceId,
-    /// When it began to stop, by the state's clock.
+    /// When the task began to stop, by the state's clock.
     pub(crate) at: Timestamp,
 }
 
@@ -50,7 +52,8 @@ impl<'a> Failure<'a> {
     }
 }
 
-/// How long a task has run. Its start and end come from the agent's clock, so the result is limited by its age.
+/// Returns how long a task has run. Its start and end come from the agent's clock, so the result is capped at
+/// the task's age.
 pub(crate) fn lifetime_ms(task: &Task, now: Timestamp) -> u64 {
     let times = &task.times;
     let Some(started_at) = times.started_at else { return 0 };
@@ -59,10 +62,10 @@ pub(crate) fn lifetime_ms(task: &Task, now: Timestamp) -> u64 {
     ended_at.since_ms(started_at).min(stopping_at.since_ms(times.created_at))
 }
 
-/// Failures in a row.
+/// Consecutive failures.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Streak<'a> {
-    /// Tasks that were started together and failed together are one round.
+    /// Number of rounds; tasks that were started together and failed together count as one.
     pub(crate) rounds: u32,
     pub(crate) last: Failure<'a>,
     /// When the first task of the current round was created, and when the first one failed.
@@ -70,7 +73,8 @@ pub(crate) struct Streak<'a> {
 }
 
 impl<'a> Streak<'a> {
-    /// `streak` with one more failure. Failures must be added in the order in which their tasks were created.
+    /// Returns `streak` with one more failure. Failures must be added in the order in which their tasks were
+    /// created.
     pub(crate) fn extended(streak: Option<Self>, failure: Failure<'a>) -> Self {
         let created_at = failure.task.times.created_at;
         let round = (created_at, failure.at);
@@ -84,7 +88,7 @@ impl<'a> Streak<'a> {
         }
     }
 
-    /// When the next task may start. The first task that ran and failed is replaced at once.
+    /// Returns when the next task may start. The first task that ran and failed is replaced immediately.
     pub(crate) fn retry_at(&self) -> Timestamp {
         if self.last.has_run() && self.rounds == 1 {
             return Timestamp::default();
@@ -98,11 +102,11 @@ impl<'a> Streak<'a> {
     }
 }
 
-/// Doubles with each round.
+/// Returns the delay, which doubles with each round.
 fn delay_ms(rounds: u32) -> u64 {
     match rounds {
         0 => 0,
-        // 2^10 seconds are more than the longest delay.
+        // 2^10 seconds exceeds the maximum delay.
         1..=10 => (DELAY_MS_FIRST << (rounds - 1)).min(DELAY_MS_MAX),
         _ => DELAY_MS_MAX,
     }
@@ -113,7 +117,7 @@ mod tests {
     use super::delay_ms;
 
     #[test]
-    fn the_delay_doubles_up_to_a_quarter_of_an_hour() {
+    fn delay_doubles_up_to_fifteen_minutes() {
         let delays: [u64; 12] = core::array::from_fn(|rounds| delay_ms(rounds as u32) / 1000);
         assert_eq!(delays, [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900]);
     }

@@ -1,18 +1,19 @@
-//! Decides which tasks of a REPLICA service start.
+//! Decides which tasks of a REPLICA service to start.
 //!
-//! The primary deployment and the [fallback](crate::deployment::fallback) share the upper bound and the instances. Room goes
-//! first to the fallback as far as the lower bound needs it, then to the primary deployment, then to the rest of the fallback.
+//! The primary deployment and the [fallback](crate::deployment::fallback) share the upper bound and the
+//! instances. Capacity goes first to the fallback, as far as the lower bound requires, then to the primary
+//! deployment, then to the fallback's remaining tasks.
 
-use crate::census::{Census, Member, Standing, count, deployment_of};
+use crate::census::{Census, Member, MemberStatus, count, deployment_of};
 use crate::deployment::rolling::Bounds;
-use crate::deployment::{apart, fallback};
-use crate::draw::Draw;
+use crate::deployment::{fallback, side_by_side};
 use crate::lost::Losses;
 use crate::plan::{Note, Plan};
-use crate::service::Subject;
+use crate::rng::Rng;
+use crate::service::PlanContext;
 use crate::start::{self, Start};
 use crate::throttle::Throttle;
-use crate::view::{self, Fresh, Placer, Scratch};
+use crate::view::{self, Placer, PlanPlacer, UncachedPlacer};
 use crate::{message, stop};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -20,196 +21,223 @@ use alloc::vec::Vec;
 use barque_model::{Deployment, InstanceId, Service, Task, TaskId};
 use barque_placement::Request;
 
-/// What could not start, and which stops would help.
+/// The tasks that could not start, and which stops would unblock them.
 #[derive(Debug, Default)]
 pub(crate) struct Pressure {
-    /// Tasks that this plan starts.
+    /// Number of tasks that this plan starts.
     pub(crate) started: u32,
-    /// Tasks of the primary deployment that could start if others stopped.
-    pub(crate) wanted: u32,
-    /// Tasks of the primary deployment that fit on no instance.
+    /// Number of primary deployment tasks that could start if other tasks stopped.
+    pub(crate) blocked: u32,
+    /// Number of primary deployment tasks that fit on no instance.
     pub(crate) unplaced: u32,
-    /// Tasks of the primary deployment have room only on suspect instances, and wait for their next try.
+    /// Whether primary deployment tasks fit only on suspect instances and are waiting for the retry backoff.
     pub(crate) is_delayed: bool,
-    /// Tasks of the fallback that found no room.
-    pub(crate) unhealed: u32,
-    /// Tasks on DRAINING instances have no replacement coming, and may stop down to the lower bound.
-    pub(crate) drains: bool,
-    /// A task of the revision that replaces unhealthy ones is not RUNNING yet.
+    /// Number of fallback tasks that could not be placed.
+    pub(crate) fallback_unplaced: u32,
+    /// Whether tasks on DRAINING instances have no pending replacement and may be stopped down to the lower
+    /// bound.
+    pub(crate) may_drain: bool,
+    /// Whether a task of the revision that replaces unhealthy tasks is not RUNNING yet.
     pub(crate) is_replacement_starting: bool,
-    /// If the instances lack room, those on which stopping a task helps. `None` if the upper bound does, which any stop helps.
-    yielding: Option<BTreeSet<InstanceId>>,
+    /// If capacity is the limit, the instances on which stopping a task frees enough of it. `None` if the
+    /// upper bound is the limit, in which case any stop helps.
+    reclaimable_instances: Option<BTreeSet<InstanceId>>,
 }
 
 impl Pressure {
-    /// Whether stopping a task on this instance helps the primary deployment.
-    pub(crate) fn is_relieved_at(&self, instance: Option<InstanceId>) -> bool {
-        self.yielding.as_ref().is_none_or(|yielding| instance.is_some_and(|id| yielding.contains(&id)))
+    /// Returns whether stopping a task on this instance unblocks the primary deployment.
+    pub(crate) fn is_relieved_by_stop_on(&self, instance: Option<InstanceId>) -> bool {
+        self.reclaimable_instances.as_ref().is_none_or(|reclaimable_instances| {
+            instance.is_some_and(|id| reclaimable_instances.contains(&id))
+        })
     }
 
-    /// Whether only the upper bound keeps tasks from starting.
+    /// Returns whether only the upper bound prevents tasks from starting.
     pub(crate) const fn is_blocked(&self) -> bool {
-        self.wanted > 0 && self.yielding.is_none()
+        self.blocked > 0 && self.reclaimable_instances.is_none()
     }
 
-    fn awaits_room(&self) -> bool {
-        self.yielding.as_ref().is_some_and(|yielding| !yielding.is_empty())
+    fn awaits_capacity(&self) -> bool {
+        self.reclaimable_instances
+            .as_ref()
+            .is_some_and(|reclaimable_instances| !reclaimable_instances.is_empty())
     }
 }
 
-/// What the decision is based on.
+/// Inputs of the launch decision.
 pub(crate) struct Launch<'c, 'a> {
-    pub(crate) subject: &'c Subject<'a>,
+    pub(crate) subject: &'c PlanContext<'a>,
     pub(crate) census: &'c Census<'a>,
     pub(crate) losses: &'c Losses,
     pub(crate) bounds: Bounds,
-    /// Members that the plan does not stop so far.
-    pub(crate) staying: u32,
+    /// Number of members that the plan has not stopped so far.
+    pub(crate) remaining: u32,
 }
 
-/// The decision as it is being made.
+/// Mutable state of a launch decision in progress.
 struct Round<'r> {
     plan: &'r mut Plan,
     messages: &'r mut Vec<String>,
-    draw: &'r mut Draw,
+    rng: &'r mut Rng,
     placer: &'r dyn Placer,
-    /// Tasks that the upper bound still admits.
+    /// Number of additional tasks that the upper bound allows.
     slots: u32,
-    /// Placed tasks, each batch with whether it belongs to the fallback.
+    /// Placed batches, each with a flag that is true if it belongs to the fallback.
     starts: Vec<(Start, bool)>,
 }
 
 impl<'a> Launch<'_, 'a> {
-    /// Starts what is missing, and gives up as many lost tasks as the upper bound asks for.
-    pub(crate) fn plan(&self, plan: &mut Plan, messages: &mut Vec<String>, draw: &mut Draw) -> Pressure {
+    /// Starts the missing tasks, and stops as many lost tasks as the upper bound requires.
+    pub(crate) fn plan(&self, plan: &mut Plan, messages: &mut Vec<String>, rng: &mut Rng) -> Pressure {
         let &Self { census, losses, bounds, .. } = self;
-        let &Subject { placer, state, service, primary, now } = self.subject;
-        let mut missing = bounds.desired.saturating_sub(census.keepers() + losses.held);
+        let &PlanContext { placer, state, service, primary, now } = self.subject;
+        let mut missing = bounds.desired.saturating_sub(census.retained_count() + losses.held);
         let mut slots = bounds.total_max.saturating_sub(census.total());
         if losses.frozen > 0 {
-            // What is frozen may still run and counts against the upper bound.
-            let free = bounds.total_max.saturating_sub(self.staying + losses.frozen);
+            // Frozen tasks may still be running, so they count against the upper bound.
+            let free = bounds.total_max.saturating_sub(self.remaining + losses.frozen);
             (missing, slots) = (missing.min(free), slots.min(free));
         }
         if missing == 0 && census.fallback.is_none() {
             return Pressure::default();
         }
-        let throttle = Throttle::of(state, service, primary, now);
+        let throttle = Throttle::new(state, service, primary, now);
         let request = start::request(state, service, primary, missing).filter(|_| missing > 0);
         if request.is_none() && missing > 0 {
             plan.note(Note::Unreadable);
             messages.push(message::unreadable(&service.key));
         }
-        let is_open = request.is_some() && throttle.admits(plan, messages);
-        let is_idle = !census.has_pending_keepers();
-        let is_probed = is_idle && !throttle.is_failed && (slots == 0 || census.fallback.is_some());
-        let misfit = request.as_ref().filter(|_| is_probed).and_then(|it| self.misfit(it, &throttle));
-        let is_hopeless = throttle.is_failed || misfit.is_some() || request.is_none() && missing > 0;
-        let (urgent, needed) = self.healing(is_hopeless, is_open || missing == 0, &throttle);
-        let healer = self.healer().filter(|_| needed > 0);
-        let scratch = Scratch::default();
+        let may_start = request.is_some() && throttle.admits(plan, messages);
+        let is_idle = !census.has_pending_retained();
+        let should_probe = is_idle && !throttle.is_failed && (slots == 0 || census.fallback.is_some());
+        let misfit = request
+            .as_ref()
+            .filter(|_| should_probe)
+            .and_then(|request| self.unplaceable(request, &throttle));
+        let cannot_succeed = throttle.is_failed || misfit.is_some() || request.is_none() && missing > 0;
+        let (urgent, needed) = self.fallback_demand(cannot_succeed, may_start || missing == 0, &throttle);
+        let healer = self.fallback_service().filter(|_| needed > 0);
+        let scratch = PlanPlacer::default();
         let placer: &dyn Placer = if healer.is_some() { &scratch } else { placer };
-        let mut round = Round { plan, messages, draw, placer, slots, starts: Vec::new() };
+        let mut round = Round { plan, messages, rng, placer, slots, starts: Vec::new() };
 
-        // The primary deployment keeps one slot, or a fallback that keeps failing would lock out its own fix.
-        let reserved = u32::from(is_open && is_idle && !is_hopeless);
-        let mut healed = self.heal(&mut round, healer.as_ref(), urgent.min(slots.saturating_sub(reserved)));
+        // Reserve one slot for the primary deployment. Otherwise a fallback that keeps failing would block
+        // the deployment that fixes it.
+        let reserved = u32::from(may_start && is_idle && !cannot_succeed);
+        let mut fallback_placed =
+            self.place_fallback(&mut round, healer.as_ref(), urgent.min(slots.saturating_sub(reserved)));
         let mut pressure = Pressure::default();
-        if let Some(start) = misfit.filter(|_| is_open) {
-            (pressure.unplaced, pressure.yielding) = (missing, Some(BTreeSet::new()));
-            pressure.wanted = missing;
+        if let Some(start) = misfit.filter(|_| may_start) {
+            (pressure.unplaced, pressure.reclaimable_instances) = (missing, Some(BTreeSet::new()));
+            pressure.blocked = missing;
             round.starts.push((start, false));
-        } else if let Some(request) = request.filter(|_| is_open || needed > healed && !is_hopeless) {
-            pressure = self.advance(&mut round, request, &throttle, is_open);
+        } else if let Some(request) =
+            request.filter(|_| may_start || needed > fallback_placed && !cannot_succeed)
+        {
+            pressure = self.place_primary(&mut round, request, &throttle, may_start);
         }
-        if !pressure.awaits_room() {
-            healed += self.heal(&mut round, healer.as_ref(), needed - healed);
+        if !pressure.awaits_capacity() {
+            fallback_placed += self.place_fallback(&mut round, healer.as_ref(), needed - fallback_placed);
         }
-        if !is_open {
+        if !may_start {
             pressure = Pressure::default();
         }
-        pressure.unhealed = needed - healed;
+        pressure.fallback_unplaced = needed - fallback_placed;
         self.commit(round, healer.as_ref(), &mut pressure);
         pressure
     }
 
-    /// Places the missing tasks of the primary deployment. If it is not open, that only keeps their room from the fallback.
-    fn advance(
+    /// Places the primary deployment's missing tasks. If they may not start yet, this only reserves their
+    /// capacity so that the fallback cannot take it.
+    fn place_primary(
         &self,
         round: &mut Round<'_>,
         request: Request,
         throttle: &Throttle<'_>,
-        is_open: bool,
+        may_start: bool,
     ) -> Pressure {
-        let &Subject { state, service, primary, .. } = self.subject;
+        let &PlanContext { state, service, primary, .. } = self.subject;
         let missing = request.count;
-        let mut pressure = Pressure { wanted: missing.saturating_sub(round.slots), ..Pressure::default() };
+        let mut pressure = Pressure { blocked: missing.saturating_sub(round.slots), ..Pressure::default() };
         if round.slots == 0 {
             return pressure;
         }
-        let outgoing = self.outgoing(round, |member| member.keeper, false);
+        let outgoing = self.outgoing(round, |member| member.retained, false);
         let request =
             Request { count: missing.min(round.slots), outgoing, penalties: throttle.penalties(), ..request };
-        let mut start = Start::place(round.placer, (state, service, primary), request, round.draw.number());
-        let delayed = throttle.hold_back(round.plan, round.messages, &mut start);
-        pressure.unplaced = start.refusal.as_ref().map_or(0, |refusal| refusal.count);
+        let mut start = Start::place(round.placer, (state, service, primary), request, round.rng.next_u64());
+        let delayed = throttle.remove_throttled(round.plan, round.messages, &mut start);
+        pressure.unplaced = start.failure.as_ref().map_or(0, |refusal| refusal.count);
         pressure.is_delayed = delayed > 0;
         if pressure.unplaced + delayed > 0 {
-            pressure.wanted += pressure.unplaced + delayed;
-            pressure.yielding = Some(self.yielding(&start.request, throttle).collect());
+            pressure.blocked += pressure.unplaced + delayed;
+            pressure.reclaimable_instances =
+                Some(self.reclaimable_instances(&start.request, throttle).collect());
         }
-        if is_open {
+        if may_start {
             round.slots -= start.count();
             round.starts.push((start, false));
         }
         pressure
     }
 
-    /// How many tasks the fallback must start for the lower bound, and how many it should start in all.
-    fn healing(&self, is_hopeless: bool, is_moving: bool, throttle: &Throttle<'_>) -> (u32, u32) {
+    /// Returns how many tasks the fallback must start to meet the lower bound, and how many it should start
+    /// in total.
+    fn fallback_demand(
+        &self,
+        cannot_succeed: bool,
+        is_progressing: bool,
+        throttle: &Throttle<'_>,
+    ) -> (u32, u32) {
         let Bounds { desired, healthy_min, total_max } = self.bounds;
         let census = self.census;
         if census.fallback.is_none() {
             return (0, 0);
         }
-        let lacking = |total: u32| total.saturating_sub(census.healthy_keepers());
-        // A deployment in progress stops old tasks until all new ones fit below the upper bound. Those stay stopped.
-        let beside = if is_hopeless { desired } else { total_max.saturating_sub(desired) };
-        let mut target = lacking(desired).min(beside).max(lacking(healthy_min));
-        let present = census.count(|member| member.stand_in) + self.losses.held_former;
-        if target > present && !is_hopeless && !throttle.is_failing() {
-            // An update that also scales out gets its additional tasks from the new revision, as long as that works.
+        let shortfall = |total: u32| total.saturating_sub(census.healthy_retained_count());
+        // A deployment in progress stops old tasks until all new ones fit under the upper bound. Do not
+        // restart those.
+        let surge_limit = if cannot_succeed { desired } else { total_max.saturating_sub(desired) };
+        let mut target = shortfall(desired).min(surge_limit).max(shortfall(healthy_min));
+        let present = census.count(|member| member.stand_in) + self.losses.held_previous;
+        if target > present && !cannot_succeed && !throttle.is_failing() {
+            // An update that also scales out takes its additional tasks from the new revision, as long as
+            // they start successfully.
             target = target.min(fallback::count_before(self.subject.state, self.subject.service));
         }
         let needed = target.saturating_sub(present);
         let draining =
-            census.count(|member| is_moving && member.serves() && !member.keeper && !member.stand_in);
-        (needed.min(lacking(healthy_min).saturating_sub(present + draining)), needed)
+            census.count(|member| is_progressing && member.serves() && !member.retained && !member.stand_in);
+        (needed.min(shortfall(healthy_min).saturating_sub(present + draining)), needed)
     }
 
-    /// The service as the fallback's tasks are launched.
-    fn healer(&self) -> Option<Service> {
+    /// Returns a copy of the service with the fallback as its only deployment, used to launch fallback tasks.
+    fn fallback_service(&self) -> Option<Service> {
         let service = self.subject.service;
-        let is_fallback = |known: &&Deployment| Some(known.id) == self.census.fallback;
-        service.deployments.iter().find(is_fallback).map(|fallback| apart::alone(service, fallback))
+        let is_fallback = |deployment: &&Deployment| Some(deployment.id) == self.census.fallback;
+        service.deployments.iter().find(is_fallback).map(|fallback| side_by_side::isolated(service, fallback))
     }
 
-    /// Places up to `most` tasks of the fallback, and returns how many found a place.
-    fn heal(&self, round: &mut Round<'_>, healer: Option<&Service>, most: u32) -> u32 {
-        let &Subject { state, now, .. } = self.subject;
-        let most = most.min(round.slots);
-        let Some((service, fallback)) = healer.and_then(|it| Some((it, it.primary()?))) else { return 0 };
-        let Some(request) = start::request(state, service, fallback, most).filter(|_| most > 0) else {
+    /// Places up to `max_count` fallback tasks and returns how many were placed.
+    fn place_fallback(&self, round: &mut Round<'_>, healer: Option<&Service>, max_count: u32) -> u32 {
+        let &PlanContext { state, now, .. } = self.subject;
+        let max_count = max_count.min(round.slots);
+        let Some((service, fallback)) = healer.and_then(|service| Some((service, service.primary()?))) else {
             return 0;
         };
-        let throttle = Throttle::of(state, service, fallback, now);
+        let Some(request) = start::request(state, service, fallback, max_count).filter(|_| max_count > 0)
+        else {
+            return 0;
+        };
+        let throttle = Throttle::new(state, service, fallback, now);
         if !throttle.admits(round.plan, round.messages) {
             return 0;
         }
-        let outgoing = self.outgoing(round, |member| member.stand_in || member.is_well(), true);
+        let outgoing =
+            self.outgoing(round, |member| member.stand_in || member.is_retained_and_healthy(), true);
         let request = Request { outgoing, penalties: throttle.penalties(), ..request };
-        let mut start = Start::place(round.placer, (state, service, fallback), request, round.draw.number());
-        throttle.hold_back(round.plan, round.messages, &mut start);
+        let mut start = Start::place(round.placer, (state, service, fallback), request, round.rng.next_u64());
+        throttle.remove_throttled(round.plan, round.messages, &mut start);
         let placed = start.count();
         round.slots -= placed;
         round.starts.push((start, true));
@@ -217,74 +245,90 @@ impl<'a> Launch<'_, 'a> {
     }
 
     fn commit(&self, round: Round<'_>, healer: Option<&Service>, pressure: &mut Pressure) {
-        let Round { plan, messages, draw, starts, .. } = round;
-        let (census, &Subject { state, service, now, .. }) = (self.census, self.subject);
+        let Round { plan, messages, rng, starts, .. } = round;
+        let (census, &PlanContext { state, service, now, .. }) = (self.census, self.subject);
         pressure.started = starts.iter().map(|(start, _)| start.count()).sum();
         if !starts.is_empty() {
-            let wanted = self.staying + count(census.lost.iter()) + pressure.started;
-            let excess = wanted.saturating_sub(self.bounds.total_max);
-            stop::command(plan, service, &self.losses.give_up(state, census, excess));
+            let projected_total = self.remaining + count(census.lost.iter()) + pressure.started;
+            let excess = projected_total.saturating_sub(self.bounds.total_max);
+            stop::emit(plan, service, &self.losses.select_to_stop(state, census, excess));
         }
-        for (start, heals) in &starts {
-            let owner = healer.filter(|_| *heals).unwrap_or(service);
+        for (start, is_fallback_batch) in &starts {
+            let owner = healer.filter(|_| *is_fallback_batch).unwrap_or(service);
             if let Some(deployment) = owner.primary() {
-                start.command(plan, draw, owner, deployment);
-                start.explain(plan, messages, service, now);
+                start.emit(plan, rng, owner, deployment);
+                start.report_unplaced(plan, messages, service, now);
             }
         }
         let has_fallback = census.fallback.is_some();
-        let replaces = |member: &Member<'_>| if has_fallback { member.stand_in } else { member.keeper };
-        let is_healing = starts.iter().any(|(start, heals)| *heals && start.count() > 0)
-            || census.count(|member| member.stand_in && member.standing != Standing::Healthy) > 0;
-        let starting = census.count(|it| replaces(it) && it.standing == Standing::Starting);
+        let replaces = |member: &Member<'_>| if has_fallback { member.stand_in } else { member.retained };
+        let is_fallback_starting =
+            starts.iter().any(|(start, is_fallback_batch)| *is_fallback_batch && start.count() > 0)
+                || census.count(|member| member.stand_in && member.status != MemberStatus::Healthy) > 0;
+        let starting = census.count(|member| replaces(member) && member.status == MemberStatus::Starting);
         pressure.is_replacement_starting = pressure.started > 0 || starting > 0;
-        let is_unreplaced = if has_fallback { !is_healing } else { pressure.yielding.is_some() };
-        pressure.drains = is_unreplaced && !pressure.awaits_room();
+        let is_unreplaced =
+            if has_fallback { !is_fallback_starting } else { pressure.reclaimable_instances.is_some() };
+        pressure.may_drain = is_unreplaced && !pressure.awaits_capacity();
     }
 
-    /// Why the primary deployment fits nowhere, even if all old tasks stop; `None` if it does fit. A definition that is too
-    /// large for the instances, or barred by an attribute, must not cost a service its tasks.
-    fn misfit(&self, request: &Request, throttle: &Throttle<'_>) -> Option<Start> {
-        let &Subject { state, service, primary, .. } = self.subject;
-        if self.yielding(request, throttle).next().is_some() {
+    /// Returns the failed placement if the primary deployment fits nowhere even after all old tasks stop, or
+    /// `None` if it fits. A task definition that is too large for the instances, or excluded by an attribute,
+    /// must not cause a service to lose its running tasks.
+    fn unplaceable(&self, request: &Request, throttle: &Throttle<'_>) -> Option<Start> {
+        let &PlanContext { state, service, primary, .. } = self.subject;
+        if self.reclaimable_instances(request, throttle).next().is_some() {
             return None;
         }
-        let start = Start::place(&Fresh, (state, service, primary), request.clone(), 0);
+        let start = Start::place(&UncachedPlacer, (state, service, primary), request.clone(), 0);
         (start.count() == 0).then_some(start)
     }
 
-    /// Instances on which a new task fits once all tasks that can go are gone.
-    fn yielding(&self, request: &Request, throttle: &Throttle<'_>) -> impl Iterator<Item = InstanceId> {
-        let leavers = self.census.members.iter().filter(|member| !member.keeper).map(|member| member.task);
+    /// Returns the instances on which a new task fits once all replaceable tasks have stopped.
+    fn reclaimable_instances(
+        &self,
+        request: &Request,
+        throttle: &Throttle<'_>,
+    ) -> impl Iterator<Item = InstanceId> {
+        let outdated_tasks =
+            self.census.members.iter().filter(|member| !member.retained).map(|member| member.task);
         let mut by_instance: BTreeMap<InstanceId, Vec<&Task>> = BTreeMap::new();
-        for task in leavers.chain(self.census.going.iter().copied()) {
+        for task in outdated_tasks.chain(self.census.stopping.iter().copied()) {
             if let Some(instance) = task.instance.filter(|id| throttle.retry_at(*id).is_none()) {
                 by_instance.entry(instance).or_default().push(task);
             }
         }
         let state = self.subject.state;
         by_instance.into_iter().filter_map(move |(id, tasks)| {
-            barque_placement::check(request, &view::without(state, id, &tasks)?).is_ok().then_some(id)
+            barque_placement::check(request, &view::candidate_without(state, id, &tasks)?)
+                .is_ok()
+                .then_some(id)
         })
     }
 
-    /// Per instance, the tasks of the service that a batch is not spread against: all but the members that `count`.
+    /// Counts, per instance, the service's tasks that spreading ignores for a batch: all except the members
+    /// that `is_counted` accepts.
     fn outgoing(
         &self,
         round: &Round<'_>,
-        counts: impl Fn(&Member<'a>) -> bool,
-        heals: bool,
+        is_counted: impl Fn(&Member<'a>) -> bool,
+        is_fallback_batch: bool,
     ) -> BTreeMap<InstanceId, u32> {
-        let &Subject { state, service, .. } = self.subject;
+        let &PlanContext { state, service, .. } = self.subject;
         let members = self.census.members.iter();
-        let ignored: BTreeSet<TaskId> = members.filter(|it| !counts(it)).map(|it| it.task.id).collect();
-        // The census of a task set, or of one of two revisions that are kept apart, does not have the other tasks.
+        let ignored: BTreeSet<TaskId> =
+            members.filter(|entry| !is_counted(entry)).map(|entry| entry.task.id).collect();
+        // The census of a task set, or of one of two side-by-side revisions, does not include the service's
+        // other tasks.
         let is_foreign =
-            |task: &Task| service.deployments.iter().all(|it| Some(it.id) != deployment_of(task));
-        let tasks = state.live_tasks_of_service(&service.key).filter(|task| !task.is_leaving());
+            |task: &Task| service.deployments.iter().all(|entry| Some(entry.id) != deployment_of(task));
+        let tasks = state.live_tasks_of_service(&service.key).filter(|task| !task.is_terminating());
         let tasks = tasks.filter(|task| ignored.contains(&task.id) || is_foreign(task));
-        let placed =
-            round.starts.iter().filter(|(_, other)| *other != heals).flat_map(|(start, _)| start.instances());
+        let placed = round
+            .starts
+            .iter()
+            .filter(|(_, other)| *other != is_fallback_batch)
+            .flat_map(|(start, _)| start.instances());
         let mut outgoing = BTreeMap::new();
         for instance in tasks.filter_map(|task| task.instance).chain(placed) {
             *outgoing.entry(instance).or_default() += 1;

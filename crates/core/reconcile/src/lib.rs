@@ -1,37 +1,45 @@
-//! What the leader does next about services and stopped tasks, as commands.
+//! Plans the leader's next commands for services, capacity and stopped tasks.
 //!
 //! ```text
 //! (state, service, now, seed) --> census of its tasks --> start? --> stop? --> retire, complete --> Plan
 //! ```
 //!
-//! [`plan()`] looks at the state, says what is missing and when to look again. It is level-triggered: nothing is
-//! remembered between plans, so a new leader carries on where the old one fell. [`affected`] names the services that an
-//! event concerns, [`plan_cleanup`] lets old stopped tasks go, [`capacity`] places tasks that wait and sizes fleets.
+//! [`plan()`] compares a service with its desired state and returns commands and a wake-up time. It is
+//! level-triggered: nothing is carried between plans, so a new leader continues where the old one stopped.
+//! [`affected`] returns the services that an event affects, [`plan_cleanup`] purges old stopped tasks, and
+//! [`capacity`] places waiting tasks and sizes fleets.
 //!
 //! **Invariants**
-//! - A second plan on the same state, once the commands of the first are applied and nothing else happened, is empty. If
-//!   several revisions share the room or the circuit breaker trips, it takes a few plans to get there. Large starts take more.
-//! - No plan takes the RUNNING tasks below `minimumHealthyPercent`, except by stopping tasks that failed a health check,
-//!   and none starts a task beyond `maximumPercent`.
-//! - The working revision is healed and drained until a new one has taken over.
+//! - Once a plan's commands are applied and nothing else has changed, the next plan is empty. Convergence
+//!   takes a few plans if several revisions compete for capacity or the circuit breaker trips, and more for
+//!   large scale-outs.
+//! - No plan takes the RUNNING tasks below `minimumHealthyPercent`, except by stopping tasks that failed a
+//!   health check, and none starts a task beyond `maximumPercent`.
+//! - The working revision is repaired and drained until a new one has taken over.
 //! - One broken instance neither delays tasks on the others nor trips the circuit breaker.
 //! - Tasks that are being replaced do not count when their replacements are spread.
 //! - Every command is bounded in bytes ([`batch`]).
-//! - A service that stands unevenly moves tasks only as long as each move makes it more even.
-//! - A task whose agent is silent is replaced but not stopped for it: silence says nothing about the container.
-//! - Every plan says in its [`Report`] what it did and what it waits for; whatever it waits for has an event or a
+//! - An unbalanced service moves tasks only while each move improves the balance.
+//! - A task whose agent is disconnected is replaced but not stopped, because its container may still be
+//!   running.
+//! - Every plan's [`Report`] states what it did and what it is waiting for, and every wait has an event or a
 //!   `wake_at`.
 //!
-//! **Not here**: who runs plans and proposes their commands (`barque-controller`), who decides that an agent is silent
-//! (also there), which instance is best (`barque-placement`), and the last word (`barque-state` checks every decision).
+//! **Not here**: running plans and proposing their commands, and detecting disconnected agents
+//! (`barque-controller`); choosing instances (`barque-placement`); and the final check (`barque-state`
+//! validates every decision).
 //!
-//! Map: [`mod@plan`] what a plan is, `rest` who needs none, `service` the order of its parts, `census` how the tasks stand,
-//! `deployment/` the bounds of a rolling deployment, the stages of the others and the end of both, `traffic` what they ask of a
-//! load balancer, `daemon/` services of one task per instance, `task_set` those that somebody else steers, `rebalance` tasks that
-//! move to where fewer are, `launch` which tasks start, `failures` and `throttle` tasks that keep failing,
-//! `stall` why a service makes no progress, `lost`, `drain`, `close` and `cleanup` one concern each, `message` what users read,
-//! [`view`] the state as placement sees it, `kept` the same for many decisions, `workload` what GPUs are kept usable for, `wake`
-//! who is concerned by an event.
+//! **Modules**
+//! - Planning a service: [`mod@plan`] defines a plan, `service` orders its parts, `idle` skips idle services,
+//!   `census` classifies tasks, and `launch` chooses the tasks to start.
+//! - Deployments: `deployment/` has the bounds of rolling deployments, the stages of the others and their
+//!   completion; `traffic` the load balancer shifts; `task_set` externally controlled services; `daemon/`
+//!   services with one task per instance.
+//! - Failures: `failures` and `throttle` handle tasks that keep failing, `stall` explains missing progress,
+//!   and `lost` replaces tasks of disconnected agents.
+//! - Other concerns: `rebalance`, `drain`, `close`, `cleanup`, and `message` for service event texts.
+//! - Support: [`view`] builds placement views, `view_cache` caches them, `workload` describes GPU demand, and
+//!   `wake` maps events to services.
 #![no_std]
 #![warn(missing_docs)]
 
@@ -45,15 +53,14 @@ mod close;
 mod daemon;
 mod deployment;
 mod drain;
-mod draw;
 mod failures;
-mod kept;
+mod idle;
 mod launch;
 mod lost;
 mod message;
 pub mod plan;
 mod rebalance;
-mod rest;
+mod rng;
 mod service;
 mod stall;
 mod start;
@@ -63,18 +70,19 @@ mod task_set;
 mod throttle;
 mod traffic;
 pub mod view;
+mod view_cache;
 mod wake;
 mod workload;
 
 pub use cleanup::{Retention, plan_cleanup};
-pub use kept::{KeptViews, PROMISE_MS};
 pub use lost::{LOSS_WINDOW_MS, MASS_LOSS_INSTANCES_MIN};
 pub use plan::{Note, Plan, Report};
 pub use rebalance::{Move, moves};
-pub use service::{plan, plan_thoroughly, plan_with};
+pub use service::{plan, plan_full, plan_with};
 pub use stall::report_failure;
 pub use tally::{Reservation, Tally, reservation, tally};
 pub use task_set::stability;
 pub use traffic::TrafficShift;
+pub use view_cache::{TENTATIVE_CHARGE_MS, ViewCache};
 pub use wake::affected;
-pub use workload::packing_gpus;
+pub use workload::with_gpu_workload;

@@ -1,4 +1,4 @@
-//! What users read in the events of a service. The texts are ECS's, as scripts look for them.
+//! Service event messages. The wording matches ECS because scripts search for it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -6,69 +6,74 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, InstanceId, ServiceKey, TaskId};
 use barque_model::{LifecycleStage, Service, Task, Timestamp};
-use barque_placement::{Refusal, Verdict};
+use barque_placement::{FilterFailure, PlacementFailure};
 use barque_state::State;
 use barque_state::command::NewTask;
 use core::fmt::Write as _;
 
-/// How long the same message is not said again: a service that waits for room would otherwise push everything else out
-/// of its hundred events, while a person who looks again after some minutes should still find it near the top.
+/// Minimum interval between repeats of a message. Without it, a service that waits for capacity would push
+/// everything else out of its 100 events. It is short enough that the message stays near the top of the list.
 const REPEAT_AFTER_MS: u64 = 5 * 60 * 1000;
 
-/// Begins what Barque adds to a text of ECS: amounts, which change with every task that comes and goes.
+/// Separates an ECS message from the details that Barque appends, such as amounts that change whenever a task
+/// starts or stops.
 const DETAIL: &str = " In detail: ";
 
-/// Whether a message is new, or old enough to be said again. Other amounts make none new.
-pub(crate) fn is_news(service: &Service, message: &str, now: Timestamp) -> bool {
-    let recent = |at: Timestamp| now.since_ms(at) < REPEAT_AFTER_MS;
-    let mut said = service.events.iter().take_while(|event| recent(event.at));
-    !said.any(|event| summary(&event.message) == summary(message))
+/// Returns whether a message is new or old enough to repeat. Details are ignored in the comparison.
+pub(crate) fn is_new(service: &Service, message: &str, now: Timestamp) -> bool {
+    let recent = |created_at: Timestamp| now.since_ms(created_at) < REPEAT_AFTER_MS;
+    let mut recent_events = service.events.iter().take_while(|event| recent(event.at));
+    !recent_events.any(|event| summary(&event.message) == summary(message))
 }
 
-/// Keeps the messages that are news, each once.
-pub(crate) fn retain_news(service: &Service, messages: &mut Vec<String>, now: Timestamp) {
+/// Removes duplicate and recently recorded messages.
+pub(crate) fn retain_new(service: &Service, messages: &mut Vec<String>, now: Timestamp) {
     let mut seen = BTreeSet::new();
-    messages.retain(|message| seen.insert(String::from(summary(message))) && is_news(service, message, now));
+    messages.retain(|message| seen.insert(String::from(summary(message))) && is_new(service, message, now));
 }
 
-/// A message without its details.
+/// Returns a message without its details.
 fn summary(message: &str) -> &str {
     message.split_once(DETAIL).map_or(message, |(text, _)| text)
 }
 
-/// Whether the last thing said is this.
-pub(crate) fn is_last(service: &Service, message: &str) -> bool {
+/// Returns whether `message` is the service's latest event.
+pub(crate) fn is_latest(service: &Service, message: &str) -> bool {
     service.events.first().is_some_and(|event| event.message == message)
 }
 
 pub(crate) fn started(key: &ServiceKey, tasks: &[TaskId]) -> String {
-    format!("(service {}) has started {} tasks:{}.", key.name, tasks.len(), list(tasks))
+    format!("(service {}) has started {} tasks:{}.", key.name, tasks.len(), task_list(tasks))
 }
 
 pub(crate) fn stopped(key: &ServiceKey, tasks: &[TaskId]) -> String {
-    format!("(service {}) has stopped {} running tasks:{}.", key.name, tasks.len(), list(tasks))
+    format!("(service {}) has stopped {} running tasks:{}.", key.name, tasks.len(), task_list(tasks))
 }
 
-/// In the messages that say that tasks begin to move, and that they have moved.
+/// Appears in the messages that report the start of rebalancing and the completion of a move.
 const REBALANCING: &str = "AZ Rebalancing";
 
-/// Whether the last thing said is about tasks that move: more of them come, or others go.
+/// Returns whether the latest event is about rebalancing, including tasks started or stopped for it.
 pub(crate) fn is_rebalancing(service: &Service) -> bool {
     service.events.first().is_some_and(|newest| newest.message.contains("AZ Rebalanc"))
 }
 
-/// Whether the last thing said is that moves begin, or that one is done.
-pub(crate) fn goes_on_rebalancing(service: &Service) -> bool {
+/// Returns whether the latest event reports the start of rebalancing or the completion of a move.
+pub(crate) fn should_continue_rebalancing(service: &Service) -> bool {
     service.events.first().is_some_and(|newest| newest.message.contains(REBALANCING))
 }
 
 pub(crate) fn unbalanced<'z>(key: &ServiceKey, zones: impl Iterator<Item = (&'z str, u32)>) -> String {
-    format!("(service {}) is not AZ balanced with {}. {REBALANCING} in progress.", key.name, counts(zones))
+    format!(
+        "(service {}) is not AZ balanced with {}. {REBALANCING} in progress.",
+        key.name,
+        zone_counts(zones)
+    )
 }
 
-/// Barque's own: ECS does not look at instances.
+/// Specific to Barque: ECS does not balance across instances.
 pub(crate) fn unbalanced_within(key: &ServiceKey, zone: &str) -> String {
-    let place = place(zone);
+    let place = zone_label(zone);
     format!(
         "(service {}) is not balanced over the container instances in {place}. {REBALANCING} in progress.",
         key.name
@@ -76,59 +81,59 @@ pub(crate) fn unbalanced_within(key: &ServiceKey, zone: &str) -> String {
 }
 
 pub(crate) fn balanced<'z>(key: &ServiceKey, zones: impl Iterator<Item = (&'z str, u32)>) -> String {
-    format!("(service {}) is AZ balanced with {}.", key.name, counts(zones))
+    format!("(service {}) is AZ balanced with {}.", key.name, zone_counts(zones))
 }
 
-/// One message per zone.
-pub(crate) fn started_to_move(state: &State, key: &ServiceKey, tasks: &[NewTask]) -> Vec<String> {
+/// Returns one message per zone.
+pub(crate) fn started_for_rebalance(state: &State, key: &ServiceKey, tasks: &[NewTask]) -> Vec<String> {
     let mut by_zone: BTreeMap<&str, Vec<TaskId>> = BTreeMap::new();
     for task in tasks {
         let instance = task.instance.and_then(|id| state.instance(id));
-        // One whose machine is still to come knows where.
+        // A task whose instance is not provisioned yet takes the zone from its subnet.
         let subnet = || state.network().subnet(*task.network.as_ref()?.subnets.first()?);
         let zone = instance.map(|instance| instance.zone()).or_else(|| Some(subnet()?.zone.as_str()));
         by_zone.entry(zone.unwrap_or_default()).or_default().push(task.id);
     }
-    let say = |(zone, ids): (&str, Vec<TaskId>)| {
-        let (number, place) = (ids.len(), place(zone));
+    let format_message = |(zone, ids): (&str, Vec<TaskId>)| {
+        let (number, place) = (ids.len(), zone_label(zone));
         format!(
             "(service {}) has started {number} tasks in {place} to AZ Rebalance:{}.",
             key.name,
-            list(&ids)
+            task_list(&ids)
         )
     };
-    by_zone.into_iter().map(say).collect()
+    by_zone.into_iter().map(format_message).collect()
 }
 
-pub(crate) fn stopped_to_move(key: &ServiceKey, zone: &str, tasks: &[TaskId]) -> String {
-    let (number, place) = (tasks.len(), place(zone));
+pub(crate) fn stopped_for_rebalance(key: &ServiceKey, zone: &str, tasks: &[TaskId]) -> String {
+    let (number, place) = (tasks.len(), zone_label(zone));
     format!(
         "(service {}) has stopped {number} running tasks in {place} due to {REBALANCING}:{}.",
         key.name,
-        list(tasks)
+        task_list(tasks)
     )
 }
 
 pub(crate) fn unplaced_in(key: &ServiceKey, zone: &str) -> String {
-    let place = place(zone);
+    let place = zone_label(zone);
     format!(
         "(service {}) is unable to place a task in {place} because no container instance met all of its requirements.",
         key.name
     )
 }
 
-fn counts<'z>(zones: impl Iterator<Item = (&'z str, u32)>) -> String {
+fn zone_counts<'z>(zones: impl Iterator<Item = (&'z str, u32)>) -> String {
     let counts: Vec<String> =
-        zones.map(|(zone, tasks)| format!("{tasks} tasks in {}", place(zone))).collect();
+        zones.map(|(zone, tasks)| format!("{tasks} tasks in {}", zone_label(zone))).collect();
     counts.join(", ")
 }
 
-/// Instances need not name a zone.
-const fn place(zone: &str) -> &str {
+/// Returns the zone name, or a placeholder for instances without a zone.
+const fn zone_label(zone: &str) -> &str {
     if zone.is_empty() { "no zone" } else { zone }
 }
 
-fn list(tasks: &[TaskId]) -> String {
+fn task_list(tasks: &[TaskId]) -> String {
     let mut text = String::new();
     for task in tasks {
         // Writing to a String cannot fail.
@@ -137,7 +142,7 @@ fn list(tasks: &[TaskId]) -> String {
     text
 }
 
-/// Whether the last thing said is that the service is steady.
+/// Returns whether the latest event reports a steady state.
 pub(crate) fn is_steady(service: &Service) -> bool {
     service.events.first().is_some_and(|newest| newest.message.ends_with(STEADY))
 }
@@ -152,7 +157,7 @@ pub(crate) fn completed(key: &ServiceKey, deployment: DeploymentId) -> String {
     format!("(service {}) (deployment {deployment}) deployment completed.", key.name)
 }
 
-/// Barque's own: ECS shows it with the deployment only.
+/// Specific to Barque: ECS shows a pause only on the deployment.
 pub(crate) fn paused(key: &ServiceKey, deployment: DeploymentId, stage: LifecycleStage) -> String {
     format!(
         "(service {}) (deployment {deployment}) deployment paused at {stage}. Continue it or roll it back.",
@@ -160,31 +165,31 @@ pub(crate) fn paused(key: &ServiceKey, deployment: DeploymentId, stage: Lifecycl
     )
 }
 
-/// Tasks keep failing, and `last` is the latest of them.
-pub(crate) fn impaired(key: &ServiceKey, last: &Task) -> String {
+/// Reports repeated task failures. `last_failed` is the most recently failed task.
+pub(crate) fn impaired(key: &ServiceKey, last_failed: &Task) -> String {
     let name = &key.name;
-    let more = if last.times.started_at.is_some() {
+    let explanation = if last_failed.times.started_at.is_some() {
         " Its tasks fail soon after they start, so their replacements are delayed."
     } else {
         ""
     };
     format!(
-        "(service {name}) is unable to consistently start tasks successfully.{more}{DETAIL}{}",
-        cause(last)
+        "(service {name}) is unable to consistently start tasks successfully.{explanation}{DETAIL}{}",
+        cause(last_failed)
     )
 }
 
 /// Not in ECS, which does not track failures per instance.
-pub(crate) fn suspect(key: &ServiceKey, instance: InstanceId, last: &Task) -> String {
+pub(crate) fn suspect(key: &ServiceKey, instance: InstanceId, last_failed: &Task) -> String {
     format!(
         "(service {}) prefers other container instances because its tasks repeatedly failed on \
          (container-instance {instance}).{DETAIL}{}",
         key.name,
-        cause(last)
+        cause(last_failed)
     )
 }
 
-/// Why a task stopped.
+/// Describes why a task stopped.
 fn cause(task: &Task) -> String {
     let mut text = format!("(task {}) {}", task.id, task.stopped_reason.trim_end_matches('.'));
     // Writing to a String cannot fail.
@@ -218,14 +223,14 @@ pub(crate) fn awaiting_agents(key: &ServiceKey) -> String {
     )
 }
 
-/// `task` is the oldest of the tasks that take long to do `what`.
-pub(crate) fn slow(key: &ServiceKey, what: &str, task: &Task) -> String {
-    let place = match task.instance {
+/// Reports slow tasks. `task` is the oldest task that is slow to complete `action`.
+pub(crate) fn slow(key: &ServiceKey, action: &str, task: &Task) -> String {
+    let location = match task.instance {
         Some(instance) => format!("on (container-instance {instance})"),
         None => "and waits for capacity".into(),
     };
     format!(
-        "(service {}) is waiting for tasks to {what}.{DETAIL}(task {}) is {} {place}.",
+        "(service {}) is waiting for tasks to {action}.{DETAIL}(task {}) is {} {location}.",
         key.name, task.id, task.last_status
     )
 }
@@ -242,7 +247,7 @@ pub(crate) fn blocked(key: &ServiceKey) -> String {
     )
 }
 
-/// Barque's own: ECS does not hold replacements back.
+/// Specific to Barque: ECS does not suspend replacements.
 pub(crate) fn loss_held(key: &ServiceKey, lost: u32, instances: u32) -> String {
     format!(
         "(service {}) is not replacing lost tasks: {lost} of {instances} container instances went silent at once. \
@@ -251,40 +256,40 @@ pub(crate) fn loss_held(key: &ServiceKey, lost: u32, instances: u32) -> String {
     )
 }
 
-pub(crate) fn unplaced(key: &ServiceKey, refusal: &Refusal) -> String {
+pub(crate) fn unplaced(key: &ServiceKey, failure: &PlacementFailure) -> String {
     let name = &key.name;
-    let head = format!(
+    let prefix = format!(
         "(service {name}) was unable to place a task because no container instance met all of its requirements."
     );
-    match refusal.closest() {
-        None => format!("{head} Reason: No Container Instances were found in your cluster."),
-        Some((id, verdict)) => {
+    match failure.closest() {
+        None => format!("{prefix} Reason: No Container Instances were found in your cluster."),
+        Some((id, filter_failure)) => {
             format!(
-                "{head} The closest matching (container-instance {id}) {}.{DETAIL}{verdict} ({refusal}).",
-                why(verdict)
+                "{prefix} The closest matching (container-instance {id}) {}.{DETAIL}{filter_failure} ({failure}).",
+                ecs_reason(filter_failure)
             )
         }
     }
 }
 
-/// In ECS's words, which have no amounts.
-fn why(verdict: &Verdict) -> String {
-    match verdict {
-        Verdict::NotActive(status) => format!("is {status}"),
-        Verdict::Disconnected => "encountered error \"AGENT\"".into(),
-        Verdict::FullDisk => "has insufficient disk space available".into(),
-        Verdict::Cpu { .. } => "has insufficient CPU units available".into(),
-        Verdict::Memory { .. } => "has insufficient memory available".into(),
-        Verdict::Device { kind, .. } => format!("has insufficient {kind} resources available"),
-        Verdict::PortTaken(_) | Verdict::PortReserved(_) => {
+/// Returns ECS's wording for a filter failure, which includes no amounts.
+fn ecs_reason(filter_failure: &FilterFailure) -> String {
+    match filter_failure {
+        FilterFailure::NotActive(status) => format!("is {status}"),
+        FilterFailure::Disconnected => "encountered error \"AGENT\"".into(),
+        FilterFailure::FullDisk => "has insufficient disk space available".into(),
+        FilterFailure::Cpu { .. } => "has insufficient CPU units available".into(),
+        FilterFailure::Memory { .. } => "has insufficient memory available".into(),
+        FilterFailure::Device { kind, .. } => format!("has insufficient {kind} resources available"),
+        FilterFailure::PortInUse(_) | FilterFailure::PortReserved(_) => {
             "is already using a port required by your task".into()
         }
-        Verdict::NoInterface => "has insufficient network interfaces available".into(),
-        Verdict::OutsideSubnets => "is in none of the subnets of your task".into(),
-        Verdict::Provided => "is for tasks of launch type FARGATE".into(),
-        Verdict::Attribute(_) => "is missing an attribute required by your task".into(),
-        Verdict::NotDistinct { .. } | Verdict::NotMember { .. } => {
-            format!("encountered error \"{}\"", verdict.reason())
+        FilterFailure::NoInterface => "has insufficient network interfaces available".into(),
+        FilterFailure::OutsideSubnets => "is in none of the subnets of your task".into(),
+        FilterFailure::FargateOnly => "is for tasks of launch type FARGATE".into(),
+        FilterFailure::Attribute(_) => "is missing an attribute required by your task".into(),
+        FilterFailure::NotDistinct { .. } | FilterFailure::NotMember { .. } => {
+            format!("encountered error \"{}\"", filter_failure.reason())
         }
     }
 }

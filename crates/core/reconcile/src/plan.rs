@@ -1,4 +1,4 @@
-//! What a plan is.
+//! The output of planning: commands, a wake-up time and a report.
 
 use crate::traffic::TrafficShift;
 use alloc::collections::BTreeSet;
@@ -7,36 +7,37 @@ use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
 use barque_model::limits::{REASON_LENGTH_MAX, SERVICE_EVENTS_MAX};
 use barque_model::{LifecycleStage, TaskId, Timestamp};
-use barque_placement::Refusal;
+use barque_placement::PlacementFailure;
 use barque_state::Command;
 use barque_state::command::{AdvanceDeployment, DeploymentStep, RecordServiceEvents};
 use core::fmt;
 
-/// What to do now, and when to look again.
+/// The actions to take now, and when to plan again.
 ///
-/// Commands are proposed in their order. After a rejection, or a refused task in the output of `StartTasks`, the rest
-/// is dropped and a new plan made: later commands speak of earlier ones ("has started 3 tasks").
+/// Commands are proposed in order. After a rejection, or a rejected task in the output of `StartTasks`, the
+/// remaining commands are dropped and a new plan is computed, because later commands refer to earlier ones
+/// ("has started 3 tasks").
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Plan {
-    /// What to propose.
+    /// The commands to propose.
     pub commands: Vec<Command>,
-    /// What to do about traffic once they are applied.
+    /// The traffic shift to perform after the commands are applied.
     pub traffic: Option<TrafficShift>,
-    /// When something is due though no event comes; `None` if only events matter.
+    /// When to plan again if no event arrives first; `None` if only events matter.
     pub wake_at: Option<Timestamp>,
-    /// What was done and what is waited for.
+    /// What the plan does and what it waits for.
     pub report: Report,
 }
 
 impl Plan {
-    /// Whether there is nothing to do.
+    /// Returns whether the plan has no actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.commands.is_empty() && self.traffic.is_none()
     }
 
-    /// Says what steps a deployment takes.
-    pub(crate) fn notes_of(&mut self, steps: &[AdvanceDeployment]) {
+    /// Adds notes for the given deployment steps.
+    pub(crate) fn note_steps(&mut self, steps: &[AdvanceDeployment]) {
         for command in steps {
             match &command.step {
                 DeploymentStep::Fail { .. } | DeploymentStep::Alarm { .. } => self.note(Note::Failed),
@@ -47,30 +48,30 @@ impl Plan {
                 | DeploymentStep::Unplaced { .. }
                 | DeploymentStep::Recover { .. }
                 | DeploymentStep::Bake
-                | DeploymentStep::Direct { .. }
+                | DeploymentStep::ShiftTraffic { .. }
                 | DeploymentStep::Resume { .. }
                 | DeploymentStep::Resize { .. } => {}
             }
         }
     }
 
-    /// Looks again at `at`, or earlier if that is planned already.
-    pub(crate) fn wake_by(&mut self, at: Timestamp) {
-        self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
+    /// Schedules a wake-up at `deadline`, unless an earlier one is already scheduled.
+    pub(crate) fn wake_by(&mut self, deadline: Timestamp) {
+        self.wake_at = Some(self.wake_at.map_or(deadline, |earlier| earlier.min(deadline)));
     }
 
-    /// Adds what was planned for another part of the service.
+    /// Appends the plan for another part of the service.
     pub(crate) fn append(&mut self, part: Self) {
         let Self { commands, traffic: _, wake_at, report } = part;
         self.commands.extend(commands);
         self.report.notes.extend(report.notes);
-        if let Some(at) = wake_at {
-            self.wake_by(at);
+        if let Some(deadline) = wake_at {
+            self.wake_by(deadline);
         }
     }
 
-    /// Tasks that the commands so far tell to stop.
-    pub(crate) fn tasks_told_to_stop(&self) -> BTreeSet<TaskId> {
+    /// Returns the tasks that the commands so far stop.
+    pub(crate) fn stopped_tasks(&self) -> BTreeSet<TaskId> {
         let mut tasks = BTreeSet::new();
         for command in &self.commands {
             if let Command::StopTasks(stop) = command {
@@ -80,7 +81,8 @@ impl Plan {
         tasks
     }
 
-    /// Adds messages to the events of a service. They are cut to what the state keeps, which bounds the command.
+    /// Records messages as service events. They are truncated to the limits of the state, which bounds the
+    /// command size.
     pub(crate) fn record(&mut self, key: &ServiceKey, mut messages: Vec<String>) {
         messages.drain(..messages.len().saturating_sub(SERVICE_EVENTS_MAX));
         for message in &mut messages {
@@ -97,71 +99,71 @@ impl Plan {
     }
 }
 
-/// What a plan did and what it waits for: for logs, tests and people.
+/// A summary of what a plan does and waits for, used in logs, tests and diagnostics.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Report {
-    /// In the order of the plan.
+    /// The notes, in plan order.
     pub notes: Vec<Note>,
 }
 
 impl Report {
-    /// Whether somebody should be told at once.
+    /// Returns whether an operator should be alerted immediately.
     #[must_use]
     pub fn has_alarm(&self) -> bool {
         self.notes.iter().any(|note| matches!(note, Note::LossHeld { .. }))
     }
 }
 
-/// One thing that a plan did or waits for.
+/// One action or wait condition of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
-    /// Tasks are started.
+    /// This many tasks are started.
     Starting(u32),
-    /// Tasks are stopped.
+    /// This many tasks are stopped.
     Stopping(u32),
-    /// Tasks are wanted but fit nowhere.
-    Unplaced(Refusal),
-    /// Tasks are wanted, but those before failed to start.
+    /// Required tasks fit on no instance.
+    Unplaced(PlacementFailure),
+    /// Required tasks are delayed because earlier ones failed to start.
     Throttled {
-        /// When the next may start.
+        /// When the next task may start.
         until: Timestamp,
     },
-    /// Tasks are wanted, but neither may one start nor one stop under the deployment configuration.
+    /// Tasks are required, but the deployment configuration allows neither a start nor a stop.
     Blocked,
-    /// The tasks stand unevenly, but none can move.
-    Uneven,
-    /// Tasks are lost, and the service waits before it replaces them.
+    /// The tasks are unevenly distributed, but none can move.
+    Unbalanced,
+    /// Tasks are lost, and the service is waiting before it replaces them.
     Waiting {
-        /// How many.
+        /// Number of lost tasks.
         tasks: u32,
-        /// Until then.
+        /// When the wait ends.
         until: Timestamp,
     },
-    /// Tasks are lost, but so many instances went silent at once that they are not replaced: an alarm.
+    /// Lost tasks are not replaced because too many instances disconnected at once. This is an alarm.
     LossHeld {
-        /// Instances that went silent together.
+        /// Number of instances that disconnected together.
         lost: u32,
-        /// Instances of the cluster.
+        /// Number of instances in the cluster.
         instances: u32,
-        /// Tasks that are not replaced.
+        /// Number of tasks that are not replaced.
         tasks: u32,
     },
-    /// The definition is gone or one of its constraints cannot be read: nothing can start.
+    /// No task can start because the task definition is missing or a constraint cannot be parsed.
     Unreadable,
-    /// The deployment under way is given up.
+    /// The active deployment failed.
     Failed,
-    /// The deployment under way leaves this stage.
+    /// The active deployment leaves this stage.
     Proceeding(LifecycleStage),
-    /// The deployment under way waits in this stage until somebody continues it.
+    /// The active deployment is paused in this stage until a user continues it.
     Paused(LifecycleStage),
-    /// A deployment left the list.
+    /// A deployment was removed from the service.
     Retired,
     /// The primary deployment reached its steady state.
     Completed,
     /// The service became INACTIVE.
     Closed,
-    /// Stopped tasks leave the state.
-    Forgetting(u32),
+    /// This many stopped tasks are purged from the state.
+    Purging(u32),
 }
 
 impl fmt::Display for Report {
@@ -181,25 +183,25 @@ impl fmt::Display for Note {
         match self {
             Self::Starting(count) => write!(f, "starts {count}"),
             Self::Stopping(count) => write!(f, "stops {count}"),
-            Self::Unplaced(refusal) => write!(f, "no place for {}: {refusal}", refusal.count),
-            Self::Throttled { until } => write!(f, "tasks fail to start, next try at {until}"),
+            Self::Unplaced(failure) => write!(f, "failed to place {}: {failure}", failure.count),
+            Self::Throttled { until } => write!(f, "tasks are failing to start, next attempt at {until}"),
             Self::Blocked => f.write_str("blocked by the deployment configuration"),
-            Self::Uneven => f.write_str("stands unevenly"),
-            Self::Waiting { tasks, until } => write!(f, "waits for {tasks} lost tasks until {until}"),
+            Self::Unbalanced => f.write_str("unbalanced"),
+            Self::Waiting { tasks, until } => write!(f, "waiting for {tasks} lost tasks until {until}"),
             Self::LossHeld { lost, instances, tasks } => {
                 write!(
                     f,
-                    "ALARM: {lost} of {instances} instances went silent, {tasks} tasks are not replaced"
+                    "ALARM: {lost} of {instances} instances disconnected, {tasks} tasks are not replaced"
                 )
             }
             Self::Unreadable => f.write_str("the task definition cannot be used"),
             Self::Failed => f.write_str("deployment failed"),
-            Self::Proceeding(stage) => write!(f, "{stage} is over"),
+            Self::Proceeding(stage) => write!(f, "{stage} finished"),
             Self::Paused(stage) => write!(f, "paused at {stage}"),
             Self::Retired => f.write_str("deployment retired"),
             Self::Completed => f.write_str("deployment completed"),
             Self::Closed => f.write_str("service closed"),
-            Self::Forgetting(count) => write!(f, "forgets {count}"),
+            Self::Purging(count) => write!(f, "purges {count}"),
         }
     }
 }

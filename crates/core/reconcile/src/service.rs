@@ -1,15 +1,15 @@
-//! Plans for a service: its count, its replacements, its deployments.
+//! Plans a service's task count, replacements and deployments.
 
 use crate::census::{Census, Member, count};
 use crate::deployment::rolling::{Bounds, Stops};
-use crate::deployment::{apart, breaker, early, fallback, settle, step};
-use crate::draw::Draw;
+use crate::deployment::{breaker, early, fallback, settle, side_by_side, step};
 use crate::launch::Launch;
 use crate::lost::Losses;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::traffic::TrafficShift;
-use crate::view::{Fresh, Placer};
-use crate::{close, daemon, rebalance, rest, stall, stop, task_set};
+use crate::view::{Placer, UncachedPlacer};
+use crate::{close, daemon, idle, rebalance, stall, stop, task_set};
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
@@ -17,79 +17,72 @@ use barque_model::{Deployment, DeploymentController, SchedulingStrategy, Service
 use barque_placement::service_strategies;
 use barque_state::{Command, State};
 
-/// What a service needs now. `seed` is fresh entropy: ids of new tasks and ties of placement are drawn from it.
+/// Computes the plan for a service. `seed` must be fresh entropy; it generates new task IDs and breaks
+/// placement ties.
 ///
-/// A service that does not exist or is INACTIVE needs nothing.
+/// The plan is empty for a service that does not exist or is INACTIVE.
 #[must_use]
 pub fn plan(state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Plan {
-    plan_with(&Fresh, state, key, now, seed)
+    plan_with(&UncachedPlacer, state, key, now, seed)
 }
 
-/// As [`plan()`], with somebody who knows the instances already.
+/// Like [`plan()`], but uses the given placer, which may cache instance views.
 #[must_use]
 pub fn plan_with(placer: &dyn Placer, state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Plan {
     match state.service(key) {
-        Some(service) if !rest::is_at_rest(state, service, now) => {
-            plan_thoroughly(placer, state, service, now, seed)
-        }
+        Some(service) if !idle::is_idle(state, service, now) => plan_full(placer, state, service, now, seed),
         _ => Plan::default(),
     }
 }
 
-/// The same without a look whether the service is at rest: for tests of that look.
+/// Like [`plan_with`], but without the fast path for idle services. Used to test that fast path.
 #[must_use]
-pub fn plan_thoroughly(
-    placer: &dyn Placer,
-    state: &State,
-    service: &Service,
-    now: Timestamp,
-    seed: u64,
-) -> Plan {
+pub fn plan_full(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
     match service.status {
         ServiceStatus::Inactive => Plan::default(),
         ServiceStatus::Draining => close::plan(state, service),
         ServiceStatus::Active => {
-            let (steps, after) = step::due(state, service, now);
-            // Everything else is planned for the service as it is after them.
-            let service = after.as_ref().unwrap_or(service);
-            let mut plan = active(placer, state, service, now, seed);
-            plan.notes_of(&steps);
+            let (steps, advanced) = step::due(state, service, now);
+            // Plan everything else against the service as it will be after these steps.
+            let service = advanced.as_ref().unwrap_or(service);
+            let mut plan = plan_active(placer, state, service, now, seed);
+            plan.note_steps(&steps);
             let steps = steps.into_iter().map(Command::AdvanceDeployment);
             plan.commands = steps.chain(core::mem::take(&mut plan.commands)).collect();
-            plan.traffic = TrafficShift::wanted(service);
-            if let Some(at) = step::wake_at(service, now) {
-                plan.wake_by(at);
+            plan.traffic = TrafficShift::pending(service);
+            if let Some(deadline) = step::wake_at(service, now) {
+                plan.wake_by(deadline);
             }
             plan
         }
     }
 }
 
-fn active(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
+fn plan_active(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
     match service.scheduling_strategy {
         _ if service.controller == DeploymentController::External => {
             task_set::plan(placer, state, service, now, seed)
         }
-        SchedulingStrategy::Replica => match service.apart() {
-            Some(progress) => apart::plan(placer, state, service, progress, (now, seed)),
-            None => replicas(placer, state, service, now, seed),
+        SchedulingStrategy::Replica => match service.side_by_side_deployment() {
+            Some(progress) => side_by_side::plan(placer, state, service, progress, (now, seed)),
+            None => plan_replicas(placer, state, service, now, seed),
         },
         SchedulingStrategy::Daemon => daemon::plan(state, service, now, seed),
     }
 }
 
-fn replicas(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
+fn plan_replicas(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
     // Every service that is not INACTIVE has a primary deployment.
     let Some(primary) = service.primary() else { return Plan::default() };
-    let mut census = Census::take(state, service, now);
+    let mut census = Census::for_service(state, service, now);
     fallback::choose(state, service, &mut census);
-    let (mut plan, messages) = keep(placer, state, service, &census, (now, seed));
+    let (mut plan, messages) = maintain_count(placer, state, service, &census, (now, seed));
     settle::finish(&mut plan, messages, (state, service, primary, now), &census);
     plan
 }
 
-/// Starts what is missing and stops what is too many. Answers with what users should read of it.
-pub(crate) fn keep(
+/// Starts missing tasks and stops surplus ones. Returns the plan and the service event messages.
+pub(crate) fn maintain_count(
     placer: &dyn Placer,
     state: &State,
     service: &Service,
@@ -99,51 +92,53 @@ pub(crate) fn keep(
     let mut plan = Plan::default();
     let mut messages = Vec::new();
     let Some(primary) = service.primary() else { return (plan, messages) };
-    let mut draw = Draw::new(seed, now, state.last_applied());
-    if let Some(at) = census.ripens_at {
-        plan.wake_by(at);
+    let mut rng = Rng::new(seed, now, state.last_applied());
+    if let Some(deadline) = census.next_transition_at {
+        plan.wake_by(deadline);
     }
     let bounds = Bounds::of(service);
 
-    let losses = Losses::weigh(&mut plan, &mut messages, (state, service, now), census);
+    let losses = Losses::evaluate(&mut plan, &mut messages, (state, service, now), census);
     let strategies = service_strategies(&service.placement_strategy);
-    let mut stops = Stops::new(state, census, bounds, (&strategies, draw.number()));
-    let mut spare = stops.spare(rebalance::on_their_way(state, service, census));
-    if !losses.is_mass && early::lets_old_tasks_go(service, census) {
-        spare.extend(stops.release());
+    let mut stops = Stops::new(state, census, bounds, (&strategies, rng.next_u64()));
+    let mut surplus = stops.take_surplus(rebalance::moves_in_progress(state, service, census));
+    if !losses.is_mass && early::waits_only_for_old_tasks(service, census) {
+        surplus.extend(stops.release());
     }
-    rebalance::stop(&mut plan, state, service, &spare);
+    rebalance::stop(&mut plan, state, service, &surplus);
 
-    let subject = Subject { placer, state, service, primary, now };
-    let staying = count(census.members.iter()) - count(spare.iter());
-    let launch = Launch { subject: &subject, census, losses: &losses, bounds, staying };
-    let pressure = launch.plan(&mut plan, &mut messages, &mut draw);
-    // While much of the cluster is silent, nothing more is stopped than must be.
+    let context = PlanContext { placer, state, service, primary, now };
+    let remaining = count(census.members.iter()) - count(surplus.iter());
+    let launch = Launch { subject: &context, census, losses: &losses, bounds, remaining };
+    let pressure = launch.plan(&mut plan, &mut messages, &mut rng);
+    // During a mass loss, stop only the tasks that must be stopped.
     if !losses.is_mass {
-        stop::command(&mut plan, service, &stops.make_room(&pressure));
+        stop::emit(&mut plan, service, &stops.free_capacity(&pressure));
     }
 
-    let is_idle = stops.is_empty() && pressure.started == 0 && census.going.is_empty();
+    let is_idle = stops.is_empty() && pressure.started == 0 && census.stopping.is_empty();
     if is_idle && losses.frozen == 0 {
         if pressure.is_blocked() {
             stall::blocked(&mut plan, &mut messages, service, census);
         }
-        // Room that a protected task holds, or that a suspect instance has, is only a matter of time.
-        let holds_room =
-            |it: &Member<'_>| it.protected && !it.keeper && pressure.is_relieved_at(it.task.instance);
+        // Capacity held by a protected task or on a suspect instance becomes available eventually, so it does
+        // not count as a placement failure.
+        let holds_capacity = |member: &Member<'_>| {
+            member.protected && !member.retained && pressure.is_relieved_by_stop_on(member.task.instance)
+        };
         let unplaced =
-            if pressure.is_delayed || census.count(holds_room) > 0 { 0 } else { pressure.unplaced };
+            if pressure.is_delayed || census.count(holds_capacity) > 0 { 0 } else { pressure.unplaced };
         breaker::count_unplaced(&mut plan, (state, service, primary, now), census, unplaced);
     }
     stall::explain(&mut plan, &mut messages, (service, now), census);
     if losses.frozen == 0 {
-        rebalance::begin(&mut plan, &mut messages, &mut draw, &subject, (census, bounds));
+        rebalance::begin(&mut plan, &mut messages, &mut rng, &context, (census, bounds));
     }
     (plan, messages)
 }
 
-/// What is planned.
-pub(crate) struct Subject<'a> {
+/// The service being planned and the inputs of its plan.
+pub(crate) struct PlanContext<'a> {
     pub(crate) placer: &'a dyn Placer,
     pub(crate) state: &'a State,
     pub(crate) service: &'a Service,

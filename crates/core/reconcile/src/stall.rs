@@ -1,6 +1,6 @@
-//! Events that say why a service makes no progress, where the cause is neither placement nor failing tasks.
+//! Service events that explain a lack of progress caused by neither placement nor task failures.
 
-use crate::census::{Census, Member, Standing};
+use crate::census::{Census, Member, MemberStatus};
 use crate::message;
 use crate::plan::{Note, Plan};
 use alloc::string::String;
@@ -12,9 +12,10 @@ use barque_state::{Command, State};
 /// How long a task may take to start, to become healthy or to stop before an event mentions it.
 const SLOW_AFTER_MS: u64 = 2 * 60 * 1000;
 
-/// Reports that the bounds let no task start or stop, unless a task is about to become healthy and change that.
+/// Reports that the deployment bounds allow no task to start or stop, unless a task is about to become
+/// healthy and unblock them.
 pub(crate) fn blocked(plan: &mut Plan, messages: &mut Vec<String>, service: &Service, census: &Census<'_>) {
-    if census.count(|member| matches!(member.standing, Standing::Starting | Standing::Unproven)) == 0 {
+    if census.count(|member| matches!(member.status, MemberStatus::Starting | MemberStatus::Unproven)) == 0 {
         plan.note(Note::Blocked);
         messages.push(message::blocked(&service.key));
     }
@@ -27,27 +28,28 @@ pub(crate) fn explain(
     (service, now): (&Service, Timestamp),
     census: &Census<'_>,
 ) {
-    let is_surplus = census.healthy_keepers() > service.desired_count;
-    let protected = census.count(|member| member.protected && (is_surplus || !member.keeper));
-    let stopping = plan.tasks_told_to_stop();
-    if protected > 0 && stopping.is_empty() && census.going.is_empty() && !census.has_pending_keepers() {
+    let is_surplus = census.healthy_retained_count() > service.desired_count;
+    let protected = census.count(|member| member.protected && (is_surplus || !member.retained));
+    let stopping = plan.stopped_tasks();
+    if protected > 0 && stopping.is_empty() && census.stopping.is_empty() && !census.has_pending_retained() {
         messages.push(message::protected(&service.key, protected));
     }
-    let members = |standing| {
-        let is_awaited = move |it: &&Member<'_>| it.standing == standing && (it.keeper || it.stand_in);
+    let members = |status| {
+        let is_awaited =
+            move |member: &&Member<'_>| member.status == status && (member.retained || member.stand_in);
         let tasks = census.members.iter().filter(is_awaited).map(|member| member.task);
         tasks.filter(|task| !stopping.contains(&task.id))
     };
-    let mut report = |what: &str, oldest: Option<(Timestamp, &Task)>| match oldest {
+    let mut report = |action: &str, oldest: Option<(Timestamp, &Task)>| match oldest {
         Some((since, task)) if now.since_ms(since) >= SLOW_AFTER_MS => {
-            messages.push(message::slow(&service.key, what, task));
+            messages.push(message::slow(&service.key, action, task));
         }
         Some((since, _)) => plan.wake_by(since.plus_ms(SLOW_AFTER_MS)),
         None => {}
     };
-    report("start", oldest(members(Standing::Starting), |task| Some(task.times.created_at)));
-    report("become healthy", oldest(members(Standing::Unproven), |task| task.times.started_at));
-    report("stop", oldest(census.going.iter().copied(), |task| task.times.stopping_at));
+    report("start", oldest(members(MemberStatus::Starting), |task| Some(task.times.created_at)));
+    report("become healthy", oldest(members(MemberStatus::Unproven), |task| task.times.started_at));
+    report("stop", oldest(census.stopping.iter().copied(), |task| task.times.stopping_at));
 }
 
 fn oldest<'a>(
@@ -57,13 +59,13 @@ fn oldest<'a>(
     tasks.filter_map(|task| Some((since(task)?, task))).min_by_key(|(since, _)| *since)
 }
 
-/// The command that adds to a service's events that its plan could not be carried out, and why. `None` if the service does
-/// not exist or a recent event already says so.
+/// Returns the command that records a failed plan and its cause as a service event. Returns `None` if the
+/// service does not exist or a recent event already reports the failure.
 #[must_use]
 pub fn report_failure(state: &State, key: &ServiceKey, cause: &str, now: Timestamp) -> Option<Command> {
     let text = message::plan_failed(key, cause);
     let mut plan = Plan::default();
-    if message::is_news(state.service(key)?, &text, now) {
+    if message::is_new(state.service(key)?, &text, now) {
         plan.record(key, Vec::from([text]));
     }
     plan.commands.pop()

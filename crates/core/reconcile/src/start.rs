@@ -1,39 +1,41 @@
-//! Starting tasks of a deployment.
+//! Builds the commands that start the tasks of a deployment.
 
 use crate::batch;
-use crate::capacity::{Seat, Seating, Shares, seat};
-use crate::census::{count, deployment_of, is_going};
-use crate::draw::Draw;
+use crate::capacity::{BatchAssignment, ProviderShares, TaskAssignment, assign};
+use crate::census::{count, deployment_of, is_stopping};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::rng::Rng;
 use crate::view::{Placer, SERVICE_GROUP_PREFIX};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use barque_model::{
-    Attribute, CapacityProviderName, Deployment, InstanceId, NetworkConfiguration, PlacementWish,
+    Attribute, CapacityProviderName, Deployment, InstanceId, NetworkConfiguration, PlacementRules,
     PropagateTags, Service, Tag, Task, TaskOverride, Timestamp, attribute, tag,
 };
-use barque_placement::{Placed, Refusal, Request, service_strategies};
+use barque_placement::{Placed, PlacementFailure, Request, service_strategies};
 use barque_state::command::{NewTask, StartTasks};
 use barque_state::{Command, State};
 
-/// Most bytes of new tasks in one plan. The controller carries out a bounded number of plans at a time, so a service with
-/// thousands of large tasks starts them over several plans, and other services get their turn in between.
+/// Maximum total size of the new tasks in one plan. The controller executes a bounded number of plans at a
+/// time, so a service with thousands of large tasks starts them over several plans and does not starve other
+/// services.
 const PLAN_BYTES_MAX: usize = 4 << 20;
 
-/// How soon a service whose tasks found no place looks again. Room of its own making wakes it by events; this is for
-/// what others set free, and long enough that a thousand waiting services cost a leader little.
-const PLACE_AGAIN_AFTER_MS: u64 = 5000;
+/// How soon a service with unplaced tasks is planned again. Capacity that the service frees itself wakes it
+/// through events; this interval covers capacity freed by others. It is long enough that a thousand waiting
+/// services put little load on the leader.
+const PLACEMENT_RETRY_INTERVAL_MS: u64 = 5000;
 
-/// Tasks of a deployment with their places.
+/// Placed tasks of a deployment that are ready to start.
 pub(crate) struct Start {
     pub(crate) request: Request,
-    seats: Vec<Seat>,
-    /// Why others found none.
-    pub(crate) refusal: Option<Refusal>,
-    /// What each of them gets.
+    assignments: Vec<TaskAssignment>,
+    /// Why the remaining tasks could not be placed.
+    pub(crate) failure: Option<PlacementFailure>,
+    /// The tags applied to each task.
     tags: Vec<Tag>,
 }
 
@@ -45,105 +47,106 @@ impl Start {
         mut request: Request,
         seed: u64,
     ) -> Self {
-        let tags = tags_of_tasks(state, service, deployment);
+        let tags = task_tags(state, service, deployment);
         request.count = request.count.min(tasks_per_plan(service, &tags));
         let mut present: BTreeMap<CapacityProviderName, u32> = BTreeMap::new();
-        // A deployment that stands for itself has the shares for itself too.
-        let is_its =
-            |task: &Task| service.deployments.iter().any(|known| deployment_of(task) == Some(known.id));
-        for task in state.live_tasks_of_service(&service.key).filter(|task| !is_going(task)) {
-            if let Some(provider) = task.capacity_provider.as_ref().filter(|_| is_its(task)) {
+        // A side-by-side deployment computes capacity provider shares from its own tasks only.
+        let is_own_task = |task: &Task| {
+            service.deployments.iter().any(|candidate| deployment_of(task) == Some(candidate.id))
+        };
+        for task in state.live_tasks_of_service(&service.key).filter(|task| !is_stopping(task)) {
+            if let Some(provider) = task.capacity_provider.as_ref().filter(|_| is_own_task(task)) {
                 *present.entry(provider.clone()).or_default() += 1;
             }
         }
-        let shares = Shares {
+        let shares = ProviderShares {
             launch_type: service.launch_type,
             strategy: &service.capacity_provider_strategy,
             present: &present,
         };
-        let Seating { seats, refused } = seat(placer, state, &service.key.cluster, &request, shares, seed);
-        Self { request, seats, refusal: refused, tags }
+        let BatchAssignment { assignments, unplaced } =
+            assign(placer, state, &service.key.cluster, &request, shares, seed);
+        Self { request, assignments, failure: unplaced, tags }
     }
 
-    /// Tasks whose places are known.
-    pub(crate) fn at(
+    /// Creates a batch from tasks that are already placed.
+    pub(crate) fn from_placed(
         (state, service, deployment): (&State, &Service, &Deployment),
         request: Request,
         placed: Vec<Placed>,
-        refusal: Option<Refusal>,
+        failure: Option<PlacementFailure>,
     ) -> Self {
-        let tags = tags_of_tasks(state, service, deployment);
+        let tags = task_tags(state, service, deployment);
         let placed = placed.into_iter().take(tasks_per_plan(service, &tags) as usize);
-        Self { request, seats: placed.map(|placed| Seat::on(placed.instance)).collect(), refusal, tags }
+        Self {
+            request,
+            assignments: placed.map(|placed| TaskAssignment::on(placed.instance)).collect(),
+            failure,
+            tags,
+        }
     }
 
-    /// Says why some found no place, and looks again.
-    pub(crate) fn explain(
+    /// Reports why tasks could not be placed and schedules a retry.
+    pub(crate) fn report_unplaced(
         &self,
         plan: &mut Plan,
         messages: &mut Vec<String>,
         service: &Service,
         now: Timestamp,
     ) {
-        if let Some(refusal) = &self.refusal {
-            messages.push(message::unplaced(&service.key, refusal));
-            plan.wake_by(now.plus_ms(PLACE_AGAIN_AFTER_MS));
+        if let Some(failure) = &self.failure {
+            messages.push(message::unplaced(&service.key, failure));
+            plan.wake_by(now.plus_ms(PLACEMENT_RETRY_INTERVAL_MS));
         }
     }
 
-    /// How many found a place.
+    /// Returns the number of placed tasks.
     pub(crate) fn count(&self) -> u32 {
-        count(self.seats.iter())
+        count(self.assignments.iter())
     }
 
-    /// The instances that they go to.
+    /// Returns the instances that the tasks are placed on.
     pub(crate) fn instances(&self) -> impl Iterator<Item = InstanceId> {
-        self.seats.iter().filter_map(|seat| seat.instance)
+        self.assignments.iter().filter_map(|assignment| assignment.instance)
     }
 
-    /// Gives up the others.
-    pub(crate) fn retain(&mut self, is_kept: impl FnMut(&Seat) -> bool) {
-        self.seats.retain(is_kept);
+    /// Keeps only the assignments that match the predicate.
+    pub(crate) fn retain(&mut self, predicate: impl FnMut(&TaskAssignment) -> bool) {
+        self.assignments.retain(predicate);
     }
 
-    /// Starts them.
-    pub(crate) fn command(
-        &self,
-        plan: &mut Plan,
-        draw: &mut Draw,
-        service: &Service,
-        deployment: &Deployment,
-    ) {
-        self.command_saying(plan, draw, service, deployment, |tasks| {
+    /// Adds the commands that start the tasks.
+    pub(crate) fn emit(&self, plan: &mut Plan, rng: &mut Rng, service: &Service, deployment: &Deployment) {
+        self.emit_with_messages(plan, rng, service, deployment, |tasks| {
             let ids: Vec<_> = tasks.iter().map(|task| task.id).collect();
             Vec::from([message::started(&service.key, &ids)])
         });
     }
 
-    /// Starts them, with these messages about each batch.
-    pub(crate) fn command_saying(
+    /// Adds the commands that start the tasks, with custom event messages for each batch.
+    pub(crate) fn emit_with_messages(
         &self,
         plan: &mut Plan,
-        draw: &mut Draw,
+        rng: &mut Rng,
         service: &Service,
         deployment: &Deployment,
-        say: impl Fn(&[NewTask]) -> Vec<String>,
+        format_messages: impl Fn(&[NewTask]) -> Vec<String>,
     ) {
-        let new = |seat: &Seat| NewTask {
+        let build_task = |assignment: &TaskAssignment| NewTask {
             tags: self.tags.clone(),
-            ..new_task(service, deployment, &self.request, seat, draw)
+            ..new_task(service, deployment, &self.request, assignment, rng)
         };
-        for tasks in batch::split(self.seats.iter().map(new)) {
-            let messages = say(&tasks);
+        for tasks in batch::split(self.assignments.iter().map(build_task)) {
+            let messages = format_messages(&tasks);
             let cluster = service.key.cluster.clone();
             plan.commands.push(Command::StartTasks(StartTasks { cluster, tasks, token: None }));
             plan.record(&service.key, messages);
         }
-        if !self.seats.is_empty() {
+        if !self.assignments.is_empty() {
             plan.note(Note::Starting(self.count()));
         }
-        if let Some(refusal) = &self.refusal {
-            plan.note(Note::Unplaced(refusal.clone()));
+        if let Some(failure) = &self.failure {
+            plan.note(Note::Unplaced(failure.clone()));
         }
     }
 }
@@ -153,7 +156,8 @@ fn tasks_per_plan(service: &Service, tags: &[Tag]) -> u32 {
     u32::try_from(PLAN_BYTES_MAX / size_bytes.max(1)).unwrap_or(u32::MAX).max(1)
 }
 
-/// What to place for a deployment. `None` if its definition is gone or one of its constraints cannot be read.
+/// Builds the placement request for a deployment. Returns `None` if its task definition is missing or a
+/// constraint cannot be parsed.
 pub(crate) fn request(
     state: &State,
     service: &Service,
@@ -166,11 +170,14 @@ pub(crate) fn request(
     let request = request.with_constraints(&service.placement_constraints).ok()?;
     let request = request.with_attributes(&definition.requires_attributes);
     let network = network_of(service, deployment);
-    let request = request.with_zones(state.network().zones(network)).with_filter(state.is_filtered(network));
+    let request = request
+        .with_zones(state.network().zones(network))
+        .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(service_strategies(&service.placement_strategy)))
 }
 
-/// Where the interfaces of a deployment's tasks belong: as its revision says. Task sets have none and follow their service.
+/// Returns the network configuration of a deployment's revision. Task sets have no revision and use the
+/// service's configuration.
 pub(crate) fn network_of<'a>(
     service: &'a Service,
     deployment: &Deployment,
@@ -181,8 +188,8 @@ pub(crate) fn network_of<'a>(
     }
 }
 
-/// The same, but only on instances of a zone, if one is named.
-pub(crate) fn within(mut request: Request, zone: Option<&str>) -> Request {
+/// Restricts a request to the instances of a zone, if one is given.
+pub(crate) fn restrict_to_zone(mut request: Request, zone: Option<&str>) -> Request {
     if let Some(zone) = zone.filter(|zone| !zone.is_empty()) {
         if let Some(zones) = &mut request.zones {
             zones.retain(|allowed| allowed == zone);
@@ -193,10 +200,10 @@ pub(crate) fn within(mut request: Request, zone: Option<&str>) -> Request {
     request
 }
 
-/// The tags of new tasks: those that the service propagates, and ECS's own if it manages them.
-fn tags_of_tasks(state: &State, service: &Service, deployment: &Deployment) -> Vec<Tag> {
+/// Returns the tags for new tasks: those that the service propagates, plus ECS managed tags if enabled.
+fn task_tags(state: &State, service: &Service, deployment: &Deployment) -> Vec<Tag> {
     let mut tags = match service.settings.propagate_tags {
-        PropagateTags::Nobody => Vec::new(),
+        PropagateTags::None => Vec::new(),
         PropagateTags::Service => service.tags.clone(),
         PropagateTags::TaskDefinition => {
             let definition = state.task_definition(&deployment.definition);
@@ -213,26 +220,26 @@ fn new_task(
     service: &Service,
     deployment: &Deployment,
     request: &Request,
-    seat: &Seat,
-    draw: &mut Draw,
+    assignment: &TaskAssignment,
+    rng: &mut Rng,
 ) -> NewTask {
     NewTask {
-        id: draw.task_id(),
-        instance: seat.instance,
+        id: rng.task_id(),
+        instance: assignment.instance,
         definition: deployment.definition.clone(),
         overrides: TaskOverride::default(),
         group: request.group.clone(),
         started_by: deployment.id.to_string(),
         service: Some((service.key.name.clone(), deployment.id)),
         launch_type: service.launch_type,
-        capacity_provider: seat.provider.clone(),
-        placement: PlacementWish {
+        capacity_provider: assignment.provider.clone(),
+        placement: PlacementRules {
             constraints: service.placement_constraints.clone(),
             strategy: request.strategies.clone(),
         },
         tags: Vec::new(),
         enable_execute_command: service.settings.enable_execute_command,
         distinct_instance: request.distinct_instance,
-        network: seat.network(network_of(service, deployment)),
+        network: assignment.network(network_of(service, deployment)),
     }
 }

@@ -1,4 +1,4 @@
-//! Stopping tasks of a service.
+//! Builds the commands that stop the tasks of a service.
 
 use crate::census::{count, deployment_of};
 use crate::message;
@@ -12,20 +12,20 @@ use barque_model::{HealthStatus, Service, StopCode, Task, TaskId};
 use barque_state::Command;
 use barque_state::command::StopTasks;
 
-/// Most tasks in one command, as for starting.
+/// Maximum number of tasks in one command, as for starting tasks.
 const BATCH_MAX: usize = 100;
 
-/// Stops tasks, one command per reason.
-pub(crate) fn command(plan: &mut Plan, service: &Service, tasks: &[&Task]) {
-    command_saying(plan, service, tasks, |ids| message::stopped(&service.key, ids));
+/// Adds the commands that stop the tasks, grouped by stop reason.
+pub(crate) fn emit(plan: &mut Plan, service: &Service, tasks: &[&Task]) {
+    emit_with_message(plan, service, tasks, |ids| message::stopped(&service.key, ids));
 }
 
-/// The same with this message about each batch.
-pub(crate) fn command_saying(
+/// Adds the commands that stop the tasks, with a custom event message for each batch.
+pub(crate) fn emit_with_message(
     plan: &mut Plan,
     service: &Service,
     tasks: &[&Task],
-    say: impl Fn(&[TaskId]) -> String,
+    format_message: impl Fn(&[TaskId]) -> String,
 ) {
     let mut by_reason: BTreeMap<String, Vec<TaskId>> = BTreeMap::new();
     for task in tasks {
@@ -39,7 +39,7 @@ pub(crate) fn command_saying(
                 stop_code: StopCode::ServiceSchedulerInitiated,
                 reason: reason.clone(),
             }));
-            plan.record(&service.key, Vec::from([say(batch)]));
+            plan.record(&service.key, Vec::from([format_message(batch)]));
         }
     }
     if !tasks.is_empty() {
@@ -47,7 +47,7 @@ pub(crate) fn command_saying(
     }
 }
 
-/// In ECS's words.
+/// Returns the stop reason in ECS's wording.
 fn reason(task: &Task) -> String {
     match deployment_of(task) {
         _ if task.health == HealthStatus::Unhealthy => FAILED_HEALTH_CHECKS_REASON.into(),

@@ -1,4 +1,4 @@
-//! The numbers that describe calls show.
+//! Task counts and reservations reported by the Describe APIs.
 
 use barque_model::id::{ClusterName, DeploymentId, ServiceKey};
 use barque_model::{OnDisconnect, Resources, TaskStatus};
@@ -7,24 +7,27 @@ use barque_state::State;
 /// `runningCount` and `pendingCount` of a service or deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tally {
-    /// Tasks that are RUNNING.
+    /// Number of RUNNING tasks.
     pub running: u32,
-    /// Tasks that are on their way to RUNNING.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending: u32,
 }
 
-/// Counts the tasks of a service, or of one of its deployments. Lost tasks (their instance is silent) do not count: they
-/// have been replaced, and a service that is whole again must not show more tasks than it should have. Where the service
-/// keeps them, they do.
+/// Counts the tasks of a service or of one of its deployments. Lost tasks, whose instance is disconnected,
+/// are excluded: they have been replaced, and a recovered service must not report more than its desired
+/// count. They are included if the service's disconnect policy keeps them.
 #[must_use]
 pub fn tally(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) -> Tally {
     let mut tally = Tally::default();
     let tags = state.service(key).map(|service| service.tags.as_slice()).unwrap_or_default();
-    let keeps = OnDisconnect::of(tags) == OnDisconnect::Keep;
-    let is_heard = |id| state.instance_brief(id).is_some_and(|instance| instance.connected || keeps);
-    for task in state.task_briefs_of(key).filter(|task| task.last_status <= TaskStatus::Running) {
-        // What waits for capacity has no agent to hear of.
-        if deployment.is_some_and(|only| only != task.deployment) || !task.instance.is_none_or(is_heard) {
+    let keeps_lost_tasks = OnDisconnect::from_tags(tags) == OnDisconnect::Keep;
+    let is_counted =
+        |id| state.instance_summary(id).is_some_and(|instance| instance.connected || keeps_lost_tasks);
+    for task in state.task_summaries_of(key).filter(|task| task.last_status <= TaskStatus::Running) {
+        // A task that waits for capacity has no instance yet and is always counted.
+        if deployment.is_some_and(|selected| selected != task.deployment)
+            || !task.instance.is_none_or(is_counted)
+        {
             continue;
         }
         tally.running += u32::from(task.last_status == TaskStatus::Running);
@@ -33,22 +36,22 @@ pub fn tally(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) 
     tally
 }
 
-/// How much of its machines the tasks of a cluster have reserved: `CPUReservation` and `MemoryReservation` of ECS, in whole
-/// percent of what is registered by ACTIVE and DRAINING instances.
+/// ECS's `CPUReservation` and `MemoryReservation` for a cluster: the resources reserved by tasks, in whole
+/// percent of those registered by ACTIVE and DRAINING instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Reservation {
-    /// Of CPU units.
+    /// Reserved share of CPU units.
     pub cpu_percent: u32,
-    /// Of memory.
+    /// Reserved share of memory.
     pub memory_percent: u32,
 }
 
-/// Sums up a cluster. Costs a look at each instance.
+/// Computes the reservation of a cluster. Takes time linear in the number of instances.
 #[must_use]
 pub fn reservation(state: &State, cluster: &ClusterName) -> Reservation {
     let (mut registered, mut reserved) = ((0_u64, 0_u64), (0_u64, 0_u64));
-    let add = |sum: &mut (u64, u64), more: Resources| {
-        *sum = (sum.0 + u64::from(more.cpu_units), sum.1 + u64::from(more.memory_mib));
+    let add = |sum: &mut (u64, u64), resources: Resources| {
+        *sum = (sum.0 + u64::from(resources.cpu_units), sum.1 + u64::from(resources.memory_mib));
     };
     for instance in state.instances_of(cluster) {
         add(&mut registered, instance.registered);

@@ -1,9 +1,9 @@
-//! Slows down deployments whose tasks keep failing, and steers them away from broken instances.
+//! Applies retry backoff to deployments whose tasks keep failing, and steers them away from broken instances.
 //!
-//! An instance on which tasks failed in two rounds is a *suspect*: other instances are preferred, and its failures delay only
-//! the tasks that have no other place. All other failures delay the whole deployment. If most instances are suspects, the
-//! revision is at fault and none is. Failures belong to a deployment, so a new deployment begins afresh, and a later task
-//! that succeeds clears them.
+//! An instance on which tasks failed in two rounds is a *suspect*: other instances are preferred, and its
+//! failures delay only the tasks that cannot be placed elsewhere. All other failures delay the whole
+//! deployment. If most instances qualify as suspects, the revision is blamed instead. Failures are tracked
+//! per deployment, so a new deployment starts with none, and a later successful task clears them.
 
 use crate::census::count;
 use crate::failures::{DELAY_MS_MAX, Failure, STABLE_AFTER_MS, Streak, lifetime_ms};
@@ -17,13 +17,13 @@ use barque_model::id::ServiceKey;
 use barque_model::{Deployment, HealthStatus, InstanceId, RolloutState, Service, Task, Timestamp};
 use barque_state::State;
 
-/// Rounds of failures on one instance that make it a suspect.
+/// Number of failure rounds on one instance that makes it a suspect.
 const SUSPECT_ROUNDS: u32 = 2;
 
-/// Rounds of failures after which an event reports them. Two may be chance.
+/// Number of failure rounds after which a service event is emitted. Two may be a coincidence.
 const REPORTED_ROUNDS: u32 = 3;
 
-/// Most suspects that one plan names in events.
+/// Maximum number of suspects that one plan reports in events.
 const REPORTED_SUSPECTS_MAX: usize = 3;
 
 /// The recent failures of one deployment.
@@ -37,13 +37,13 @@ pub(crate) struct Throttle<'a> {
     by_instance: BTreeMap<InstanceId, Streak<'a>>,
     suspects: BTreeMap<InstanceId, Streak<'a>>,
     blames_revision: bool,
-    /// Whether the evidence against the suspects is good enough for an event.
-    names_suspects: bool,
+    /// Whether the evidence against the suspects is strong enough to report in an event.
+    reports_suspects: bool,
     /// When a running task next becomes stable, which may end a delay.
     stable_at: Option<Timestamp>,
 }
 
-/// When the newest task was created that came to run, and the newest one that kept running.
+/// Creation times of the newest task that started and of the newest task that became stable.
 #[derive(Debug, Clone, Copy, Default)]
 struct Successes {
     started: Option<Timestamp>,
@@ -66,7 +66,7 @@ impl Successes {
 }
 
 impl<'a> Throttle<'a> {
-    pub(crate) fn of(
+    pub(crate) fn new(
         state: &'a State,
         service: &'a Service,
         deployment: &Deployment,
@@ -81,7 +81,7 @@ impl<'a> Throttle<'a> {
             by_instance: BTreeMap::new(),
             suspects: BTreeMap::new(),
             blames_revision: false,
-            names_suspects: false,
+            reports_suspects: false,
             stable_at: None,
         };
         let mut failures: Vec<Failure<'a>> = tasks().filter_map(|task| Failure::of(task)).collect();
@@ -96,12 +96,12 @@ impl<'a> Throttle<'a> {
             };
             anywhere.add(task, now);
             local.entry(instance).or_default().add(task, now);
-            let left_ms = STABLE_AFTER_MS.saturating_sub(lifetime_ms(task, now));
-            if left_ms > 0 && !task.is_leaving() {
-                throttle.stable_at = throttle.stable_at.into_iter().chain([now.plus_ms(left_ms)]).min();
+            let remaining_ms = STABLE_AFTER_MS.saturating_sub(lifetime_ms(task, now));
+            if remaining_ms > 0 && !task.is_terminating() {
+                throttle.stable_at = throttle.stable_at.into_iter().chain([now.plus_ms(remaining_ms)]).min();
             }
         }
-        failures.retain(|failure| !local.get(&failure.instance).is_some_and(|it| it.clears(failure)));
+        failures.retain(|failure| !local.get(&failure.instance).is_some_and(|entry| entry.clears(failure)));
         for failure in &failures {
             let streak = throttle.by_instance.remove(&failure.instance);
             throttle.by_instance.insert(failure.instance, Streak::extended(streak, *failure));
@@ -109,12 +109,13 @@ impl<'a> Throttle<'a> {
         throttle.find_suspects(state, local.keys().copied());
         let shared = failures
             .iter()
-            .filter(|it| !throttle.suspects.contains_key(&it.instance) && !anywhere.clears(it));
+            .filter(|entry| !throttle.suspects.contains_key(&entry.instance) && !anywhere.clears(entry));
         throttle.streak = shared.fold(None, |streak, failure| Some(Streak::extended(streak, *failure)));
         throttle
     }
 
-    /// `successful` are the instances on which a task of the deployment ran without failing.
+    /// Identifies suspect instances. `successful` lists the instances on which a task of the deployment ran
+    /// without failing.
     fn find_suspects(&mut self, state: &State, mut successful: impl Iterator<Item = InstanceId>) {
         let is_suspect = |streak: &Streak<'_>| {
             streak.rounds >= SUSPECT_ROUNDS && self.now.since_ms(streak.last.at) < DELAY_MS_MAX
@@ -124,27 +125,28 @@ impl<'a> Throttle<'a> {
         if suspects.is_empty() {
             return;
         }
-        let instances = count(state.instances_of(&self.key.cluster).filter(|it| it.takes_tasks()));
+        let instances = count(state.instances_of(&self.key.cluster).filter(|entry| entry.accepts_tasks()));
         let runs_elsewhere = successful.any(|instance| !self.by_instance.contains_key(&instance));
         let is_majority = suspects.len() > 1 && count(suspects.keys()) * 2 > instances;
         self.blames_revision = is_majority && !runs_elsewhere;
         if !self.blames_revision {
-            self.names_suspects = runs_elsewhere || self.by_instance.len() == 1 && instances > 1;
+            self.reports_suspects = runs_elsewhere || self.by_instance.len() == 1 && instances > 1;
             self.suspects = suspects;
         }
     }
 
-    /// Whether tasks keep failing on most instances.
+    /// Returns whether tasks keep failing on most instances.
     pub(crate) const fn blames_revision(&self) -> bool {
         self.blames_revision
     }
 
-    /// Whether there are failures that no suspect explains, and no later success.
+    /// Returns whether there are failures that are neither attributed to a suspect nor cleared by a later
+    /// success.
     pub(crate) const fn is_failing(&self) -> bool {
         self.streak.is_some()
     }
 
-    /// Whether the latest tasks on an instance failed.
+    /// Returns whether the latest tasks on an instance failed.
     pub(crate) fn has_failed_on(&self, instance: InstanceId) -> bool {
         self.by_instance.contains_key(&instance)
     }
@@ -153,28 +155,30 @@ impl<'a> Throttle<'a> {
         self.suspects.contains_key(&instance)
     }
 
-    /// When a suspect may get its next task, if that is in the future.
+    /// Returns when a suspect's backoff ends, if that is in the future.
     pub(crate) fn retry_at(&self, instance: InstanceId) -> Option<Timestamp> {
         self.suspects.get(&instance).map(Streak::retry_at).filter(|at| self.now < *at)
     }
 
-    /// For placement: suspects come last, and the delayed ones last of all.
+    /// Returns placement penalties that rank suspects last, and suspects in backoff after the others.
     pub(crate) fn penalties(&self) -> BTreeMap<InstanceId, u8> {
         self.suspects.keys().map(|id| (*id, u8::from(self.retry_at(*id).is_some()))).collect()
     }
 
-    /// Whether new tasks may start. If not, the plan says so and looks again in time.
+    /// Returns whether new tasks may start. If they are in backoff, records this in the plan and schedules a
+    /// wakeup.
     pub(crate) fn admits(&self, plan: &mut Plan, messages: &mut Vec<String>) -> bool {
         if self.is_failed {
             return false;
         }
-        let named = self.suspects.iter().filter(|_| self.names_suspects).take(REPORTED_SUSPECTS_MAX);
-        messages.extend(named.map(|(id, streak)| message::suspect(self.key, *id, streak.last.task)));
+        let reported = self.suspects.iter().filter(|_| self.reports_suspects).take(REPORTED_SUSPECTS_MAX);
+        messages.extend(reported.map(|(id, streak)| message::suspect(self.key, *id, streak.last.task)));
         let delay = self.streak.as_ref().filter(|streak| self.now < streak.retry_at());
         delay.inspect(|streak| self.delay(plan, messages, streak)).is_none()
     }
 
-    /// Whether a task may start on an instance. If not, the plan says so and looks again in time.
+    /// Returns whether a task may start on an instance. If not, records this in the plan and schedules a
+    /// wakeup.
     pub(crate) fn admits_on(
         &self,
         plan: &mut Plan,
@@ -185,10 +189,17 @@ impl<'a> Throttle<'a> {
         delay.inspect(|streak| self.delay(plan, messages, streak)).is_none()
     }
 
-    /// Drops the tasks that were placed on delayed suspects, and returns how many those were.
-    pub(crate) fn hold_back(&self, plan: &mut Plan, messages: &mut Vec<String>, start: &mut Start) -> u32 {
+    /// Removes the tasks that were placed on suspects in backoff, and returns their number.
+    pub(crate) fn remove_throttled(
+        &self,
+        plan: &mut Plan,
+        messages: &mut Vec<String>,
+        start: &mut Start,
+    ) -> u32 {
         let placed = start.count();
-        start.retain(|seat| seat.instance.is_none_or(|instance| self.admits_on(plan, messages, instance)));
+        start.retain(|assignment| {
+            assignment.instance.is_none_or(|instance| self.admits_on(plan, messages, instance))
+        });
         placed - start.count()
     }
 

@@ -1,33 +1,34 @@
-//! Where the traffic of a service should go while a deployment comes about. To direct it is not ours: whoever leads does it,
-//! and says so with a command.
+//! Computes the desired traffic split of a service during a deployment. The leader applies the split and
+//! confirms it with a command.
 
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{Service, Share};
 use barque_state::Command;
 use barque_state::command::{AdvanceDeployment, DeploymentStep};
 
-/// Traffic to direct. To do so twice must do no harm.
+/// A traffic split to apply. Applying it must be idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrafficShift {
-    /// Whose traffic.
+    /// The service whose traffic is shifted.
     pub service: ServiceKey,
-    /// The revision that a deployment brings.
+    /// The revision being deployed.
     pub target: DeploymentId,
-    /// The revision that gets the rest. Without one all tasks of the service serve together, whichever revision they are of.
+    /// The revision that receives the remaining traffic. If `None`, all tasks of the service receive traffic
+    /// regardless of revision.
     pub base: Option<DeploymentId>,
-    /// How much production traffic goes to the target.
+    /// The target's share of production traffic.
     pub production: Share,
-    /// How much test traffic goes to the target.
+    /// The target's share of test traffic.
     pub test: Share,
-    /// The deployment that waits for it.
+    /// The deployment that is waiting for the shift.
     primary: DeploymentId,
 }
 
 impl TrafficShift {
-    /// What is to be directed otherwise than it is.
-    pub(crate) fn wanted(service: &Service) -> Option<Self> {
+    /// Returns the traffic shift that has yet to be applied, if any.
+    pub(crate) fn pending(service: &Service) -> Option<Self> {
         let record = service.history.first()?;
-        let progress = record.progress.as_ref().filter(|progress| !progress.is_directed)?;
+        let progress = record.progress.as_ref().filter(|progress| !progress.is_traffic_shifted)?;
         Some(Self {
             service: service.key.clone(),
             target: record.target,
@@ -38,13 +39,13 @@ impl TrafficShift {
         })
     }
 
-    /// Says that it is done.
+    /// Returns the command that confirms the shift.
     #[must_use]
-    pub fn done(&self) -> Command {
+    pub fn completion_command(&self) -> Command {
         Command::AdvanceDeployment(AdvanceDeployment {
             key: self.service.clone(),
             deployment: self.primary,
-            step: DeploymentStep::Direct { production: self.production, test: self.test },
+            step: DeploymentStep::ShiftTraffic { production: self.production, test: self.test },
             events: alloc::vec::Vec::new(),
         })
     }

@@ -1,4 +1,4 @@
-//! What the GPUs of a cluster are for: the strategy `binpack` over `gpu`, which keeps them usable for the kinds of tasks that
+//! The workload model for the `binpack` strategy on `gpu`, which keeps GPUs usable for the task shapes that
 //! the cluster runs (`barque_placement::fragmentation`).
 
 use alloc::collections::BTreeMap;
@@ -11,11 +11,12 @@ use barque_placement::{Devices, Request, Workload};
 use barque_state::State;
 use core::cmp::Reverse;
 
-/// Kinds of tasks that are weighed, the most frequent ones. Each costs a little for every instance looked at.
+/// Maximum number of task shapes considered, most frequent first. Each adds a small cost per evaluated
+/// instance.
 const KINDS_MAX: usize = 64;
 
-/// The tasks that a cluster has now, as the kinds that will come.
-pub(crate) fn of_cluster(state: &State, cluster: &ClusterName) -> Arc<Workload> {
+/// Estimates the future workload from the cluster's current tasks.
+pub(crate) fn for_cluster(state: &State, cluster: &ClusterName) -> Arc<Workload> {
     let mut kinds: BTreeMap<(Resources, Devices), u32> = BTreeMap::new();
     for task in state.tasks_of(cluster).filter(|task| !task.is_stopped()) {
         let mut devices = Devices::default();
@@ -33,10 +34,14 @@ pub(crate) fn of_cluster(state: &State, cluster: &ClusterName) -> Arc<Workload> 
     }))
 }
 
-/// The request with what that strategy needs, if it begins with it.
+/// Returns the request with the workload attached, if its first strategy is `binpack` on `gpu`.
 #[must_use]
-pub fn packing_gpus(request: &Request, workload: impl FnOnce() -> Arc<Workload>) -> Option<Request> {
+pub fn with_gpu_workload(request: &Request, workload: impl FnOnce() -> Arc<Workload>) -> Option<Request> {
     let (first, rest) = request.strategies.split_first()?;
-    let packs = *first == PlacementStrategy::Binpack(BinpackField::Gpu);
-    packs.then(|| Request { strategies: rest.to_vec(), workload: Some(workload()), ..request.clone() })
+    let is_gpu_binpack = *first == PlacementStrategy::Binpack(BinpackField::Gpu);
+    is_gpu_binpack.then(|| Request {
+        strategies: rest.to_vec(),
+        workload: Some(workload()),
+        ..request.clone()
+    })
 }

@@ -78,8 +78,8 @@ impl Random {
 
     /// Returns `items` in a random order.
     pub fn shuffle<T>(&mut self, mut items: Vec<T>) -> Vec<T> {
-        for at in (1..items.len()).rev() {
-            items.swap(at, self.index(at + 1));
+        for index in (1..items.len()).rev() {
+            items.swap(index, self.index(index + 1));
         }
         items
     }

@@ -1,4 +1,4 @@
-//! States for tests, made the way real ones are: every step is an entry that is applied.
+//! Builds states for tests by applying log entries, as in production.
 //!
 //! ```
 //! use barque_state::builder::Builder;
@@ -13,8 +13,8 @@
 //! assert_eq!(world.state().usage(i1).map(|usage| usage.running_tasks), Some(1));
 //! ```
 //!
-//! The builder panics on a rejection: a fixture that does not come to be is a mistake of the test. Where the rejection
-//! is what is tested, [`Builder::apply`] gives it.
+//! The builder panics on a rejection, which indicates a broken fixture. To test a rejection, use
+//! [`Builder::apply`].
 
 use crate::command::{
     Command, CreateCapacityProvider, CreateCluster, CreateService, NewTask, RegisterInstance,
@@ -34,11 +34,11 @@ use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     Attribute, CapacityProviderName, ClusterName, ContainerDefinition, ContainerReport,
     DeploymentConfiguration, DeploymentId, Family, HealthStatus, InstanceId, InstanceStatus, LaunchType,
-    PlacementWish, Resources, SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId,
+    PlacementRules, Resources, SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId,
     TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, attribute,
 };
 
-/// A state, its log's end and a clock. One cluster is the one that all short forms mean.
+/// A state with a clock and a default cluster, which all helper methods use.
 #[derive(Debug, Clone)]
 pub struct Builder {
     state: State,
@@ -47,10 +47,11 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// An empty state with one cluster, at 1 000 s after the epoch.
+    /// Creates a state with one cluster, at 1 000 s after the epoch.
     ///
     /// # Panics
-    /// If the name is none.
+    ///
+    /// Panics if the name is invalid.
     #[must_use]
     pub fn new(cluster: &str) -> Self {
         let cluster = cluster_name(cluster);
@@ -60,31 +61,31 @@ impl Builder {
         builder
     }
 
-    /// The state as it is.
+    /// Returns the current state.
     #[must_use]
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// The time that the next entry carries.
+    /// Returns the timestamp of the next entry.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// Lets time pass.
+    /// Advances the clock.
     pub fn wait_ms(&mut self, ms: u64) -> &mut Self {
         self.now = self.now.plus_ms(ms);
         self
     }
 
-    /// Applies a command as the next entry, with a request id of its own.
+    /// Applies a command as the next entry, with a unique request ID.
     pub fn apply(&mut self, command: Command) -> Applied {
         let index = self.state.last_applied() + 1;
         self.apply_as(RequestId(u128::from(index)), command)
     }
 
-    /// Applies a command as the next entry, with this request id.
+    /// Applies a command as the next entry, with the given request ID.
     pub fn apply_as(&mut self, request: RequestId, command: Command) -> Applied {
         let index = self.state.last_applied() + 1;
         let principal = String::from("test");
@@ -101,16 +102,17 @@ impl Builder {
     /// Applies a command that must be accepted.
     ///
     /// # Panics
-    /// If it is rejected.
+    ///
+    /// Panics if the command is rejected.
     pub fn accept(&mut self, command: Command) -> Output {
-        let shown = format!("{command:?}");
+        let description = format!("{command:?}");
         match self.apply(command).outcome {
             Ok(output) => output,
-            Err(rejection) => panic!("{rejection} ({rejection:?}) to {shown}"),
+            Err(rejection) => panic!("{rejection} ({rejection:?}) for {description}"),
         }
     }
 
-    /// Registers an instance: `number` is its id, and its machine is named `i-NUMBER`.
+    /// Registers an instance with ID `number` and host name `i-NUMBER`.
     pub fn instance(&mut self, number: u128, zone: &str, cpu_units: u32, memory_mib: u32) -> InstanceId {
         let id = InstanceId(number);
         let zone =
@@ -129,24 +131,26 @@ impl Builder {
         id
     }
 
-    /// Makes an instance ACTIVE or DRAINING.
+    /// Sets an instance to ACTIVE or DRAINING.
     pub fn set_instance_status(&mut self, instance: InstanceId, status: InstanceStatus) -> &mut Self {
         let cluster = self.cluster.clone();
         self.accept(Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status }));
         self
     }
 
-    /// Says whether the agent of an instance is connected.
+    /// Sets whether an instance's agent is connected.
     pub fn set_connected(&mut self, instance: InstanceId, connected: bool) -> &mut Self {
         let changes = vec![(instance, connected)];
         self.accept(Command::SetInstancesConnected(SetInstancesConnected { changes }));
         self
     }
 
-    /// Registers a revision with one essential container `main` that publishes these ports under their own numbers.
+    /// Registers a revision with one essential container, `main`, that publishes each port on the same host
+    /// port.
     ///
     /// # Panics
-    /// If the name is none.
+    ///
+    /// Panics if the family name is invalid.
     pub fn definition(
         &mut self,
         family: &str,
@@ -154,7 +158,7 @@ impl Builder {
         memory_mib: u32,
         host_ports: &[u16],
     ) -> TaskDefinitionId {
-        let family = Family::new(family).expect("a test gives a well-formed family");
+        let family = Family::new(family).expect("family name should be valid");
         let mapping =
             |&port: &u16| PortMapping { container_port: port, host_port: port, ..PortMapping::default() };
         let container = ContainerDefinition {
@@ -172,18 +176,19 @@ impl Builder {
     /// Registers a revision.
     ///
     /// # Panics
-    /// Never: a revision is answered with itself.
+    ///
+    /// Panics if the command is rejected.
     pub fn register(&mut self, spec: TaskDefinitionSpec) -> TaskDefinitionId {
         let registered_by = String::from("test");
         let command = RegisterTaskDefinition::new(spec, registered_by);
         let output = self.accept(Command::RegisterTaskDefinition(command));
         let Output::TaskDefinition(definition) = output else {
-            panic!("a revision is answered with itself, not {output:?}")
+            panic!("expected a task definition, got {output:?}")
         };
         definition.id.clone()
     }
 
-    /// Creates a REPLICA service (100 % to 200 %). Its first deployment has a number made from the log index.
+    /// Creates a REPLICA service (100 % to 200 %). The first deployment's ID is derived from the log index.
     pub fn service(&mut self, name: &str, definition: &TaskDefinitionId, desired_count: u32) -> ServiceKey {
         let new = self.new_service(name, definition, desired_count);
         self.create(new)
@@ -206,7 +211,7 @@ impl Builder {
         key
     }
 
-    /// A REPLICA service to create, to be changed as a test likes.
+    /// Returns a command that creates a REPLICA service, for a test to customize.
     #[must_use]
     pub fn new_service(
         &self,
@@ -233,20 +238,22 @@ impl Builder {
         }
     }
 
-    /// Creates a capacity provider for the instance group of the same name, and gives it to the cluster.
+    /// Creates a capacity provider for the instance group of the same name and associates it with the
+    /// cluster.
     ///
     /// # Panics
-    /// If the name is none.
+    ///
+    /// Panics if the name is invalid.
     pub fn capacity_provider(&mut self, name: &str, scaling: ManagedScaling) -> CapacityProviderName {
-        let name = CapacityProviderName::new(name).expect("a test gives a well-formed name");
+        let name = CapacityProviderName::new(name).expect("capacity provider name should be valid");
         self.accept(Command::CreateCapacityProvider(CreateCapacityProvider {
             name: name.clone(),
             group: name.to_string(),
             settings: ProviderSettings { scaling, ..ProviderSettings::default() },
             tags: Vec::new(),
         }));
-        let known = self.state.cluster(&self.cluster).map(|cluster| cluster.settings.capacity.clone());
-        let mut capacity = known.unwrap_or_default();
+        let existing = self.state.cluster(&self.cluster).map(|cluster| cluster.settings.capacity.clone());
+        let mut capacity = existing.unwrap_or_default();
         capacity.providers.push(name.clone());
         self.accept(Command::UpdateCluster(UpdateCluster {
             name: self.cluster.clone(),
@@ -257,7 +264,7 @@ impl Builder {
         name
     }
 
-    /// Registers an instance of an instance group.
+    /// Registers an instance in an instance group.
     pub fn member(&mut self, number: u128, group: &str, cpu_units: u32, memory_mib: u32) -> InstanceId {
         let id = InstanceId(number);
         let attribute =
@@ -276,20 +283,21 @@ impl Builder {
         id
     }
 
-    /// Starts a task by itself in the group of its family: `number` is its id.
+    /// Starts a standalone task with ID `number` in its family's group.
     pub fn task(&mut self, number: u128, definition: &TaskDefinitionId, instance: InstanceId) -> TaskId {
         let new = new_task(number, definition, instance);
         self.start(new)
     }
 
-    /// Starts a task of a service's PRIMARY deployment: `number` is its id.
+    /// Starts a task with ID `number` in a service's PRIMARY deployment.
     ///
     /// # Panics
-    /// If the service has no PRIMARY deployment.
+    ///
+    /// Panics if the service has no PRIMARY deployment.
     pub fn service_task(&mut self, number: u128, service: &str, instance: InstanceId) -> TaskId {
         let key = self.key(service);
         let primary = self.state.service(&key).and_then(|service| service.primary()).cloned();
-        let primary = primary.expect("a test starts tasks of services that exist");
+        let primary = primary.expect("service should have a PRIMARY deployment");
         let mut new = new_task(number, &primary.definition, instance);
         new.group = format!("service:{service}");
         new.started_by = primary.id.to_string();
@@ -300,17 +308,18 @@ impl Builder {
     /// Starts a task.
     ///
     /// # Panics
-    /// If it is refused.
+    ///
+    /// Panics if the task is rejected.
     pub fn start(&mut self, new: NewTask) -> TaskId {
         let id = new.id;
         let command = StartTasks { cluster: self.cluster.clone(), tasks: vec![new], token: None };
         let output = self.accept(Command::StartTasks(command));
-        let is_started = matches!(&output, Output::Tasks { refused, .. } if refused.is_empty());
+        let is_started = matches!(&output, Output::Tasks { rejected: refused, .. } if refused.is_empty());
         assert!(is_started, "the task was not started: {output:?}");
         id
     }
 
-    /// Asks a task to stop, as a user does.
+    /// Requests a user-initiated stop of a task.
     pub fn stop(&mut self, task: TaskId) -> &mut Self {
         self.accept(Command::StopTasks(StopTasks {
             cluster: self.cluster.clone(),
@@ -321,14 +330,15 @@ impl Builder {
         self
     }
 
-    /// Lets the agent report a task and all its containers in this status.
+    /// Applies an agent report that puts a task and all its containers in `status`.
     ///
     /// # Panics
-    /// If there is no such task, or it waits for capacity.
+    ///
+    /// Panics if the task does not exist or is waiting for capacity.
     pub fn report(&mut self, task: TaskId, status: TaskStatus) -> &mut Self {
-        let known = self.state.task(task).expect("a test reports tasks that exist");
-        let instance = known.instance.expect("a test reports tasks that are on an instance");
-        let containers = known.containers.iter().map(|container| ContainerReport {
+        let existing = self.state.task(task).expect("task should exist");
+        let instance = existing.instance.expect("task should be placed on an instance");
+        let containers = existing.containers.iter().map(|container| ContainerReport {
             name: container.name.clone(),
             last_status: status,
             runtime_id: format!("{}-{}", container.name, task.0),
@@ -345,18 +355,19 @@ impl Builder {
         self
     }
 
-    /// The key of a service in the builder's cluster.
+    /// Returns the key of a service in the builder's cluster.
     ///
     /// # Panics
-    /// If the name is none.
+    ///
+    /// Panics if the name is invalid.
     #[must_use]
     pub fn key(&self, service: &str) -> ServiceKey {
-        let name = ServiceName::new(service).expect("a test gives a well-formed name");
+        let name = ServiceName::new(service).expect("service name should be valid");
         ServiceKey { cluster: self.cluster.clone(), name }
     }
 }
 
-/// A task to start by itself in the group of its family, to be changed as a test likes.
+/// Returns a standalone task in its family's group, for a test to customize.
 #[must_use]
 pub fn new_task(number: u128, definition: &TaskDefinitionId, instance: InstanceId) -> NewTask {
     NewTask {
@@ -369,7 +380,7 @@ pub fn new_task(number: u128, definition: &TaskDefinitionId, instance: InstanceI
         service: None,
         launch_type: LaunchType::Ec2,
         capacity_provider: None,
-        placement: PlacementWish::default(),
+        placement: PlacementRules::default(),
         tags: Vec::new(),
         enable_execute_command: false,
         distinct_instance: false,
@@ -377,7 +388,7 @@ pub fn new_task(number: u128, definition: &TaskDefinitionId, instance: InstanceI
     }
 }
 
-/// A report that says nothing but the status.
+/// Returns a report that contains only the status.
 #[must_use]
 pub fn task_report(task: TaskId, status: TaskStatus) -> TaskReport {
     TaskReport {
@@ -395,5 +406,5 @@ pub fn task_report(task: TaskId, status: TaskStatus) -> TaskReport {
 }
 
 fn cluster_name(name: &str) -> ClusterName {
-    ClusterName::new(name).expect("a test gives a well-formed name")
+    ClusterName::new(name).expect("cluster name should be valid")
 }

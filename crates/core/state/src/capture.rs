@@ -1,35 +1,35 @@
-//! The state as it was at one moment, for a snapshot that is written while entries go on being applied.
+//! A point-in-time view of the state, so that a snapshot can be written while entries continue to be applied.
 
-use crate::request::TokenUse;
+use crate::request::TokenRecord;
 use crate::state::{State, StateParts};
-use crate::table::{PieceMap, Requests};
+use crate::table::{Requests, ShardedMap};
 use alloc::string::String;
 use alloc::sync::Arc;
 use barque_model::{Task, TaskId};
 
-/// A state that can be taken apart later. What there may be 100 000 of it shares until then: taking the state apart touches each value,
-/// and nothing is applied meanwhile.
+/// A copy-on-write view of the state. The large tables (up to 100 000 values) stay shared until
+/// [`Capture::to_parts`], because copying them touches every value and would block `apply`.
 #[derive(Debug, Clone)]
 pub struct Capture {
-    tasks: PieceMap<TaskId, Arc<Task>>,
-    tokens: PieceMap<String, TokenUse>,
+    tasks: ShardedMap<TaskId, Arc<Task>>,
+    tokens: ShardedMap<String, TokenRecord>,
     requests: Requests,
-    others: StateParts,
+    small_tables: StateParts,
 }
 
 impl State {
-    /// Captures the state.
+    /// Captures the current state cheaply.
     #[must_use]
     pub fn capture(&self) -> Capture {
         Capture {
             tasks: self.tasks.all().clone(),
             tokens: self.tokens.all().clone(),
             requests: self.requests.clone(),
-            others: self.others(),
+            small_tables: self.small_tables(),
         }
     }
 
-    /// Takes the state apart.
+    /// Returns the state's values without their indexes.
     #[must_use]
     pub fn to_parts(&self) -> StateParts {
         self.capture().to_parts()
@@ -37,14 +37,14 @@ impl State {
 }
 
 impl Capture {
-    /// Takes the state apart.
+    /// Returns the captured values without their indexes.
     #[must_use]
     pub fn to_parts(&self) -> StateParts {
         StateParts {
             tasks: self.tasks.values().cloned().collect(),
-            tokens: self.tokens.iter().map(|(token, used)| (token.clone(), used.clone())).collect(),
-            requests: self.requests.iter().map(|(id, used)| (id, used.clone())).collect(),
-            ..self.others.clone()
+            tokens: self.tokens.iter().map(|(token, record)| (token.clone(), record.clone())).collect(),
+            requests: self.requests.iter().map(|(id, record)| (id, record.clone())).collect(),
+            ..self.small_tables.clone()
         }
     }
 }

@@ -1,66 +1,69 @@
-//! The clock that a master tells time by.
+//! A master's time source.
 //!
-//! The state's clock only goes forward, and any master may have pushed it: one whose own clock was a minute ahead leaves a minute
-//! in which delays that are measured by the state would not pass. So a master whose clock is behind the state's runs on from
-//! there, at half speed until its own clock has caught up: delays then take twice as long at worst, and never stand still.
+//! The state's clock is monotonic and any master may advance it. A master whose clock was a minute ahead
+//! would leave a minute in which delays measured by the state do not elapse. A master whose clock is behind
+//! the state's therefore continues from the state's time at half speed until its own clock catches up: delays
+//! take at most twice as long and never stall.
 
 use barque_model::Timestamp;
 
-/// What a master knows beside its own clock. Both are asked for as arguments: `wall` is what its own clock shows, `steady_ms` counts
-/// from any beginning and never jumps.
+/// Combines a master's wall clock with the state's clock. Callers pass both local readings: `wall` is the
+/// wall-clock time, and `monotonic_ms` is a monotonic time with an arbitrary origin.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MasterClock {
-    seen: Timestamp,
-    seen_at_ms: u64,
+    state_time: Timestamp,
+    observed_at_ms: u64,
 }
 
 impl MasterClock {
-    /// Now.
+    /// Returns the current time.
     #[must_use]
-    pub fn now(self, wall: Timestamp, steady_ms: u64) -> Timestamp {
-        wall.max(self.seen.plus_ms(steady_ms.saturating_sub(self.seen_at_ms) / 2))
+    pub fn now(self, wall: Timestamp, monotonic_ms: u64) -> Timestamp {
+        wall.max(self.state_time.plus_ms(monotonic_ms.saturating_sub(self.observed_at_ms) / 2))
     }
 
-    /// The state's clock has come to this.
-    pub fn follow(&mut self, state: Timestamp, wall: Timestamp, steady_ms: u64) {
-        if state > self.now(wall, steady_ms) {
-            *self = Self { seen: state, seen_at_ms: steady_ms };
+    /// Records the state's current time.
+    pub fn observe(&mut self, state: Timestamp, wall: Timestamp, monotonic_ms: u64) {
+        if state > self.now(wall, monotonic_ms) {
+            *self = Self { state_time: state, observed_at_ms: monotonic_ms };
         }
     }
 }
 
-/// Further than this no wall clock goes astray by itself: it has leapt.
-const LEAP_MS: u64 = 60_000;
-/// A leap is believed after this time. Who sets a clock right can wait for that, and one that was wrong for less has done no harm.
-const DOUBTED_MS: u64 = 10 * 60 * 1000;
+/// A wall-clock change larger than this is a jump rather than drift.
+const JUMP_THRESHOLD_MS: u64 = 60_000;
+/// How long a jump must persist before it is accepted. A deliberate correction can wait that long, and a
+/// shorter error does no harm.
+const JUMP_CONFIRMATION_MS: u64 = 10 * 60 * 1000;
 
-/// A wall clock that is not believed at once when it leaps. The state's clock never goes back: a moment ten years ahead would be for good,
-/// and whatever is kept for some hours would be gone.
+/// A wall clock that ignores jumps until they persist. The state's clock never goes back, so a reading ten
+/// years ahead would be permanent and would expire everything with a retention period.
 #[derive(Debug, Clone, Copy)]
 pub struct WallClock {
-    /// What it showed when the steady clock began, as far as it is believed.
-    begun: Timestamp,
-    /// Since when it shows something else.
-    doubted_since_ms: Option<u64>,
+    /// The accepted wall-clock time at monotonic time zero.
+    origin: Timestamp,
+    /// Monotonic time at which an unconfirmed jump was first seen.
+    jumped_at_ms: Option<u64>,
 }
 
 impl WallClock {
-    /// A clock that shows `wall` now, when its master starts. That is believed: there is nothing else to go by.
+    /// Creates the clock when a master starts. The initial reading is trusted because there is no other
+    /// reference.
     #[must_use]
-    pub const fn start(wall: Timestamp, steady_ms: u64) -> Self {
-        Self { begun: Timestamp(wall.0.saturating_sub(steady_ms)), doubted_since_ms: None }
+    pub const fn start(wall: Timestamp, monotonic_ms: u64) -> Self {
+        Self { origin: Timestamp(wall.0.saturating_sub(monotonic_ms)), jumped_at_ms: None }
     }
 
-    /// The time, where the clock shows `wall`.
-    pub fn now(&mut self, wall: Timestamp, steady_ms: u64) -> Timestamp {
-        let shown = Self::start(wall, steady_ms);
-        if shown.begun.0.abs_diff(self.begun.0) > LEAP_MS {
-            let since_ms = *self.doubted_since_ms.get_or_insert(steady_ms);
-            if steady_ms.saturating_sub(since_ms) < DOUBTED_MS {
-                return self.begun.plus_ms(steady_ms);
+    /// Returns the current time, given the wall-clock reading `wall`.
+    pub fn now(&mut self, wall: Timestamp, monotonic_ms: u64) -> Timestamp {
+        let observed = Self::start(wall, monotonic_ms);
+        if observed.origin.0.abs_diff(self.origin.0) > JUMP_THRESHOLD_MS {
+            let since_ms = *self.jumped_at_ms.get_or_insert(monotonic_ms);
+            if monotonic_ms.saturating_sub(since_ms) < JUMP_CONFIRMATION_MS {
+                return self.origin.plus_ms(monotonic_ms);
             }
         }
-        *self = shown;
+        *self = observed;
         wall
     }
 }
@@ -70,34 +73,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leap_is_believed_when_it_has_lasted() {
+    fn wall_clock_accepts_jump_after_confirmation_period() {
         let year = 365 * 24 * 3600;
         let at = |second: u64| Timestamp((50 * year + second) * 1000);
         let mut clock = WallClock::start(at(0), 0);
-        let mut shows = |wall: u64, steady: u64| clock.now(at(wall), steady * 1000).since_ms(at(0)) / 1000;
+        let mut read =
+            |wall: u64, monotonic: u64| clock.now(at(wall), monotonic * 1000).since_ms(at(0)) / 1000;
         assert_eq!(
-            [shows(0, 0), shows(10, 10), shows(50, 20)],
+            [read(0, 0), read(10, 10), read(50, 20)],
             [0, 10, 50],
-            "small corrections count at once"
+            "small corrections apply immediately"
         );
-        // Ten years ahead for a while, and back: nothing has happened.
-        assert_eq!([shows(10 * year, 30), shows(10 * year + 500, 530), shows(570, 540)], [60, 560, 570]);
-        assert_eq!([shows(10 * year, 550), shows(10 * year + 600, 1150)], [580, 10 * year + 600]);
+        // A temporary jump of ten years has no effect.
+        assert_eq!([read(10 * year, 30), read(10 * year + 500, 530), read(570, 540)], [60, 560, 570]);
+        assert_eq!([read(10 * year, 550), read(10 * year + 600, 1150)], [580, 10 * year + 600]);
     }
 
     #[test]
-    fn a_leap_between_the_start_and_the_first_look_is_doubted_too() {
+    fn wall_clock_ignores_jump_before_first_read() {
         let start = Timestamp(1_000_000_000);
         let mut clock = WallClock::start(start, 7000);
-        assert_eq!(clock.now(start.plus_ms(10 * LEAP_MS), 8000), start.plus_ms(1000));
+        assert_eq!(clock.now(start.plus_ms(10 * JUMP_THRESHOLD_MS), 8000), start.plus_ms(1000));
     }
 
     #[test]
-    fn it_runs_on_from_a_state_that_is_ahead_until_the_wall_clock_has_caught_up() {
+    fn master_clock_advances_at_half_speed_while_state_is_ahead() {
         let mut clock = MasterClock::default();
         let wall = |second: u64| Timestamp(1_000_000 + second * 1000);
         assert_eq!(clock.now(wall(0), 5000), wall(0));
-        clock.follow(wall(60), wall(0), 5000);
+        clock.observe(wall(60), wall(0), 5000);
         let after = |seconds: u64| clock.now(wall(seconds), 5000 + seconds * 1000).since_ms(wall(0)) / 1000;
         assert_eq!([0, 2, 60, 120, 121].map(after), [60, 61, 90, 120, 121]);
     }

@@ -1,15 +1,16 @@
-//! What happened. Facts for watchers: after a failover they are derived again from the state.
+//! Events emitted for watchers when entries are applied. After a failover, watchers rebuild their view from
+//! the state.
 
 use alloc::string::{String, ToString};
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
-use barque_model::{AccountSettingName, PolicyName, SecurityGroupId, Tagged, UserName};
+use barque_model::{AccountSettingName, PolicyName, SecurityGroupId, TaggedResource, UserName};
 
 /// A change that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A cluster came to be (again).
+    /// A cluster was created or reactivated.
     ClusterCreated(ClusterName),
-    /// What is set for a cluster changed.
+    /// A cluster's settings changed.
     ClusterUpdated(ClusterName),
     /// A cluster became INACTIVE.
     ClusterDeleted(ClusterName),
@@ -17,56 +18,56 @@ pub enum Event {
     TaskDefinitionRegistered(TaskDefinitionId),
     /// A revision became INACTIVE.
     TaskDefinitionDeregistered(TaskDefinitionId),
-    /// A revision became DELETE_IN_PROGRESS, or is gone.
+    /// A revision became DELETE_IN_PROGRESS or was removed.
     TaskDefinitionDeleted(TaskDefinitionId),
-    /// An instance came to be, or its agent described it anew.
+    /// An instance was registered, or its registration changed.
     InstanceRegistered(InstanceId),
     /// Status, connectivity or resources of an instance changed.
     InstanceUpdated(InstanceId),
-    /// An instance is gone.
+    /// An instance was deregistered.
     InstanceDeregistered(InstanceId),
-    /// A task came to be and waits for capacity.
+    /// A task was created and is waiting for capacity.
     TaskQueued(TaskRef),
-    /// A task was placed on an instance: its agent has something to start.
+    /// A task was placed on an instance, whose agent must start it.
     TaskStarted(TaskRef),
-    /// A task should stop: its agent has something to stop.
+    /// A task's stop was requested, which its agent must carry out.
     TaskStopRequested(TaskRef),
     /// A task became RUNNING.
-    TaskCameToRun(TaskRef),
-    /// Something else of a task changed by its agent's report, or its protection by a caller.
+    TaskReachedRunning(TaskRef),
+    /// An agent report or a protection change updated a task in another way.
     TaskUpdated(TaskRef),
     /// A task became STOPPED.
     TaskStopped(TaskRef),
-    /// A stopped task left the state.
-    TaskForgotten(TaskRef),
-    /// A service came to be.
+    /// A stopped task was removed from the state.
+    TaskPurged(TaskRef),
+    /// A service was created.
     ServiceCreated(ServiceKey),
     /// A service, its deployments or its events changed.
     ServiceUpdated(ServiceKey),
     /// A service became INACTIVE.
     ServiceDeleted(ServiceKey),
     /// Tags changed.
-    TagsChanged(Tagged),
-    /// Somebody set an account setting, or took it away.
+    TagsChanged(TaggedResource),
+    /// An account setting was set or reset.
     AccountSettingChanged(AccountSettingName),
-    /// A capacity provider came to be, changed or is gone.
+    /// A capacity provider was created, updated or deleted.
     CapacityProviderUpdated(CapacityProviderName),
-    /// The task network got a subnet for another zone, or other addresses.
+    /// The task network gained a subnet or changed its CIDR block.
     NetworkChanged,
-    /// A security group came to be, allows something else than before, or is gone.
+    /// A security group was created, updated or deleted.
     SecurityGroupChanged(SecurityGroupId),
-    /// An alarm changed its state, or is forgotten.
+    /// An alarm changed its state or was deleted.
     AlarmChanged(String),
-    /// Who may do what changed.
+    /// A user, policy or revocation changed.
     AccessChanged(AccessChange),
-    /// Something happened to a master.
+    /// An event about a master was recorded.
     MasterChanged(MasterChange),
-    /// Commands of a higher level may be proposed from now on.
+    /// The feature level was raised.
     FeatureLevelRaised(u32),
 }
 
 impl Event {
-    /// Its name as the outside knows it. Part of the API: never changed.
+    /// Returns the event's external name. These names are part of the API and never change.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -83,10 +84,10 @@ impl Event {
             Self::TaskQueued(_) => "TaskQueued",
             Self::TaskStarted(_) => "TaskStarted",
             Self::TaskStopRequested(_) => "TaskStopRequested",
-            Self::TaskCameToRun(_) => "TaskCameToRun",
+            Self::TaskReachedRunning(_) => "TaskCameToRun",
             Self::TaskUpdated(_) => "TaskUpdated",
             Self::TaskStopped(_) => "TaskStopped",
-            Self::TaskForgotten(_) => "TaskForgotten",
+            Self::TaskPurged(_) => "TaskForgotten",
             Self::ServiceCreated(_) => "ServiceCreated",
             Self::ServiceUpdated(_) => "ServiceUpdated",
             Self::ServiceDeleted(_) => "ServiceDeleted",
@@ -103,7 +104,7 @@ impl Event {
         }
     }
 
-    /// Id or name of what it is about, also when that is gone.
+    /// Returns the ID or name of the affected resource, even if it no longer exists.
     #[must_use]
     pub fn id(&self) -> String {
         match self {
@@ -117,13 +118,13 @@ impl Event {
             Self::InstanceRegistered(id) | Self::InstanceUpdated(id) | Self::InstanceDeregistered(id) => {
                 id.to_string()
             }
-            Self::TaskQueued(of)
-            | Self::TaskStarted(of)
-            | Self::TaskStopRequested(of)
-            | Self::TaskCameToRun(of)
-            | Self::TaskUpdated(of)
-            | Self::TaskStopped(of)
-            | Self::TaskForgotten(of) => of.task.to_string(),
+            Self::TaskQueued(reference)
+            | Self::TaskStarted(reference)
+            | Self::TaskStopRequested(reference)
+            | Self::TaskReachedRunning(reference)
+            | Self::TaskUpdated(reference)
+            | Self::TaskStopped(reference)
+            | Self::TaskPurged(reference) => reference.task.to_string(),
             Self::ServiceCreated(key) | Self::ServiceUpdated(key) | Self::ServiceDeleted(key) => {
                 key.to_string()
             }
@@ -140,20 +141,20 @@ impl Event {
         }
     }
 
-    /// The cluster that it names. Those of instances name none: their instance does.
+    /// Returns the cluster named in the event. Instance events name none; look up the instance instead.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterName> {
         match self {
             Self::ClusterCreated(name) | Self::ClusterUpdated(name) | Self::ClusterDeleted(name) => {
                 Some(name)
             }
-            Self::TaskQueued(of)
-            | Self::TaskStarted(of)
-            | Self::TaskStopRequested(of)
-            | Self::TaskCameToRun(of)
-            | Self::TaskUpdated(of)
-            | Self::TaskStopped(of)
-            | Self::TaskForgotten(of) => Some(&of.cluster),
+            Self::TaskQueued(reference)
+            | Self::TaskStarted(reference)
+            | Self::TaskStopRequested(reference)
+            | Self::TaskReachedRunning(reference)
+            | Self::TaskUpdated(reference)
+            | Self::TaskStopped(reference)
+            | Self::TaskPurged(reference) => Some(&reference.cluster),
             Self::ServiceCreated(key) | Self::ServiceUpdated(key) | Self::ServiceDeleted(key) => {
                 Some(&key.cluster)
             }
@@ -176,14 +177,14 @@ impl Event {
     }
 }
 
-/// Whose rights changed, or what gives them.
+/// A change that affects authorization.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessChange {
-    /// A user came to be or is gone, or his keys or policies changed.
+    /// A user was created or deleted, or the user's keys or policies changed.
     User(UserName),
-    /// A policy came to be, changed or is gone.
+    /// A policy was created, updated or deleted.
     Policy(PolicyName),
-    /// Certificates were revoked: whose.
+    /// This identity's certificates were revoked.
     Identity(String),
 }
 
@@ -193,24 +194,24 @@ impl From<AccessChange> for Event {
     }
 }
 
-/// What happened to a master. The state keeps nothing of it, so the event says it all.
+/// An event about a master. The state does not store it, so the event carries all the details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MasterChange {
-    /// Its name.
+    /// Name of the master.
     pub master: String,
     /// What happened, for people.
     pub message: String,
 }
 
-/// A task, and whom its change concerns.
+/// A task and the resources that it belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskRef {
     /// The task.
     pub task: TaskId,
-    /// Its cluster.
+    /// The cluster.
     pub cluster: ClusterName,
-    /// Its instance; `None` if it is on none.
+    /// The task's instance; `None` if it is not placed.
     pub instance: Option<InstanceId>,
-    /// Its service, if it belongs to one.
+    /// The task's service, if any.
     pub service: Option<ServiceKey>,
 }

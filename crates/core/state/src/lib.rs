@@ -1,28 +1,36 @@
-//! Replicated state of all clusters.
+//! The replicated state machine for all clusters.
 //!
-//! [`State::apply`] is the only way to change it. Given the same entries, every master ends in the same state.
+//! [`State::apply`] is the only way to change the state. Given the same entries, every master reaches the
+//! same state.
 //!
 //! **Invariants**
-//! - No clock, no randomness, no I/O (`no_std`), ordered maps only, integers only. Time is the entry's:
-//!   `now = max(now, entry.proposed_at)`.
-//! - `apply` is total: any command gets an [`Output`] or a [`Rejection`], never a panic. What it rejects changes
-//!   nothing but the clock, the digest and the memory of requests; what the clock makes expire may go.
-//! - A request ([`RequestId`]) that is in the log twice is applied once, within [`REQUEST_KEPT_MS`] and
-//!   [`REQUESTS_MAX`], and within [`REQUESTS_MIN`] whatever the clock says.
-//! - A decision (a command that a controller made) is checked again here: CPU, memory, ports and devices of an instance
-//!   are never oversold, `distinctInstance` never broken, and no service's scheduler leaves it fewer healthy tasks than
-//!   `minimumHealthyPercent` asks for, whoever decided and however stale its view was.
-//! - An address of the task network belongs to one task at most, until its agent has said that nothing of it is left.
-//! - `last_status` of a task only moves up, STOPPED is final, `stopped_reason` is set once.
-//! - Indexes always equal what a scan would give ([`State::check`]).
-//! - The digest folds every applied entry: masters at the same index have the same digest.
+//! - No clock, no randomness, no I/O (`no_std`), ordered maps only, integers only. Time comes from the
+//!   entries: `now = max(now, entry.proposed_at)`.
+//! - `apply` is total: every command yields an [`Output`] or a [`Rejection`], never a panic. A rejected
+//!   command changes only the clock, the digest and the request table, and expires what the new time makes
+//!   due.
+//! - A request ([`RequestId`]) that is in the log twice is applied once, within [`REQUEST_RETENTION_MS`] and
+//!   [`REQUESTS_MAX`], and within [`REQUESTS_MIN`] regardless of the clock.
+//! - Controller decisions are validated again on apply, however stale the controller's view was: an
+//!   instance's CPU, memory, ports and devices are never oversubscribed, `distinctInstance` is never
+//!   violated, and the scheduler never leaves a service fewer healthy tasks than `minimumHealthyPercent`
+//!   requires.
+//! - An address in the task network belongs to at most one task, until its agent reports the task as fully
+//!   removed.
+//! - A task's `last_status` never decreases, STOPPED is final, and `stopped_reason` is set once.
+//! - Indexes always match a full scan ([`State::check`]).
+//! - The digest covers every applied entry: masters at the same index have the same digest.
 //!
-//! **Not here**: how an entry is encoded (`barque-codec`), who decides what to run where (`barque-placement`,
-//! `barque-reconcile`), heartbeats, logs and metrics (never in the log).
+//! **Not here**: entry encoding (`barque-codec`), scheduling decisions (`barque-placement`,
+//! `barque-reconcile`), and heartbeats, logs and metrics, which are never in the log.
 //!
-//! Map: [`command`] what may be asked, [`entry`] how it arrives, [`event`] what happened, [`Subject`] to what, [`rejection`] why not,
-//! [`request`] what was answered before, [`health`] who counts as healthy, `apply/` one file per aggregate, `table/` the maps and their indexes,
-//! [`Capture`] a state to make a snapshot of, `check` the invariants, [`clock`] how masters tell time, `digest` the fold of what was applied, [`builder`] states for tests.
+//! **Modules**
+//! - Input and output: [`command`], [`entry`], [`event`] with its [`Subject`], [`rejection`], and [`request`]
+//!   for deduplication.
+//! - Transitions and storage: `apply/` has one file per aggregate, and `table/` the maps and their indexes.
+//! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
+//! - Support: [`health`] of tasks, the masters' [`clock`], [`Capture`] for snapshots, and [`builder`] for
+//!   test states.
 #![no_std]
 #![warn(missing_docs)]
 
@@ -50,14 +58,14 @@ pub use command::Command;
 pub use entry::{Applied, Entry, Output, RequestId};
 pub use event::Event;
 pub use rejection::{AccessRejection, CapacityRejection, NetworkRejection, Rejection};
-pub use request::{RequestOutcome, RequestUse, TokenUse};
+pub use request::{RequestOutcome, RequestRecord, TokenRecord};
 pub use state::{State, StateParts};
 pub use subject::Subject;
 pub use table::{
-    GroupUsage, INACTIVE_SERVICE_KEPT_MS, InstanceBrief, REQUEST_KEPT_MS, REQUESTS_MAX, REQUESTS_MIN,
-    TOKENS_MAX, TaskBrief, Usage, zone_number,
+    GroupUsage, INACTIVE_SERVICE_RETENTION_MS, InstanceSummary, REQUEST_RETENTION_MS, REQUESTS_MAX,
+    REQUESTS_MIN, TOKENS_MAX, TaskSummary, Usage, zone_key,
 };
 
-/// The feature level from which unplaced tasks count for the circuit breaker, and from which `apply` enforces the lower
-/// bound of a service for RUNNING tasks that are not healthy yet.
+/// The feature level from which unplaced tasks count towards the circuit breaker, and from which `apply`
+/// enforces a service's lower bound for RUNNING tasks that are not healthy yet.
 pub const SCHEDULING_LEVEL: u32 = 3;

@@ -1,4 +1,5 @@
-//! Why a command was refused. Deterministic, part of the log's contract: every master refuses alike.
+//! Reasons for rejecting a command. They are deterministic and part of the log's contract: every master
+//! rejects identically.
 
 mod access;
 mod capacity;
@@ -14,10 +15,10 @@ use barque_model::id::{ClusterName, DeploymentId, InstanceId, ServiceKey, TaskDe
 use barque_model::{Attribute, Invalid, Port, Resources};
 use core::fmt;
 
-/// A refusal. Nothing was changed.
+/// A rejected command. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rejection {
-    /// The input is wrong in itself.
+    /// The input is invalid.
     Invalid(Invalid),
     /// No such cluster.
     ClusterNotFound(ClusterName),
@@ -37,38 +38,38 @@ pub enum Rejection {
     InstanceNotFound(InstanceId),
     /// The instance is registered in another cluster.
     InstanceInOtherCluster(InstanceId, ClusterName),
-    /// The instance takes no tasks: it is not ACTIVE.
+    /// The instance accepts no tasks because it is not ACTIVE.
     InstanceNotActive(InstanceId),
-    /// The instance takes no tasks: its agent is away.
+    /// The instance accepts no tasks because its agent is disconnected.
     InstanceDisconnected(InstanceId),
-    /// The instance has tasks, and force was not given.
+    /// The instance has tasks and `force` was not set.
     InstanceHasTasks(InstanceId),
-    /// The task does not fit any more.
-    NoRoom {
-        /// Where.
+    /// The task no longer fits on the instance.
+    InsufficientResources {
+        /// The instance.
         instance: InstanceId,
-        /// What is free there.
+        /// Free resources on the instance.
         free: Resources,
-        /// What the task takes.
-        wanted: Resources,
+        /// Resources that the task requires.
+        required: Resources,
     },
-    /// A host port is taken or reserved.
-    PortTaken {
-        /// Where.
+    /// A host port is in use or reserved.
+    PortInUse {
+        /// The instance.
         instance: InstanceId,
-        /// Which.
+        /// The port.
         port: Port,
     },
-    /// The instance cannot do what the task definition asks of it.
+    /// The instance lacks an attribute that the task definition requires.
     AttributeMissing {
-        /// Where.
+        /// The instance.
         instance: InstanceId,
-        /// What it does not have.
+        /// The missing attribute.
         attribute: Attribute,
     },
     /// The instance already has a task of this group.
     NotDistinct(InstanceId),
-    /// A task of this id exists.
+    /// A task with this ID exists.
     TaskExists(TaskId),
     /// No such task in this cluster.
     TaskNotFound(TaskId),
@@ -78,27 +79,27 @@ pub enum Rejection {
     ServiceNotActive(ServiceKey),
     /// A service of this name exists.
     ServiceExists(ServiceKey),
-    /// The service has a desired count above 0, and force was not given.
+    /// The service's desired count is above 0 and `force` was not set.
     ServiceScaledAboveZero(ServiceKey),
-    /// No such deployment of this service, or not any more.
+    /// The service has no such deployment.
     DeploymentNotFound(ServiceKey, DeploymentId),
     /// The deployment still has tasks that should run.
     DeploymentHasTasks(ServiceKey, DeploymentId),
     /// The service still has tasks that should run.
     ServiceHasTasks(ServiceKey),
-    /// The decision was made on another version of the service.
+    /// The service changed after the command was planned.
     ServiceChanged(ServiceKey),
-    /// The service has as many task sets as it may.
+    /// The service has reached the task set limit.
     TooManyTaskSets(ServiceKey),
-    /// The client token was used with other parameters; it made these tasks.
+    /// The client token was used with different parameters, by a call that started these tasks.
     TokenConflict(Vec<TaskId>),
-    /// The feature level may only rise.
+    /// The requested feature level is not above the current one.
     FeatureLevelTooLow(u32),
-    /// About capacity: see [`CapacityRejection`].
+    /// See [`CapacityRejection`].
     Capacity(CapacityRejection),
-    /// About the network of tasks: see [`NetworkRejection`].
+    /// See [`NetworkRejection`].
     Network(NetworkRejection),
-    /// About users, keys and policies: see [`AccessRejection`].
+    /// See [`AccessRejection`].
     Access(AccessRejection),
 }
 
@@ -152,12 +153,12 @@ impl fmt::Display for Rejection {
                 write!(f, "The agent of container instance {id} is not connected.")
             }
             Self::InstanceHasTasks(_) => f.write_str("Found running tasks on the instance."),
-            Self::NoRoom { instance, free, wanted } => write!(
+            Self::InsufficientResources { instance, free, required } => write!(
                 f,
                 "Container instance {instance} has {} CPU units and {} MiB free, the task takes {} and {}.",
-                free.cpu_units, free.memory_mib, wanted.cpu_units, wanted.memory_mib
+                free.cpu_units, free.memory_mib, required.cpu_units, required.memory_mib
             ),
-            Self::PortTaken { instance, port } => {
+            Self::PortInUse { instance, port } => {
                 write!(f, "Port {port} of container instance {instance} is taken.")
             }
             Self::AttributeMissing { instance, attribute: Attribute { name, value: None } } => {

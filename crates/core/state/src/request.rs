@@ -1,30 +1,30 @@
-//! Proposals that were applied not long ago, so that one which is tried again is applied once.
+//! Recently applied proposals, kept so that a retry is applied only once.
 //!
-//! A leader that dies after proposing leaves its proposer in the dark: the entry may be committed or lost. The
-//! proposer tries again with the same [`RequestId`](crate::RequestId), and if both entries end up in the log the second one changes
-//! nothing and is answered like the first. Refusals are remembered too: a refusal that was already told must not turn
-//! into a success behind the caller's back.
+//! If a leader fails after a proposal, the proposer cannot know whether the entry was committed. It retries
+//! with the same [`RequestId`](crate::RequestId); if both entries reach the log, the second changes nothing
+//! and gets the first one's result. Rejections are recorded too, so that a rejection already returned to a
+//! caller cannot turn into a success.
 //!
-//! What an answer names is kept by id and looked up again, so that the memory stays small: the second answer tells how
-//! the thing is *now*.
+//! Results refer to resources by ID to keep the table small, so a repeated response shows the resource's
+//! *current* state.
 
 use crate::rejection::Rejection;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
 use barque_model::{Failure, Timestamp};
 
-/// A proposal that was applied.
+/// The record of an applied proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RequestUse {
-    /// The state's clock when it was applied.
+pub struct RequestRecord {
+    /// The state's clock when the proposal was applied.
     pub applied_at: Timestamp,
     /// Index of the entry that applied it.
     pub index: u64,
-    /// What it gave.
+    /// The outcome.
     pub outcome: RequestOutcome,
 }
 
-/// The outcome of a proposal by ids.
+/// The outcome of a proposal, with resources referenced by ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestOutcome {
     /// [`Output::Done`](crate::Output::Done).
@@ -39,30 +39,30 @@ pub enum RequestOutcome {
     Service(ServiceKey),
     /// Tasks.
     Tasks {
-        /// Accepted, in the order asked for.
+        /// Accepted tasks, in request order.
         accepted: Vec<TaskId>,
-        /// Refused, and why.
-        refused: Vec<(TaskId, Rejection)>,
+        /// Rejected tasks, with the reasons.
+        rejected: Vec<(TaskId, Rejection)>,
     },
-    /// The whole command was refused.
+    /// The whole command was rejected.
     Rejected(Rejection),
 }
 
-/// What a client token stands for.
+/// The recorded result of a call with a client token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenUse {
-    /// Digest of the parameters it came with.
+pub struct TokenRecord {
+    /// Digest of the call's parameters.
     pub parameters_digest: u128,
-    /// When it was used.
+    /// When the token was used.
     pub used_at: Timestamp,
-    /// The tasks it started; empty for a service.
+    /// The tasks that the call started; empty for a service.
     pub tasks: Vec<TaskId>,
-    /// Why it started no more.
+    /// Reasons why the remaining tasks were not started.
     pub failures: Vec<Failure>,
 }
 
-impl TokenUse {
-    /// Of a call that started no tasks.
+impl TokenRecord {
+    /// Creates the record of a call that started no tasks.
     pub(crate) const fn new(parameters_digest: u128, used_at: Timestamp) -> Self {
         Self { parameters_digest, used_at, tasks: Vec::new(), failures: Vec::new() }
     }

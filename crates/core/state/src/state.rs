@@ -1,9 +1,9 @@
-//! The state: its maps, and how to read them.
+//! The replicated state and its read accessors.
 
 use crate::entry::RequestId;
-use crate::request::{RequestUse, TokenUse};
+use crate::request::{RequestRecord, TokenRecord};
 use crate::table::{
-    InstanceBrief, Instances, Requests, SecurityGroups, Services, TaskBrief, Tasks, Tokens, Usage, Users,
+    InstanceSummary, Instances, Requests, SecurityGroups, Services, TaskSummary, Tasks, Tokens, Usage, Users,
     service_key,
 };
 use alloc::borrow::ToOwned;
@@ -22,7 +22,7 @@ use barque_model::{
     TaskDefinition, TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
 };
 
-/// Everything that is replicated. Cloning shares all values and copies only the maps.
+/// The replicated state. Cloning shares all values and copies only the maps.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     pub(crate) now: Timestamp,
@@ -32,7 +32,7 @@ pub struct State {
     pub(crate) clusters: BTreeMap<ClusterName, Arc<Cluster>>,
     pub(crate) capacity_providers: BTreeMap<CapacityProviderName, Arc<CapacityProvider>>,
     pub(crate) task_definitions: BTreeMap<Family, BTreeMap<u32, Arc<TaskDefinition>>>,
-    /// The greatest revision of each family that was deleted, so that no number is used twice.
+    /// The highest deleted revision of each family, so that revision numbers are never reused.
     pub(crate) last_revisions: BTreeMap<Family, u32>,
     pub(crate) instances: Instances,
     pub(crate) tasks: Tasks,
@@ -43,7 +43,8 @@ pub struct State {
     pub(crate) account_settings: BTreeMap<(AccountSettingName, String), String>,
     /// Alarms by name.
     pub(crate) alarms: BTreeMap<String, Arc<Alarm>>,
-    /// Instances that described themselves smaller than what their tasks take: the only ones that may look oversold.
+    /// Instances that re-registered with less than their tasks reserve: the only ones that may be
+    /// oversubscribed.
     pub(crate) shrunk: BTreeSet<InstanceId>,
     pub(crate) network: Network,
     pub(crate) security_groups: SecurityGroups,
@@ -53,103 +54,103 @@ pub struct State {
     pub(crate) audit: AuditHead,
 }
 
-/// The state taken apart, for snapshots. Indexes are not in it: they are made again from the values.
+/// The state's values, for snapshots. Indexes are omitted and rebuilt from the values.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StateParts {
-    /// Its clock.
+    /// The state's clock.
     pub now: Timestamp,
     /// Index of the last entry applied.
     pub last_applied: u64,
-    /// Its feature level.
+    /// The feature level.
     pub feature_level: u32,
-    /// Its digest.
+    /// The state digest.
     pub digest: u64,
-    /// Clusters in order of their names.
+    /// Clusters, sorted by name.
     pub clusters: Vec<Arc<Cluster>>,
-    /// Capacity providers in order of their names.
+    /// Capacity providers, sorted by name.
     pub capacity_providers: Vec<Arc<CapacityProvider>>,
-    /// Task definitions in order of family and revision.
+    /// Task definitions, sorted by family and revision.
     pub task_definitions: Vec<Arc<TaskDefinition>>,
-    /// The greatest revision of each family that was deleted, in order of the families.
+    /// The highest deleted revision of each family, sorted by family.
     pub last_revisions: Vec<TaskDefinitionId>,
-    /// Instances in order of their ids, then those that were deregistered not long ago.
+    /// Registered instances sorted by ID, followed by recently deregistered ones.
     pub instances: Vec<Arc<ContainerInstance>>,
-    /// Tasks in order of their ids.
+    /// Tasks, sorted by ID.
     pub tasks: Vec<Arc<Task>>,
-    /// Services in order of their keys.
+    /// Services, sorted by key.
     pub services: Vec<Arc<Service>>,
-    /// INACTIVE services with the time they became so, oldest first.
+    /// INACTIVE services with their closing times, oldest first.
     pub closed_services: Vec<(Timestamp, ServiceKey)>,
-    /// Client tokens in order.
-    pub tokens: Vec<(String, TokenUse)>,
-    /// Requests applied last, oldest first.
-    pub requests: Vec<(RequestId, RequestUse)>,
-    /// Account settings in order.
+    /// Client tokens, sorted.
+    pub tokens: Vec<(String, TokenRecord)>,
+    /// Recently applied requests, oldest first.
+    pub requests: Vec<(RequestId, RequestRecord)>,
+    /// Account settings, sorted.
     pub account_settings: Vec<AccountSetting>,
     /// The task network.
     pub network: Network,
-    /// Alarms in order of their names.
+    /// Alarms, sorted by name.
     pub alarms: Vec<Arc<Alarm>>,
-    /// Security groups in order of their ids; the first one only if somebody has changed it.
+    /// Security groups, sorted by ID. The default group is omitted while it is unmodified.
     pub security_groups: Vec<Arc<SecurityGroup>>,
-    /// Users in order of their names.
+    /// Users, sorted by name.
     pub users: Vec<Arc<User>>,
-    /// Policies in order of their names.
+    /// Policies, sorted by name.
     pub policies: Vec<Arc<Policy>>,
-    /// Revocations in order of whom they concern.
+    /// Revocations, sorted by identity.
     pub revocations: Vec<Revocation>,
-    /// The end of the audit trail.
+    /// The head of the audit trail.
     pub audit: AuditHead,
 }
 
 impl State {
-    /// Its clock: the greatest `proposed_at` applied.
+    /// Returns the state's clock: the highest `proposed_at` applied.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// Index of the last entry applied; 0 before the first.
+    /// Returns the index of the last entry applied; 0 before the first.
     #[must_use]
     pub fn last_applied(&self) -> u64 {
         self.last_applied
     }
 
-    /// Commands up to this level may be proposed.
+    /// Returns the highest feature level whose commands may be proposed.
     #[must_use]
     pub fn feature_level(&self) -> u32 {
         self.feature_level
     }
 
-    /// Fold of all entries applied. Equal at equal indexes.
+    /// Returns the digest of all applied entries, which is equal on all masters at the same index.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// A cluster, INACTIVE ones too.
+    /// Returns a cluster, even if it is INACTIVE.
     #[must_use]
     pub fn cluster(&self, name: &ClusterName) -> Option<&Arc<Cluster>> {
         self.clusters.get(name)
     }
 
-    /// All clusters in order of their names, INACTIVE ones too.
+    /// Returns all clusters, including INACTIVE ones, sorted by name.
     pub fn clusters(&self) -> impl Iterator<Item = &Arc<Cluster>> {
         self.clusters.values()
     }
 
-    /// A capacity provider.
+    /// Returns a capacity provider.
     #[must_use]
     pub fn capacity_provider(&self, name: &CapacityProviderName) -> Option<&Arc<CapacityProvider>> {
         self.capacity_providers.get(name)
     }
 
-    /// All capacity providers in order of their names.
+    /// Returns all capacity providers, sorted by name.
     pub fn capacity_providers(&self) -> impl Iterator<Item = &Arc<CapacityProvider>> {
         self.capacity_providers.values()
     }
 
-    /// The capacity provider that an instance belongs to, through its group.
+    /// Returns the capacity provider of an instance's group.
     #[must_use]
     pub fn provider_of(&self, instance: &ContainerInstance) -> Option<&Arc<CapacityProvider>> {
         let group = instance.group();
@@ -157,7 +158,8 @@ impl State {
         providers.find(|provider| !group.is_empty() && provider.group_name() == group)
     }
 
-    /// Whether an instance has no tasks but those of daemons, which come with every instance and keep none alive.
+    /// Returns whether an instance runs only daemon tasks, which exist on every instance and do not prevent
+    /// scale-in.
     #[must_use]
     pub fn is_idle(&self, instance: InstanceId) -> bool {
         let is_daemon = |task: &Arc<Task>| {
@@ -167,31 +169,31 @@ impl State {
         self.tasks.on_instance(instance).all(|task| task.is_stopped() || is_daemon(task))
     }
 
-    /// One revision.
+    /// Returns a task definition revision.
     #[must_use]
     pub fn task_definition(&self, id: &TaskDefinitionId) -> Option<&Arc<TaskDefinition>> {
         self.task_definitions.get(&id.family)?.get(&id.revision)
     }
 
-    /// The newest ACTIVE revision of a family.
+    /// Returns the newest ACTIVE revision of a family.
     #[must_use]
     pub fn latest_task_definition(&self, family: &Family) -> Option<&Arc<TaskDefinition>> {
         let revisions = self.task_definitions.get(family)?;
         revisions.values().rev().find(|definition| definition.status == TaskDefinitionStatus::Active)
     }
 
-    /// All revisions in order of family and revision, or those of one family.
+    /// Returns all revisions, or those of one family, sorted by family and revision.
     pub fn task_definitions<'a>(
         &'a self,
         family: Option<&'a Family>,
     ) -> impl DoubleEndedIterator<Item = &'a Arc<TaskDefinition>> {
         self.task_definitions
             .iter()
-            .filter(move |(name, _)| family.is_none_or(|wanted| wanted == *name))
+            .filter(move |(name, _)| family.is_none_or(|filter| filter == *name))
             .flat_map(|(_, revisions)| revisions.values())
     }
 
-    /// Those of the revisions that neither a task nor a service names. Costs a look at each of them.
+    /// Returns those of `ids` that no task or service refers to. Scans all tasks and services.
     #[must_use]
     pub fn unused_task_definitions(&self, mut ids: Vec<TaskDefinitionId>) -> Vec<TaskDefinitionId> {
         if ids.is_empty() {
@@ -199,8 +201,8 @@ impl State {
         }
         for service in self.services().filter(|service| service.status != ServiceStatus::Inactive) {
             let deployed = service.deployments.iter().map(|deployment| &deployment.definition);
-            for used in deployed.chain(&service.definition) {
-                ids.retain(|id| id != used);
+            for definition in deployed.chain(&service.definition) {
+                ids.retain(|id| id != definition);
             }
         }
         for task in self.tasks() {
@@ -209,77 +211,77 @@ impl State {
         ids
     }
 
-    /// An instance that is registered.
+    /// Returns a registered instance.
     #[must_use]
     pub fn instance(&self, id: InstanceId) -> Option<&Arc<ContainerInstance>> {
         self.instances.get(id)
     }
 
-    /// An instance that was deregistered not long ago.
+    /// Returns a recently deregistered instance.
     #[must_use]
-    pub fn former_instance(&self, id: InstanceId) -> Option<&Arc<ContainerInstance>> {
-        self.instances.former(id)
+    pub fn deregistered_instance(&self, id: InstanceId) -> Option<&Arc<ContainerInstance>> {
+        self.instances.deregistered(id)
     }
 
-    /// The instances of a cluster that were deregistered not long ago, in order of their ids.
-    pub fn former_instances_of<'a>(
+    /// Returns the recently deregistered instances of a cluster, sorted by ID.
+    pub fn deregistered_instances_of<'a>(
         &'a self,
         cluster: &'a ClusterName,
     ) -> impl Iterator<Item = &'a Arc<ContainerInstance>> {
-        self.instances.all_former().filter(|instance| instance.cluster == *cluster)
+        self.instances.all_deregistered().filter(|instance| instance.cluster == *cluster)
     }
 
-    /// All instances in order of their ids.
+    /// Returns all registered instances, sorted by ID.
     pub fn instances(&self) -> impl Iterator<Item = &Arc<ContainerInstance>> {
         self.instances.iter()
     }
 
-    /// The instances of a cluster in order of their ids.
+    /// Returns the registered instances of a cluster, sorted by ID.
     pub fn instances_of(&self, cluster: &ClusterName) -> impl Iterator<Item = &Arc<ContainerInstance>> {
         self.instances.of_cluster(cluster)
     }
 
-    /// The availability zones in which the tasks of a service may be, each with the number of instances that take such tasks.
-    /// Those for launch type `FARGATE` come when they are needed: there are none to count.
-    pub fn open_zones_of<'a>(&'a self, service: &Service) -> impl Iterator<Item = (&'a str, u32)> {
+    /// Returns the availability zones that a service's tasks may use, each with its number of instances that
+    /// accept tasks. The count is 0 for `FARGATE`, whose instances are launched on demand.
+    pub fn available_zones_of<'a>(&'a self, service: &Service) -> impl Iterator<Item = (&'a str, u32)> {
         let network = service.network.as_ref();
         let is_allowed = move |zone: &str| network.is_none_or(|network| network.allows(SubnetId::of(zone)));
         let is_fargate = service.launch_type == LaunchType::Fargate;
         let subnets = self.network.subnets().iter().filter(move |_| is_fargate);
-        let open = self.instances.open_zones(&service.key.cluster).filter(move |_| !is_fargate);
-        let zones = subnets.map(|subnet| (subnet.zone.as_str(), 0)).chain(open);
+        let available = self.instances.available_zones(&service.key.cluster).filter(move |_| !is_fargate);
+        let zones = subnets.map(|subnet| (subnet.zone.as_str(), 0)).chain(available);
         zones.filter(move |(zone, _)| is_allowed(zone))
     }
 
-    /// The instance that a task is on; `None` if it waits for one, or that one was deregistered.
+    /// Returns a task's instance, or `None` if the task is unplaced or the instance was deregistered.
     #[must_use]
     pub fn instance_of(&self, task: &Task) -> Option<&Arc<ContainerInstance>> {
         self.instance(task.instance?)
     }
 
-    /// What the tasks of an instance take; `None` if nothing.
+    /// Returns what the tasks on an instance reserve, or `None` if nothing is reserved.
     #[must_use]
     pub fn usage(&self, instance: InstanceId) -> Option<&Usage> {
         self.tasks.usage(instance)
     }
 
-    /// A task.
+    /// Returns a task.
     #[must_use]
     pub fn task(&self, id: TaskId) -> Option<&Arc<Task>> {
         self.tasks.get(id)
     }
 
-    /// All tasks in order of their ids, STOPPED ones too.
+    /// Returns all tasks, including STOPPED ones, sorted by ID.
     pub fn tasks(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.iter()
     }
 
-    /// The tasks of a cluster, STOPPED ones too.
+    /// Returns the tasks of a cluster, including STOPPED ones.
     pub fn tasks_of(&self, cluster: &ClusterName) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.of_cluster(cluster)
     }
 
-    /// The tasks of a cluster whose ids are greater than `after`, in order of their ids, STOPPED ones too.
+    /// Returns the tasks of a cluster with IDs greater than `after`, including STOPPED ones, sorted by ID.
     pub fn tasks_of_after(
         &self,
         cluster: &ClusterName,
@@ -288,23 +290,23 @@ impl State {
         self.tasks.of_cluster_after(cluster, after)
     }
 
-    /// The tasks on an instance, STOPPED ones too.
+    /// Returns the tasks on an instance, including STOPPED ones.
     pub fn tasks_on(&self, instance: InstanceId) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.on_instance(instance)
     }
 
-    /// The tasks on an instance that are not STOPPED, each with its generation: the index of the entry that last changed what is wanted
-    /// of it.
+    /// Returns the tasks on an instance that are not STOPPED, each with its generation: the index of the
+    /// entry that last changed its assignment.
     pub fn assigned_to(&self, instance: InstanceId) -> impl Iterator<Item = (TaskId, u64)> {
         self.tasks.assigned_to(instance)
     }
 
-    /// The tasks of a service, STOPPED ones too.
+    /// Returns the tasks of a service, including STOPPED ones.
     pub fn tasks_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks_of_service_after(key, None)
     }
 
-    /// The same in order of their ids, after one.
+    /// Returns the tasks of a service with IDs greater than `after`, sorted by ID.
     pub fn tasks_of_service_after(
         &self,
         key: &ServiceKey,
@@ -313,12 +315,12 @@ impl State {
         self.tasks.of_service(key, after, |_| true)
     }
 
-    /// The tasks of a service that are not STOPPED.
+    /// Returns the tasks of a service that are not STOPPED.
     pub fn live_tasks_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.of_service(key, None, |task| task.last_status != TaskStatus::Stopped)
     }
 
-    /// The tasks of one deployment of a service, including STOPPED ones.
+    /// Returns the tasks of one deployment of a service, including STOPPED ones.
     pub fn tasks_of_deployment(
         &self,
         key: &ServiceKey,
@@ -327,39 +329,39 @@ impl State {
         self.tasks.of_service(key, None, move |task| task.deployment == id)
     }
 
-    /// The tasks of a service in a few words each, STOPPED ones too.
-    pub fn task_briefs_of(&self, key: &ServiceKey) -> impl Iterator<Item = &TaskBrief> {
-        self.tasks.briefs_of_service(key).map(|(_, brief)| brief)
+    /// Returns summaries of a service's tasks, including STOPPED ones.
+    pub fn task_summaries_of(&self, key: &ServiceKey) -> impl Iterator<Item = &TaskSummary> {
+        self.tasks.summaries_of_service(key).map(|(_, summary)| summary)
     }
 
-    /// All registered instances in a few words each.
-    pub fn instance_briefs(&self) -> impl Iterator<Item = &InstanceBrief> {
-        self.instances.briefs()
+    /// Returns summaries of all registered instances.
+    pub fn instance_summaries(&self) -> impl Iterator<Item = &InstanceSummary> {
+        self.instances.summaries()
     }
 
-    /// An instance in a few words.
+    /// Returns the summary of an instance.
     #[must_use]
-    pub fn instance_brief(&self, id: InstanceId) -> Option<&InstanceBrief> {
-        self.instances.brief(id)
+    pub fn instance_summary(&self, id: InstanceId) -> Option<&InstanceSummary> {
+        self.instances.summary(id)
     }
 
-    /// The tasks that wait for capacity, the longest waiting first.
+    /// Returns the tasks that are waiting for capacity, oldest first.
     pub fn waiting_tasks(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.waiting()
     }
 
-    /// How many tasks there are, and how many of them are STOPPED.
+    /// Returns the total number of tasks and the number of STOPPED ones.
     #[must_use]
     pub fn task_counts(&self) -> (usize, usize) {
         (self.tasks.len(), self.tasks.stopped_len())
     }
 
-    /// STOPPED tasks with their time, those that stopped first before the others.
+    /// Returns the STOPPED tasks with their stop times, oldest first.
     pub fn stopped_tasks(&self) -> impl Iterator<Item = (Timestamp, TaskId)> + '_ {
         self.tasks.stopped().copied()
     }
 
-    /// STOPPED tasks, those that stopped last before the others; only those before a time and an id, if one is given.
+    /// Returns the STOPPED tasks, newest first, starting after the optional cursor `before`.
     pub fn stopped_tasks_before(
         &self,
         before: Option<(Timestamp, TaskId)>,
@@ -367,127 +369,129 @@ impl State {
         self.tasks.stopped_before(before)
     }
 
-    /// A service, INACTIVE ones too.
+    /// Returns a service, even if it is INACTIVE.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&Arc<Service>> {
         self.services.get(key)
     }
 
-    /// All services in order of cluster and name, INACTIVE ones too.
+    /// Returns all services, including INACTIVE ones, sorted by cluster and name.
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
         self.services.iter()
     }
 
-    /// The services of a cluster in order of their names, INACTIVE ones too.
+    /// Returns the services of a cluster, including INACTIVE ones, sorted by name.
     pub fn services_of<'a>(&'a self, cluster: &'a ClusterName) -> impl Iterator<Item = &'a Arc<Service>> {
         self.services.of_cluster(cluster)
     }
 
-    /// The DAEMON services of a cluster that are not INACTIVE, in order of their names.
+    /// Returns the DAEMON services of a cluster that are not INACTIVE, sorted by name.
     pub fn daemons_of<'a>(&'a self, cluster: &'a ClusterName) -> impl Iterator<Item = &'a Arc<Service>> {
         self.services.daemons_of(cluster)
     }
 
-    /// What a client token was used for, if it is remembered.
+    /// Returns the record of a client token, unless it has expired.
     #[must_use]
-    pub fn token(&self, token: &str) -> Option<&TokenUse> {
+    pub fn token(&self, token: &str) -> Option<&TokenRecord> {
         self.tokens.get(token)
     }
 
-    /// The value that a principal has set, if it has.
+    /// Returns the value that a principal has explicitly set, if any.
     #[must_use]
     pub fn account_setting(&self, name: AccountSettingName, principal: &str) -> Option<&str> {
         self.account_settings.get(&(name, principal.to_owned())).map(String::as_str)
     }
 
-    /// How many addresses of a range belong to tasks.
+    /// Returns the number of addresses in `range` that tasks hold.
     #[must_use]
-    pub fn addresses_taken(&self, range: AddressRange) -> u32 {
+    pub fn allocated_address_count(&self, range: AddressRange) -> u32 {
         self.tasks.addresses_in(range)
     }
 
-    /// The network of tasks in mode `awsvpc`.
+    /// Returns the network of `awsvpc` tasks.
     #[must_use]
     pub fn network(&self) -> &Network {
         &self.network
     }
 
-    /// A security group.
+    /// Returns a security group.
     #[must_use]
     pub fn security_group(&self, id: SecurityGroupId) -> Option<&Arc<SecurityGroup>> {
         self.security_groups.get(id)
     }
 
-    /// All security groups in order of their ids.
+    /// Returns all security groups, sorted by ID.
     pub fn security_groups(&self) -> impl Iterator<Item = &Arc<SecurityGroup>> {
         self.security_groups.iter()
     }
 
-    /// Whether there is anything that tasks with this configuration may not do: their instances must be able to filter then.
+    /// Returns whether the security groups of this configuration restrict any traffic, in which case
+    /// instances must be able to filter it.
     #[must_use]
-    pub fn is_filtered(&self, network: Option<&NetworkConfiguration>) -> bool {
-        self.security_groups.are_closed(network)
+    pub fn restricts_traffic(&self, network: Option<&NetworkConfiguration>) -> bool {
+        self.security_groups.restrict_traffic(network)
     }
 
-    /// An alarm that somebody has told us of.
+    /// Returns an alarm.
     #[must_use]
     pub fn alarm(&self, name: &str) -> Option<&Arc<Alarm>> {
         self.alarms.get(name)
     }
 
-    /// All alarms in order of their names.
+    /// Returns all alarms, sorted by name.
     pub fn alarms(&self) -> impl Iterator<Item = &Arc<Alarm>> {
         self.alarms.values()
     }
 
-    /// A user.
+    /// Returns a user.
     #[must_use]
     pub fn user(&self, name: &UserName) -> Option<&Arc<User>> {
         self.users.get(name)
     }
 
-    /// All users in order of their names.
+    /// Returns all users, sorted by name.
     pub fn users(&self) -> impl Iterator<Item = &Arc<User>> {
         self.users.iter()
     }
 
-    /// The access key of this id with its user, whether it may be used or not.
+    /// Returns an access key and its user, whether or not the key is active.
     #[must_use]
     pub fn access_key(&self, id: &str) -> Option<(&Arc<User>, &AccessKey)> {
         self.users.access_key(id)
     }
 
-    /// A policy.
+    /// Returns a policy.
     #[must_use]
     pub fn policy(&self, name: &PolicyName) -> Option<&Arc<Policy>> {
         self.policies.get(name)
     }
 
-    /// All policies in order of their names.
+    /// Returns all policies, sorted by name.
     pub fn policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
         self.policies.values()
     }
 
-    /// Revocations, by whom they concern. The table is another one after each change.
+    /// Returns the revocations by identity. A change replaces a shared `Arc`, so holders can detect it by
+    /// pointer.
     #[must_use]
     pub fn revocations(&self) -> &Arc<BTreeMap<String, Revocation>> {
         &self.revocations
     }
 
-    /// How far the audit trail goes. Its records are not in the state.
+    /// Returns the head of the audit trail. The records are not part of the state.
     #[must_use]
     pub const fn audit(&self) -> AuditHead {
         self.audit
     }
 
-    /// What became of a request, if it is remembered.
+    /// Returns the record of a request, unless it has expired.
     #[must_use]
-    pub fn request(&self, id: RequestId) -> Option<&RequestUse> {
+    pub fn request(&self, id: RequestId) -> Option<&RequestRecord> {
         self.requests.get(id)
     }
 
-    /// All parts but tasks, client tokens and requests.
-    pub(crate) fn others(&self) -> StateParts {
+    /// Returns all parts except tasks, client tokens and requests.
+    pub(crate) fn small_tables(&self) -> StateParts {
         StateParts {
             now: self.now,
             last_applied: self.last_applied,
@@ -501,7 +505,7 @@ impl State {
                 .iter()
                 .map(|(family, revision)| TaskDefinitionId { family: family.clone(), revision: *revision })
                 .collect(),
-            instances: self.instances.iter().chain(self.instances.all_former()).cloned().collect(),
+            instances: self.instances.iter().chain(self.instances.all_deregistered()).cloned().collect(),
             tasks: Vec::new(),
             services: self.services.iter().cloned().collect(),
             closed_services: self.services.closed().cloned().collect(),
@@ -510,7 +514,7 @@ impl State {
             account_settings: self.account_settings.iter().map(account_setting).collect(),
             network: self.network.clone(),
             alarms: self.alarms.values().cloned().collect(),
-            security_groups: self.security_groups.changed(),
+            security_groups: self.security_groups.non_initial(),
             users: self.users.iter().cloned().collect(),
             policies: self.policies.values().cloned().collect(),
             revocations: self.revocations.values().cloned().collect(),
@@ -518,7 +522,7 @@ impl State {
         }
     }
 
-    /// Puts a state together again and makes its indexes.
+    /// Restores a state from its values and rebuilds the indexes.
     #[must_use]
     pub fn from_parts(parts: StateParts) -> Self {
         let mut state = Self {
@@ -535,7 +539,8 @@ impl State {
         }
         state.alarms.extend(parts.alarms.into_iter().map(|alarm| (alarm.name.clone(), alarm)));
         state.policies.extend(parts.policies.into_iter().map(|policy| (policy.name.clone(), policy)));
-        let revocations = parts.revocations.into_iter().map(|known| (known.identity.clone(), known));
+        let revocations =
+            parts.revocations.into_iter().map(|revocation| (revocation.identity.clone(), revocation));
         state.revocations = Arc::new(revocations.collect());
         for user in parts.users {
             state.users.put(user);
@@ -560,24 +565,24 @@ impl State {
         for (at, key) in parts.closed_services {
             state.services.close(key, at);
         }
-        for (token, used) in parts.tokens {
-            state.tokens.insert(token, used);
+        for (token, record) in parts.tokens {
+            state.tokens.insert(token, record);
         }
-        for (id, used) in parts.requests {
-            state.requests.insert(id, used);
+        for (id, record) in parts.requests {
+            state.requests.insert(id, record);
         }
         for AccountSetting { name, principal, value } in parts.account_settings {
             state.account_settings.insert((name, principal), value);
         }
-        state.shrunk = state.oversold().collect();
+        state.shrunk = state.oversubscribed().collect();
         state
     }
 
-    /// Instances whose tasks take more than they have.
-    pub(crate) fn oversold(&self) -> impl Iterator<Item = InstanceId> + '_ {
+    /// Returns the instances whose tasks reserve more than is registered.
+    pub(crate) fn oversubscribed(&self) -> impl Iterator<Item = InstanceId> + '_ {
         self.tasks.usages().filter_map(|(id, usage)| {
             let registered = self.instances.get(id)?.registered;
-            registered.minus(usage.reserved).is_none().then_some(id)
+            registered.checked_sub(usage.reserved).is_none().then_some(id)
         })
     }
 }

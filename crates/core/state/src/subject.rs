@@ -1,18 +1,18 @@
-//! What events are about.
+//! The resources that events refer to.
 
 use crate::event::{AccessChange, Event};
 use crate::state::State;
 use alloc::sync::Arc;
 use barque_model::id::ClusterName;
 use barque_model::{
-    CapacityProvider, Cluster, ContainerInstance, Policy, Service, Tagged, Task, TaskDefinition, User,
+    CapacityProvider, Cluster, ContainerInstance, Policy, Service, TaggedResource, Task, TaskDefinition, User,
 };
 
-/// What an event is about, as the state has it: after the entry, or later. Cheap to make and to keep.
+/// The resource that an event refers to, as of the entry or later. Cheap to create and to hold.
 #[derive(Debug, Clone)]
 pub enum Subject {
-    /// It is gone, or the event is about no thing.
-    Gone,
+    /// The resource no longer exists, or the event refers to none.
+    Absent,
     /// A cluster.
     Cluster(Arc<Cluster>),
     /// A capacity provider.
@@ -32,57 +32,65 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// Finds it.
+    /// Looks up the subject of `event` in `state`.
     #[must_use]
     pub fn of(event: &Event, state: &State) -> Self {
         match event {
             Event::ClusterCreated(name) | Event::ClusterUpdated(name) | Event::ClusterDeleted(name) => {
-                found(state.cluster(name), Self::Cluster)
+                wrap_resource(state.cluster(name), Self::Cluster)
             }
             Event::CapacityProviderUpdated(name) => {
-                found(state.capacity_provider(name), Self::CapacityProvider)
+                wrap_resource(state.capacity_provider(name), Self::CapacityProvider)
             }
             Event::TaskDefinitionRegistered(id)
             | Event::TaskDefinitionDeregistered(id)
-            | Event::TaskDefinitionDeleted(id) => found(state.task_definition(id), Self::TaskDefinition),
+            | Event::TaskDefinitionDeleted(id) => {
+                wrap_resource(state.task_definition(id), Self::TaskDefinition)
+            }
             Event::InstanceRegistered(id) | Event::InstanceUpdated(id) | Event::InstanceDeregistered(id) => {
-                found(state.instance(*id), Self::Instance)
+                wrap_resource(state.instance(*id), Self::Instance)
             }
             Event::TaskQueued(of)
             | Event::TaskStarted(of)
             | Event::TaskStopRequested(of)
-            | Event::TaskCameToRun(of)
+            | Event::TaskReachedRunning(of)
             | Event::TaskUpdated(of)
             | Event::TaskStopped(of)
-            | Event::TaskForgotten(of) => found(state.task(of.task), Self::Task),
+            | Event::TaskPurged(of) => wrap_resource(state.task(of.task), Self::Task),
             Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) => {
-                found(state.service(key), Self::Service)
+                wrap_resource(state.service(key), Self::Service)
             }
             Event::TagsChanged(resource) => Self::of_tagged(resource, state),
-            Event::AccessChanged(AccessChange::User(name)) => found(state.user(name), Self::User),
-            Event::AccessChanged(AccessChange::Policy(name)) => found(state.policy(name), Self::Policy),
+            Event::AccessChanged(AccessChange::User(name)) => wrap_resource(state.user(name), Self::User),
+            Event::AccessChanged(AccessChange::Policy(name)) => {
+                wrap_resource(state.policy(name), Self::Policy)
+            }
             Event::AccountSettingChanged(_)
             | Event::AccessChanged(AccessChange::Identity(_))
             | Event::AlarmChanged(_)
             | Event::NetworkChanged
             | Event::SecurityGroupChanged(_)
             | Event::MasterChanged(_)
-            | Event::FeatureLevelRaised(_) => Self::Gone,
+            | Event::FeatureLevelRaised(_) => Self::Absent,
         }
     }
 
-    fn of_tagged(resource: &Tagged, state: &State) -> Self {
+    fn of_tagged(resource: &TaggedResource, state: &State) -> Self {
         match resource {
-            Tagged::Cluster(name) => found(state.cluster(name), Self::Cluster),
-            Tagged::Instance(_, id) => found(state.instance(*id), Self::Instance),
-            Tagged::Service(key) => found(state.service(key), Self::Service),
-            Tagged::Task(_, id) => found(state.task(*id), Self::Task),
-            Tagged::TaskDefinition(id) => found(state.task_definition(id), Self::TaskDefinition),
-            Tagged::CapacityProvider(name) => found(state.capacity_provider(name), Self::CapacityProvider),
+            TaggedResource::Cluster(name) => wrap_resource(state.cluster(name), Self::Cluster),
+            TaggedResource::Instance(_, id) => wrap_resource(state.instance(*id), Self::Instance),
+            TaggedResource::Service(key) => wrap_resource(state.service(key), Self::Service),
+            TaggedResource::Task(_, id) => wrap_resource(state.task(*id), Self::Task),
+            TaggedResource::TaskDefinition(id) => {
+                wrap_resource(state.task_definition(id), Self::TaskDefinition)
+            }
+            TaggedResource::CapacityProvider(name) => {
+                wrap_resource(state.capacity_provider(name), Self::CapacityProvider)
+            }
         }
     }
 
-    /// The cluster that it is in, or is.
+    /// Returns the resource's cluster, if it belongs to one or is one.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterName> {
         match self {
@@ -90,7 +98,7 @@ impl Subject {
             Self::Instance(instance) => Some(&instance.cluster),
             Self::Task(task) => Some(&task.cluster),
             Self::Service(service) => Some(&service.key.cluster),
-            Self::Gone
+            Self::Absent
             | Self::CapacityProvider(_)
             | Self::TaskDefinition(_)
             | Self::User(_)
@@ -99,6 +107,6 @@ impl Subject {
     }
 }
 
-fn found<T>(thing: Option<&Arc<T>>, wrap: fn(Arc<T>) -> Subject) -> Subject {
-    thing.cloned().map_or(Subject::Gone, wrap)
+fn wrap_resource<T>(resource: Option<&Arc<T>>, wrap: fn(Arc<T>) -> Subject) -> Subject {
+    resource.cloned().map_or(Subject::Absent, wrap)
 }

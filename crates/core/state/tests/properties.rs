@@ -1,5 +1,5 @@
-//! What holds whatever is in the log. Each property is a sentence; `support/arbitrary.rs` draws the logs.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! Properties that hold for any log. `support/arbitrary.rs` generates the logs.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod support;
 
@@ -14,17 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use support::arbitrary::log;
 
-/// Applies a log and shows each step: the state before, the entry, what came of it, the state after.
-fn each_step(log: &[Entry], mut look: impl FnMut(&State, &Entry, &Applied, &State)) {
+/// Applies a log and calls the closure at each step with the state before, the entry, its result and the
+/// state after.
+fn for_each_step(log: &[Entry], mut inspect: impl FnMut(&State, &Entry, &Applied, &State)) {
     let mut state = State::default();
     for entry in log {
         let before = state.clone();
         let applied = state.apply(entry);
-        look(&before, entry, &applied, &state);
+        inspect(&before, entry, &applied, &state);
     }
 }
 
-fn after(log: &[Entry]) -> State {
+fn state_after(log: &[Entry]) -> State {
     let mut state = State::default();
     for entry in log {
         state.apply(entry);
@@ -32,17 +33,17 @@ fn after(log: &[Entry]) -> State {
     state
 }
 
-/// Tasks that are on an instance and not STOPPED.
+/// Returns the placed tasks that are not STOPPED.
 fn live(state: &State) -> impl Iterator<Item = (InstanceId, &Arc<Task>)> {
     state.tasks().filter(|task| !task.is_stopped()).filter_map(|task| Some((task.instance?, task)))
 }
 
-/// Whether a task was on no instance yet.
-fn is_newcomer(before: &State, task: &Task) -> bool {
-    before.task(task.id).is_none_or(|was| was.instance.is_none())
+/// Returns whether a task had no instance in `before`.
+fn is_newly_placed(before: &State, task: &Task) -> bool {
+    before.task(task.id).is_none_or(|old| old.instance.is_none())
 }
 
-/// The state but for what any entry may change: clock, place in the log, digest and the memory of requests.
+/// Returns the state without the parts that any entry may change: clock, log index, digest and request table.
 fn contents(state: &State) -> StateParts {
     let mut parts = state.to_parts();
     parts.instances.retain(|instance| instance.status != InstanceStatus::Inactive);
@@ -51,15 +52,15 @@ fn contents(state: &State) -> StateParts {
         last_applied: 0,
         digest: 0,
         requests: Vec::new(),
-        // These go by the clock alone.
+        // Tokens expire by the clock alone.
         tokens: Vec::new(),
         ..parts
     }
 }
 
-/// Whether each deployment of a service has a count of its own.
-fn has_counts_of_its_own(service: &Service) -> bool {
-    service.controller == DeploymentController::External || service.apart().is_some()
+/// Returns whether each of the service's deployments has its own desired count.
+fn has_per_deployment_counts(service: &Service) -> bool {
+    service.controller == DeploymentController::External || service.side_by_side_deployment().is_some()
 }
 
 proptest! {
@@ -67,102 +68,102 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_state_is_sound(log in log(100)) {
-        each_step(&log, |_, entry, _, state| {
+    fn every_state_satisfies_invariants(log in log(100)) {
+        for_each_step(&log, |_, entry, _, state| {
             assert_eq!(state.check(), Vec::<String>::new(), "after {:?}", entry.command);
         });
     }
 
-    /// A task is let onto an instance only if it fits with all that are there; only a machine that says itself that it
-    /// is smaller than it was can have more than it holds.
+    /// A task is placed only if it fits alongside the existing ones. Only an instance that re-registers with
+    /// fewer resources can be oversubscribed.
     #[test]
-    fn capacity_is_never_oversold(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
+    fn capacity_is_never_oversubscribed(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
             let mut taken: BTreeMap<InstanceId, (u64, u64)> = BTreeMap::new();
             for (instance, task) in live(state) {
                 let (cpu, memory) = taken.entry(instance).or_default();
                 *cpu += u64::from(task.reserved.cpu_units);
                 *memory += u64::from(task.reserved.memory_mib);
             }
-            let newcomers = live(state).filter(|(_, task)| is_newcomer(before, task));
-            for instance in newcomers.map(|(instance, _)| state.instance(instance).unwrap()) {
+            let newly_placed = live(state).filter(|(_, task)| is_newly_placed(before, task));
+            for instance in newly_placed.map(|(instance, _)| state.instance(instance).unwrap()) {
                 let (cpu, memory) = taken[&instance.id];
-                assert!(cpu <= u64::from(instance.registered.cpu_units), "CPU of {} is oversold", instance.name);
-                assert!(memory <= u64::from(instance.registered.memory_mib), "memory is oversold");
+                assert!(cpu <= u64::from(instance.registered.cpu_units), "CPU of {} is oversubscribed", instance.name);
+                assert!(memory <= u64::from(instance.registered.memory_mib), "memory is oversubscribed");
             }
         });
     }
 
     #[test]
-    fn no_port_is_taken_twice(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
+    fn ports_are_never_reserved_twice(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
             let mut taken = BTreeSet::new();
             for (instance, task) in live(state) {
                 for port in &task.ports {
-                    assert!(taken.insert((instance, *port)), "{port} is taken twice");
+                    assert!(taken.insert((instance, *port)), "{port} is reserved twice");
                     let instance = state.instance(instance).unwrap();
-                    let is_new = is_newcomer(before, task);
-                    assert!(!is_new || !instance.reserved_ports.contains(port), "{port} is the machine's own");
+                    let is_new = is_newly_placed(before, task);
+                    assert!(!is_new || !instance.reserved_ports.contains(port), "{port} is reserved by the host");
                 }
             }
         });
     }
 
-    /// Tasks of the family `train` take half of one each.
+    /// Tasks of the family `train` use half a GPU each.
     #[test]
-    fn no_gpu_is_given_out_beyond_its_whole(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
+    fn gpus_are_never_oversubscribed(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
             let mut taken: BTreeMap<(InstanceId, &Device), u32> = BTreeMap::new();
             for (instance, task) in live(state) {
                 for share in &task.devices {
                     let sum = taken.entry((instance, &share.device)).or_default();
                     *sum += share.thousandths;
-                    assert!(*sum <= WHOLE_DEVICE, "{:?} is given out twice", share.device);
-                    let has_it = state.instance(instance).unwrap().devices.contains(&share.device);
-                    assert!(has_it || !is_newcomer(before, task), "the machine has no such device");
+                    assert!(*sum <= WHOLE_DEVICE, "{:?} is oversubscribed", share.device);
+                    let has_device = state.instance(instance).unwrap().devices.contains(&share.device);
+                    assert!(has_device || !is_newly_placed(before, task), "the instance has no such device");
                 }
             }
         });
     }
 
     #[test]
-    fn a_machine_for_one_task_never_has_two(log in log(100)) {
-        each_step(&log, |_, _, _, state| {
-            for instance in state.instances().filter(|instance| instance.is_provided()) {
-                let here = live(state).filter(|(id, _)| *id == instance.id);
-                let launched: Vec<LaunchType> = here.map(|(_, task)| task.launch_type).collect();
+    fn fargate_instance_runs_at_most_one_task(log in log(100)) {
+        for_each_step(&log, |_, _, _, state| {
+            for instance in state.instances().filter(|instance| instance.is_fargate()) {
+                let on_instance = live(state).filter(|(id, _)| *id == instance.id);
+                let launched: Vec<LaunchType> = on_instance.map(|(_, task)| task.launch_type).collect();
                 assert!(matches!(launched[..], [] | [LaunchType::Fargate]), "{launched:?}");
             }
         });
     }
 
-    /// Not even to a task whose predecessor may still run on a machine that nobody hears from.
+    /// This holds even if the previous owner may still be running on a disconnected host.
     #[test]
-    fn an_address_never_belongs_to_two_tasks(log in log(100)) {
-        each_step(&log, |_, _, _, state| {
-            let mut holders = BTreeSet::new();
+    fn addresses_are_unique(log in log(100)) {
+        for_each_step(&log, |_, _, _, state| {
+            let mut addresses = BTreeSet::new();
             for address in state.tasks().filter_map(|task| task.held_address()) {
-                assert!(holders.insert(address), "{address} belongs to two tasks");
+                assert!(addresses.insert(address), "{address} belongs to two tasks");
             }
         });
     }
 
-    /// Its agent says STOPPED once the containers are gone; until then, or until it is forgotten, the task keeps it.
+    /// A task keeps its address until its agent reports STOPPED or the task is purged.
     #[test]
-    fn an_address_is_released_only_when_the_containers_are_gone(log in log(100)) {
-        each_step(&log, |before, entry, _, state| {
-            for was in before.tasks() {
-                let (Some(address), Some(is)) = (was.held_address(), state.task(was.id)) else { continue };
-                let says_gone = |report: &TaskReport| report.task == was.id && report.last_status == TaskStatus::Stopped;
-                let is_gone = matches!(&entry.command, Command::ReportTasks(said) if said.reports.iter().any(says_gone));
-                assert!(is_gone || is.held_address() == Some(address), "{address} was taken from a task");
+    fn address_is_released_only_by_stopped_report(log in log(100)) {
+        for_each_step(&log, |before, entry, _, state| {
+            for old in before.tasks() {
+                let (Some(address), Some(new)) = (old.held_address(), state.task(old.id)) else { continue };
+                let reports_stopped = |report: &TaskReport| report.task == old.id && report.last_status == TaskStatus::Stopped;
+                let is_reported_stopped = matches!(&entry.command, Command::ReportTasks(command) if command.reports.iter().any(reports_stopped));
+                assert!(is_reported_stopped || new.held_address() == Some(address), "{address} was released early");
             }
         });
     }
 
     #[test]
-    fn an_instance_never_has_more_interfaces_than_it_can(log in log(100)) {
-        each_step(&log, |_, _, _, state| {
+    fn interface_limit_is_never_exceeded(log in log(100)) {
+        for_each_step(&log, |_, _, _, state| {
             let mut counts: BTreeMap<InstanceId, u32> = BTreeMap::new();
             for (instance, _) in live(state).filter(|(_, task)| task.interface.is_some()) {
                 *counts.entry(instance).or_default() += 1;
@@ -173,46 +174,46 @@ proptest! {
         });
     }
 
-    /// Tasks of the group `lonely` all ask for it.
+    /// All tasks of the group `lonely` request `distinctInstance`.
     #[test]
-    fn distinct_instance_is_never_broken(log in log(100)) {
-        each_step(&log, |_, _, _, state| {
-            let mut homes = BTreeSet::new();
+    fn distinct_instance_is_never_violated(log in log(100)) {
+        for_each_step(&log, |_, _, _, state| {
+            let mut instances = BTreeSet::new();
             for (instance, _) in live(state).filter(|(_, task)| task.group == "lonely") {
-                assert!(homes.insert(instance), "two lonely tasks on {instance}");
+                assert!(instances.insert(instance), "two lonely tasks on {instance}");
             }
         });
     }
 
     #[test]
-    fn tasks_start_only_where_tasks_are_taken(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
-            for (instance, task) in live(state).filter(|(_, task)| is_newcomer(before, task)) {
+    fn tasks_start_only_on_available_instances(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
+            for (instance, task) in live(state).filter(|(_, task)| is_newly_placed(before, task)) {
                 let instance = before.instance(instance).unwrap();
-                assert!(instance.takes_tasks() && instance.cluster == task.cluster);
+                assert!(instance.accepts_tasks() && instance.cluster == task.cluster);
                 assert!(before.cluster(&task.cluster).unwrap().active);
             }
         });
     }
 
     #[test]
-    fn a_service_never_has_more_tasks_than_its_maximum(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
+    fn service_never_exceeds_maximum_percent(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
             for service in state.services() {
-                let wanted = |state: &State, of: Option<DeploymentId>| {
-                    let is_wanted = |task: &&Arc<Task>| {
+                let desired_running = |state: &State, only_deployment: Option<DeploymentId>| {
+                    let should_run = |task: &&Arc<Task>| {
                         let deployment = task.service.as_ref().map(|(_, deployment)| *deployment);
-                        task.desired_status == DesiredStatus::Running && (of.is_none() || deployment == of)
+                        task.desired_status == DesiredStatus::Running && (only_deployment.is_none() || deployment == only_deployment)
                     };
-                    state.tasks_of_service(&service.key).filter(is_wanted).count()
+                    state.tasks_of_service(&service.key).filter(should_run).count()
                 };
-                let check = |count, of| {
-                    let most = service.deployment_configuration.total_max(count) as usize;
-                    let (has, had) = (wanted(state, of), wanted(before, of));
-                    assert!(has <= most || has <= had, "{} has {has} of {most}", service.key);
+                let check = |count, only_deployment| {
+                    let maximum = service.deployment_configuration.total_max(count) as usize;
+                    let (current, previous) = (desired_running(state, only_deployment), desired_running(before, only_deployment));
+                    assert!(current <= maximum || current <= previous, "{} has {current} of {maximum}", service.key);
                 };
-                if has_counts_of_its_own(service) {
-                    service.deployments.iter().for_each(|known| check(known.desired_count, Some(known.id)));
+                if has_per_deployment_counts(service) {
+                    service.deployments.iter().for_each(|deployment| check(deployment.desired_count, Some(deployment.id)));
                 } else {
                     check(service.desired_count, None);
                 }
@@ -221,18 +222,18 @@ proptest! {
     }
 
     #[test]
-    fn status_never_moves_back(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
-            for was in before.tasks() {
-                let Some(is) = state.task(was.id) else { continue };
-                assert!(is.last_status >= was.last_status);
-                assert!(is.desired_status >= was.desired_status);
-                assert!(is.version >= was.version && is.generation >= was.generation);
-                assert!(was.stop_code.is_none() || is.stop_code == was.stop_code, "the stop code was set twice");
-                assert!(was.stop_code.is_none() || is.stopped_reason == was.stopped_reason);
-                for (was, is) in was.containers.iter().zip(&is.containers) {
-                    assert!(is.last_status >= was.last_status);
-                    assert!(was.exit_code.is_none() || is.exit_code == was.exit_code);
+    fn status_is_monotonic(log in log(100)) {
+        for_each_step(&log, |before, _, _, state| {
+            for old in before.tasks() {
+                let Some(new) = state.task(old.id) else { continue };
+                assert!(new.last_status >= old.last_status);
+                assert!(new.desired_status >= old.desired_status);
+                assert!(new.version >= old.version && new.generation >= old.generation);
+                assert!(old.stop_code.is_none() || new.stop_code == old.stop_code, "the stop code was set twice");
+                assert!(old.stop_code.is_none() || new.stopped_reason == old.stopped_reason);
+                for (old, new) in old.containers.iter().zip(&new.containers) {
+                    assert!(new.last_status >= old.last_status);
+                    assert!(old.exit_code.is_none() || new.exit_code == old.exit_code);
                 }
             }
         });
@@ -240,40 +241,40 @@ proptest! {
 
     #[test]
     fn stopped_is_final(log in log(100)) {
-        each_step(&log, |before, _, _, state| {
-            for was in before.tasks().filter(|task| task.last_status == TaskStatus::Stopped) {
-                assert!(state.task(was.id).is_none_or(|is| is == was), "a STOPPED task changed");
+        for_each_step(&log, |before, _, _, state| {
+            for old in before.tasks().filter(|task| task.last_status == TaskStatus::Stopped) {
+                assert!(state.task(old.id).is_none_or(|new| new == old), "a STOPPED task changed");
             }
         });
     }
 
-    /// Whoever watches by version sees every change: no value changes under the same version.
+    /// No value changes without a new version, so a watcher that compares versions sees every change.
     #[test]
-    fn a_change_has_a_version_and_an_event(log in log(100)) {
-        each_step(&log, |before, _, applied, state| {
+    fn every_change_bumps_version_and_emits_event(log in log(100)) {
+        for_each_step(&log, |before, _, applied, state| {
             let mut changed = 0;
-            for is in state.tasks() {
-                let was = before.task(is.id);
-                changed += usize::from(was != Some(is));
-                assert!(was.is_none_or(|was| was == is || was.version < is.version));
+            for new in state.tasks() {
+                let old = before.task(new.id);
+                changed += usize::from(old != Some(new));
+                assert!(old.is_none_or(|old| old == new || old.version < new.version));
             }
-            for is in state.services() {
-                let was = before.service(&is.key).filter(|was| was.created_at == is.created_at);
-                changed += usize::from(was != Some(is));
-                assert!(was.is_none_or(|was| was == is || was.version < is.version));
+            for new in state.services() {
+                let old = before.service(&new.key).filter(|old| old.created_at == new.created_at);
+                changed += usize::from(old != Some(new));
+                assert!(old.is_none_or(|old| old == new || old.version < new.version));
             }
-            for is in state.instances() {
-                let was = before.instance(is.id);
-                changed += usize::from(was != Some(is));
-                assert!(was.is_none_or(|was| was == is || was.version < is.version || is.version == 1));
+            for new in state.instances() {
+                let old = before.instance(new.id);
+                changed += usize::from(old != Some(new));
+                assert!(old.is_none_or(|old| old == new || old.version < new.version || new.version == 1));
             }
             assert!(changed <= applied.events.len(), "{changed} changes, events {:?}", applied.events);
         });
     }
 
     #[test]
-    fn a_rejected_command_changes_nothing(log in log(100)) {
-        each_step(&log, |before, entry, applied, state| {
+    fn rejected_command_changes_nothing(log in log(100)) {
+        for_each_step(&log, |before, entry, applied, state| {
             if applied.outcome.is_err() {
                 assert!(applied.events.is_empty());
                 assert_eq!(contents(before), contents(state), "by {:?}", entry.command);
@@ -291,28 +292,28 @@ proptest! {
         assert_eq!(one.to_parts(), other.to_parts());
     }
 
-    /// A state that lost or changed one entry has another digest from there on.
+    /// Dropping or altering one entry changes the digest from that point on.
     #[test]
-    fn another_log_has_another_digest(log in log(100), at in any::<prop::sample::Index>()) {
+    fn different_logs_have_different_digests(log in log(100), at in any::<prop::sample::Index>()) {
         let at = at.index(log.len());
         let mut shorter = log.clone();
         shorter.remove(at);
-        prop_assert_ne!(after(&log).digest(), after(&shorter).digest());
+        prop_assert_ne!(state_after(&log).digest(), state_after(&shorter).digest());
         let mut later = log.clone();
         later[at].proposed_at = later[at].proposed_at.plus_ms(1_000_000_000);
-        prop_assert_ne!(after(&log).digest(), after(&later).digest());
+        prop_assert_ne!(state_after(&log).digest(), state_after(&later).digest());
     }
 
-    /// A master whose copy of one task went wrong is found out by the next entry that touches the task.
+    /// A corrupted task is detected by the next entry that touches it.
     #[test]
-    fn a_spoilt_task_shows_in_the_digest(log in log(100), next in log(100)) {
-        let state = after(&log);
+    fn corrupted_task_changes_digest(log in log(100), next in log(100)) {
+        let state = state_after(&log);
         let mut parts = state.to_parts();
-        let spoilt = parts.tasks.iter_mut().find(|task| !task.is_stopped());
-        prop_assume!(spoilt.is_some());
-        let spoilt = Arc::make_mut(spoilt.unwrap());
-        spoilt.version += 1;
-        let id = spoilt.id;
+        let corrupted = parts.tasks.iter_mut().find(|task| !task.is_stopped());
+        prop_assume!(corrupted.is_some());
+        let corrupted = Arc::make_mut(corrupted.unwrap());
+        corrupted.version += 1;
+        let id = corrupted.id;
         let (mut good, mut bad) = (state, State::from_parts(parts));
         let first = good.last_applied() + 1;
         for (at, mut entry) in next.into_iter().enumerate() {
@@ -328,10 +329,11 @@ proptest! {
         }
     }
 
-    /// As when a leader dies after proposing, and the proposer tries again: at once or later, also what was refused.
+    /// Models a proposer that retries after a leader failure, immediately or later, including for rejected
+    /// commands.
     #[test]
-    fn a_retried_request_is_applied_once(log in log(40), at in any::<prop::sample::Index>()) {
-        let mut state = after(&log);
+    fn retried_request_is_applied_once(log in log(40), at in any::<prop::sample::Index>()) {
+        let mut state = state_after(&log);
         let first = &log[at.index(log.len())];
         let remembered = state.request(first.request).is_some();
         prop_assume!(remembered);
@@ -342,38 +344,38 @@ proptest! {
         prop_assert!(applied.events.is_empty());
 
         let mut fresh = State::default();
-        let original = log.iter().map(|entry| fresh.apply(entry)).find(|it| it.index == first.index).unwrap();
+        let original = log.iter().map(|entry| fresh.apply(entry)).find(|item| item.index == first.index).unwrap();
         match (original.outcome, applied.outcome) {
-            (Ok(Output::Tasks { accepted: then, refused: no }), Ok(Output::Tasks { accepted, refused })) => {
-                let then: BTreeSet<TaskId> = then.iter().map(|task| task.id).collect();
-                prop_assert!(accepted.iter().all(|task| then.contains(&task.id)));
-                prop_assert!(then.iter().all(|id| state.task(*id).is_none_or(|is| accepted.contains(is))));
-                prop_assert_eq!(no, refused);
+            (Ok(Output::Tasks { accepted: first_result, rejected: first_rejected }), Ok(Output::Tasks { accepted, rejected: refused })) => {
+                let first_result: BTreeSet<TaskId> = first_result.iter().map(|task| task.id).collect();
+                prop_assert!(accepted.iter().all(|task| first_result.contains(&task.id)));
+                prop_assert!(first_result.iter().all(|id| state.task(*id).is_none_or(|new| accepted.contains(new))));
+                prop_assert_eq!(first_rejected, refused);
             }
             (Ok(_), Ok(_)) => {}
-            (Ok(then), Err(gone)) => prop_assert!(format!("{gone:?}").contains("NotFound"), "{then:?}, {gone}"),
-            (then, now) => prop_assert_eq!(then, now),
+            (Ok(first_result), Err(error)) => prop_assert!(format!("{error:?}").contains("NotFound"), "{first_result:?}, {error}"),
+            (first_result, now) => prop_assert_eq!(first_result, now),
         }
     }
 
-    /// A master that restarts from a snapshot goes on like one that never stopped.
+    /// A master that restarts from a snapshot behaves like one that never stopped.
     #[test]
     fn parts_round_trip(log in log(100), at in any::<prop::sample::Index>()) {
         let (earlier, later) = log.split_at(at.index(log.len()));
-        let mut kept = after(earlier);
-        let mut restored = State::from_parts(kept.to_parts());
-        prop_assert_eq!(kept.to_parts(), restored.to_parts());
+        let mut original = state_after(earlier);
+        let mut restored = State::from_parts(original.to_parts());
+        prop_assert_eq!(original.to_parts(), restored.to_parts());
         for entry in later {
-            prop_assert_eq!(kept.apply(entry), restored.apply(entry));
+            prop_assert_eq!(original.apply(entry), restored.apply(entry));
         }
-        prop_assert_eq!(kept.to_parts(), restored.to_parts());
+        prop_assert_eq!(original.to_parts(), restored.to_parts());
         prop_assert_eq!(restored.check(), Vec::<String>::new());
     }
 }
 
-/// The drawn logs reach what the properties are about; otherwise they would hold for want of anything to break them.
+/// Checks that the generated logs reach the relevant cases; otherwise the properties would hold vacuously.
 #[test]
-fn drawn_logs_are_not_idle() {
+fn generated_logs_cover_relevant_outcomes() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
 
@@ -381,18 +383,18 @@ fn drawn_logs_are_not_idle() {
     let mut seen: BTreeMap<&str, u32> = BTreeMap::new();
     for _ in 0..400 {
         let log = log(100).new_tree(&mut runner).unwrap().current();
-        each_step(&log, |_, _, applied, state| {
+        for_each_step(&log, |_, _, applied, state| {
             let text = format!("{applied:?}");
             for word in [
                 "TaskStarted(",
                 "TaskStopRequested",
                 "TaskStopped(",
-                "TaskForgotten",
-                "NoRoom",
-                "PortTaken",
+                "TaskPurged",
+                "InsufficientResources",
+                "PortInUse",
                 "NotDistinct",
                 "NoInterface",
-                "NoDevice",
+                "InsufficientDevices",
                 "OutsideSubnets",
                 "Network(InUse)",
                 "is_released: true",
@@ -408,16 +410,16 @@ fn drawn_logs_are_not_idle() {
                 *seen.entry(word).or_default() += u32::from(text.contains(word));
             }
             let failed =
-                state.services().flat_map(|service| &service.deployments).any(|it| it.failed_tasks > 0);
+                state.services().flat_map(|service| &service.deployments).any(|item| item.failed_tasks > 0);
             *seen.entry("failed tasks").or_default() += u32::from(failed);
-            let provided = state.instances().filter(|instance| instance.is_provided());
+            let provided = state.instances().filter(|instance| instance.is_fargate());
             let is_taken = provided.map(|instance| instance.id).any(|id| live(state).any(|(on, _)| on == id));
-            *seen.entry("tasks on provided machines").or_default() += u32::from(is_taken);
+            *seen.entry("tasks on Fargate instances").or_default() += u32::from(is_taken);
         });
         if seen.values().all(|count| *count > 0) {
             break;
         }
     }
-    let idle: Vec<_> = seen.iter().filter(|(_, count)| **count == 0).collect();
-    assert!(idle.is_empty(), "never drawn: {idle:?} of {seen:?}");
+    let uncovered: Vec<_> = seen.iter().filter(|(_, count)| **count == 0).collect();
+    assert!(uncovered.is_empty(), "never generated: {uncovered:?} of {seen:?}");
 }

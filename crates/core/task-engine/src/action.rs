@@ -1,58 +1,59 @@
-//! What the engine wants done.
+//! Actions that the engine requests from the container runtime.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::Timestamp;
 
-/// Asks a process to end.
+/// Requests that a process exit.
 pub const SIGTERM: i32 = 15;
-/// Ends a process.
+/// Kills a process.
 pub const SIGKILL: i32 = 9;
 
-/// One thing to do to the runtime. Its own value names it: the same action is never under way twice.
+/// An operation on the runtime. The value is its own identity: equal actions are never in flight at the same
+/// time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
-    /// Prepare what the containers share.
+    /// Creates the resources that the containers share.
     CreateSandbox,
-    /// Have an image; the containers that share it share the pull.
+    /// Pulls an image, once for all containers that use it.
     Pull {
-        /// Its reference.
+        /// Image reference.
         image: String,
     },
-    /// Create a container, not started.
+    /// Creates a container without starting it.
     Create {
-        /// Its name.
+        /// Container name.
         container: String,
     },
-    /// Start a created container.
+    /// Starts a created container.
     Start {
-        /// Its name.
+        /// Container name.
         container: String,
     },
-    /// Start a container again that has ended, as it is.
+    /// Restarts an exited container in place.
     Restart {
-        /// Its name.
+        /// Container name.
         container: String,
     },
-    /// Send a signal to a container.
+    /// Sends a signal to a container.
     Signal {
-        /// Its name.
+        /// Container name.
         container: String,
         /// [`SIGTERM`] or [`SIGKILL`].
         signal: i32,
     },
-    /// Run the health check of a container.
+    /// Runs a container's health check.
     CheckHealth {
-        /// Its name.
+        /// Container name.
         container: String,
     },
-    /// Remove everything the task left, running or not.
+    /// Removes all of the task's resources, including running containers.
     RemoveSandbox,
 }
 
 impl Action {
-    /// Where the action should have led, in ECS's words.
-    pub(crate) const fn aim(&self) -> &'static str {
+    /// Returns the state that the action should reach, in ECS's wording.
+    pub(crate) const fn target_state(&self) -> &'static str {
         match self {
             Self::Pull { .. } => "pulled",
             Self::CreateSandbox | Self::Create { .. } => "created",
@@ -63,17 +64,17 @@ impl Action {
     }
 }
 
-/// What to do now.
+/// The result of one step.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Step {
-    /// Actions to begin. They are under way from now on.
+    /// Actions to execute. They count as in flight from now on.
     pub actions: Vec<Action>,
-    /// When to step again if no fact comes before; `None` if only a fact changes anything.
+    /// When to step again if no fact arrives first; `None` if only a fact can change anything.
     pub wake_at: Option<Timestamp>,
 }
 
 impl Step {
-    /// Looks again at `at` at the latest.
+    /// Schedules a wake-up no later than `at`.
     pub(crate) fn wake(&mut self, at: Timestamp) {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
     }

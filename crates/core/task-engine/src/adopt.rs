@@ -1,4 +1,4 @@
-//! Believing the machine: after a restart of the agent, and after events were lost.
+//! Reconciles a run with the runtime's actual state, after an agent restart or lost events.
 
 use crate::fact::{Observed, ObservedState};
 use crate::run::{Phase, TaskRun};
@@ -8,32 +8,33 @@ use alloc::vec::Vec;
 use barque_model::Timestamp;
 
 impl TaskRun {
-    /// Brings a run that was just made or resumed up to what the runtime has of it. Nothing is under way.
+    /// Updates a new or resumed run from the containers that the runtime has. Clears all actions in flight.
     pub fn adopt(&mut self, observed: &[Observed], now: Timestamp) {
         self.in_flight.clear();
         self.retries.clear();
         if self.is_stopped() {
-            // There is something of it all the same: the memory is older than the machine. What runs has no time left.
+            // Containers of a STOPPED task mean that the checkpoint is stale. Any that are running are
+            // cleaned up immediately.
             self.progress.is_removed &= observed.is_empty();
-            let runs = |observed: &Observed| matches!(observed.state, ObservedState::Running { .. });
-            self.progress.clean_up_now |= observed.iter().any(runs);
+            let is_running = |observed: &Observed| matches!(observed.state, ObservedState::Running { .. });
+            self.progress.clean_up_now |= observed.iter().any(is_running);
             return;
         }
-        for at in 0..self.definitions.len() {
-            let Some(name) = self.definitions.get(at).map(|definition| definition.name.clone()) else {
+        for index in 0..self.definitions.len() {
+            let Some(name) = self.definitions.get(index).map(|definition| definition.name.clone()) else {
                 continue;
             };
             match observed.iter().find(|observed| observed.container == name) {
-                Some(observed) => self.found(at, observed, now),
-                None => self.missed(&name, now),
+                Some(observed) => self.adopt_container(index, observed, now),
+                None => self.handle_missing_container(&name, now),
             }
         }
-        // What is made twice is made once: the runtime answers that it is there. What was lost is made again.
+        // Creation is idempotent, so recreate the sandbox unless every container exists.
         self.progress.has_sandbox =
             self.progress.containers.iter().all(|progress| progress.phase >= Phase::Created);
     }
 
-    /// Notices what events did not tell: containers that ended or vanished while they were thought to run.
+    /// Detects running containers that exited or disappeared without an event.
     pub fn reconcile(&mut self, observed: &[Observed], now: Timestamp) {
         let running: Vec<String> = self
             .containers()
@@ -43,20 +44,21 @@ impl TaskRun {
         for name in running {
             match observed.iter().find(|observed| observed.container == name).map(|observed| observed.state) {
                 Some(ObservedState::Exited { exit_code, oom_killed, at }) => {
-                    // It is seen to have ended, so this is no old end. One before its own start shows a clock that was set back.
-                    let is_told_wrongly = self.container(&name).is_some_and(|(_, progress)| {
+                    // The exit was observed directly, so it is not a stale event. An exit time before the
+                    // start means that the clock was set back.
+                    let is_time_inconsistent = self.container(&name).is_some_and(|(_, progress)| {
                         progress.started_at > Some(at) || progress.finished_at >= Some(at)
                     });
-                    let at = if is_told_wrongly { now } else { at.min(now) };
-                    self.ended(&name, Some(exit_code), oom_killed, at);
+                    let at = if is_time_inconsistent { now } else { at.min(now) };
+                    self.on_exited(&name, Some(exit_code), oom_killed, at);
                 }
                 Some(ObservedState::Created | ObservedState::Running { .. }) => {}
-                None => self.lost(&name, now),
+                None => self.on_container_lost(&name, now),
             }
         }
     }
 
-    fn found(&mut self, at: usize, observed: &Observed, now: Timestamp) {
+    fn adopt_container(&mut self, at: usize, observed: &Observed, now: Timestamp) {
         let Some(progress) = self.progress.containers.get_mut(at) else { return };
         observed.runtime_id.clone_into(&mut progress.runtime_id);
         if progress.image_digest.is_empty() {
@@ -67,23 +69,25 @@ impl TaskRun {
             ObservedState::Created => {}
             ObservedState::Running { started_at } => {
                 observed.bindings.clone_into(&mut progress.bindings);
-                // Started again while nobody looked: by its restart policy, which is written down before.
+                // The container may have been restarted while the agent was down; its restart policy
+                // checkpoints that beforehand.
                 progress.started_at = progress.started_at.max(Some(started_at.min(now)));
                 progress.may_run = false;
                 progress.phase = Phase::Running;
             }
             ObservedState::Exited { exit_code, oom_killed, at } => {
                 let name = observed.container.clone();
-                self.ended(&name, Some(exit_code), oom_killed, at.min(now));
+                self.on_exited(&name, Some(exit_code), oom_killed, at.min(now));
             }
         }
     }
 
-    fn missed(&mut self, name: &str, now: Timestamp) {
+    fn handle_missing_container(&mut self, name: &str, now: Timestamp) {
         let Some(progress) = self.container_mut(name) else { return };
         match progress.phase {
-            Phase::Running | Phase::Restarting => self.lost(name, now),
-            // Images may have been collected meanwhile; having one that is there costs nothing.
+            Phase::Running | Phase::Restarting => self.on_container_lost(name, now),
+            // The image may have been garbage collected in the meantime, and pulling one that is present
+            // costs nothing.
             Phase::Waiting | Phase::Pulled | Phase::Created => {
                 progress.phase = Phase::Waiting;
                 progress.may_run = false;

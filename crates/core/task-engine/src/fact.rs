@@ -1,4 +1,4 @@
-//! What the engine is told.
+//! Inputs to the engine.
 
 use crate::action::Action;
 use alloc::string::String;
@@ -6,39 +6,39 @@ use alloc::vec::Vec;
 use barque_model::Timestamp;
 use barque_model::task::NetworkBinding;
 
-/// Something that happened. Facts may come late and twice.
+/// An event that concerns the task. Facts may be delayed or duplicated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact {
-    /// The masters want the task stopped (they know why).
-    StopWanted,
-    /// No master was heard for as long as the task may run without one.
+    /// The masters requested that the task stop; they hold the reason.
+    StopRequested,
+    /// The agent has had no contact with a master for the task's fencing timeout.
     Fenced {
-        /// For how long.
+        /// Seconds without contact.
         silence_s: u64,
     },
-    /// The task is nobody's any more: clean up as soon as it has stopped.
-    CleanUpWanted,
-    /// The sandbox is there.
+    /// The task is no longer assigned and must be cleaned up as soon as it has stopped.
+    CleanUpRequested,
+    /// The sandbox was created.
     SandboxCreated,
-    /// An image is there.
+    /// An image is available.
     Pulled {
-        /// The reference asked for.
+        /// The requested image reference.
         image: String,
-        /// `sha256:...` of it.
+        /// Image digest (`sha256:...`).
         image_digest: String,
-        /// A registry knows it by that digest.
+        /// Whether `image_digest` is a registry digest.
         is_from_registry: bool,
     },
     /// A container was created.
     Created {
-        /// Its name.
+        /// Container name.
         container: String,
     },
     /// A container was started.
     Started {
-        /// Its name.
+        /// Container name.
         container: String,
-        /// What that gave.
+        /// Details of the started container.
         started: Started,
     },
     /// A signal was delivered.
@@ -48,102 +48,102 @@ pub enum Fact {
         /// The signal.
         signal: i32,
     },
-    /// A health check ended.
+    /// A health check finished.
     HealthChecked {
         /// The container's name.
         container: String,
         /// Whether it passed.
         is_healthy: bool,
     },
-    /// Nothing of the task is left on the machine.
+    /// All of the task's resources were removed from the host.
     SandboxRemoved,
     /// An action failed.
     Failed {
-        /// Which one.
+        /// The action.
         action: Action,
-        /// How.
+        /// The failure.
         failure: Failure,
     },
-    /// A container ended.
+    /// A container exited.
     Exited {
-        /// Its name.
+        /// Container name.
         container: String,
-        /// Its exit code; 128 + n if signal n ended it.
+        /// Exit code; 128 + n if signal n ended the process.
         exit_code: i32,
-        /// Whether the kernel killed it for its memory.
+        /// Whether the kernel's OOM killer ended the container.
         oom_killed: bool,
-        /// When.
+        /// Exit time.
         at: Timestamp,
     },
 }
 
-/// What starting a container gave.
+/// Details of a started container.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Started {
-    /// The runtime's own id.
+    /// Container ID assigned by the runtime.
     pub runtime_id: String,
-    /// `sha256:...` of its image; empty if the runtime does not say.
+    /// Image digest (`sha256:...`); empty if the runtime does not report it.
     pub image_digest: String,
     /// Ports published on the host.
     pub bindings: Vec<NetworkBinding>,
-    /// When.
+    /// Start time.
     pub at: Timestamp,
 }
 
-/// How an action failed.
+/// The failure of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What that means for the task.
+    /// Classification of the failure.
     pub kind: FailureKind,
-    /// In ECS's words: `CannotPullContainerError: ...`.
+    /// Reason in ECS's wording, such as `CannotPullContainerError: ...`.
     pub reason: String,
 }
 
-/// What a failure means.
+/// The classification of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// It may go well if tried again: the runtime is not there for now.
+    /// A retry may succeed, for example because the runtime is temporarily unavailable.
     Transient,
-    /// It will not go well.
-    Final,
-    /// The runtime did not answer: what was asked for may happen yet.
+    /// A retry will not succeed.
+    Permanent,
+    /// The runtime did not respond; the action may still take effect.
     TimedOut,
-    /// What it was to act on does not exist.
-    Gone,
+    /// The target of the action does not exist.
+    NotFound,
 }
 
-/// A container as the runtime has it.
+/// A container as reported by the runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observed {
-    /// Its name.
+    /// Container name.
     pub container: String,
-    /// The runtime's own id.
+    /// Container ID assigned by the runtime.
     pub runtime_id: String,
-    /// `sha256:...` of its image.
+    /// Image digest (`sha256:...`).
     pub image_digest: String,
     /// Ports published on the host.
     pub bindings: Vec<NetworkBinding>,
-    /// Where it stands.
+    /// Container state.
     pub state: ObservedState,
 }
 
-/// Where a container stands.
+/// The state of a container in the runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObservedState {
     /// Never started.
     Created,
-    /// Runs.
+    /// Running.
     Running {
-        /// Since when.
+        /// Start time.
         started_at: Timestamp,
     },
-    /// Ended.
+    /// Exited.
     Exited {
-        /// Its exit code.
+        /// Exit code.
         exit_code: i32,
-        /// Whether the kernel killed it for its memory.
+        /// Whether the kernel's OOM killer ended the container.
         oom_killed: bool,
-        /// When.
+        /// Exit time.
         at: Timestamp,
     },
 }

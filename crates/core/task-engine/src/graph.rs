@@ -1,5 +1,5 @@
-//! Order among the containers of a task: `dependsOn` forwards when they start, backwards when they stop. Who takes volumes of
-//! another one is created after it, who is linked to another one also starts after it, and both stop before it.
+//! Container ordering within a task: `dependsOn` order at startup and the reverse at shutdown. A container is
+//! created after those whose volumes it mounts, also starts after those it links to, and stops before both.
 
 use crate::run::{ContainerProgress, Phase, TaskRun};
 use alloc::format;
@@ -10,119 +10,127 @@ use barque_model::{ContainerDefinition, HealthStatus, Timestamp};
 /// Whether a container may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Readiness {
-    /// All it waits for has come so far.
+    /// All dependencies are satisfied.
     Ready,
-    /// It waits; at the given time, if any, it gives up.
-    Waits(Option<Timestamp>),
-    /// It waits in vain; why.
-    Never(String),
+    /// Dependencies are pending, until the given deadline if there is one.
+    Waiting(Option<Timestamp>),
+    /// A dependency can never be satisfied, for the given reason.
+    Unsatisfiable(String),
 }
 
 impl TaskRun {
-    /// Whether the containers are there whose volumes and addresses `container` has from its creation on.
+    /// Returns whether the containers whose volumes and addresses `container` needs at creation exist.
     pub(crate) fn may_create(&self, container: &str) -> Readiness {
         let Some((definition, _)) = self.container(container) else { return Readiness::Ready };
         let mut readiness = Readiness::Ready;
-        for name in sources(definition).chain(linked(definition)) {
+        for name in volume_sources(definition).chain(linked(definition)) {
             let Some((_, other)) = self.container(name) else { continue };
             if other.phase == Phase::Ended && !other.was_started() {
-                return Readiness::Never(format!("container {name}, which it needs, was not created"));
+                return Readiness::Unsatisfiable(format!(
+                    "container {name}, which it needs, was not created"
+                ));
             }
             if other.phase < Phase::Created {
-                readiness = Readiness::Waits(None);
+                readiness = Readiness::Waiting(None);
             }
         }
         readiness
     }
 
-    /// Whether everything that `container` depends on has come far enough.
+    /// Returns whether all startup dependencies of `container` are satisfied.
     pub(crate) fn readiness(&self, container: &str, now: Timestamp) -> Readiness {
         let Some((definition, _)) = self.container(container) else { return Readiness::Ready };
-        let mut gives_up_at: Option<Timestamp> = None;
+        let mut deadline: Option<Timestamp> = None;
         let mut is_ready = true;
         for name in linked(definition) {
             let Some((_, other)) = self.container(name) else { continue };
             match (other.was_started(), other.phase) {
                 (true, _) => {}
                 (false, Phase::Ended) => {
-                    return Readiness::Never(format!("linked container {name} did not start"));
+                    return Readiness::Unsatisfiable(format!("linked container {name} did not start"));
                 }
                 (false, _) => is_ready = false,
             }
         }
         for dependency in &definition.depends_on {
-            // A name that is not there was refused when the definition was registered.
+            // Unknown names are rejected when the definition is registered.
             let Some((other, progress)) = self.container(&dependency.container_name) else { continue };
-            match come_so_far(dependency, progress) {
-                Come::Yes => continue,
-                Come::Never(why) => return Readiness::Never(why),
-                Come::NotYet => is_ready = false,
+            match evaluate_dependency(dependency, progress) {
+                DependencyState::Satisfied => continue,
+                DependencyState::Unsatisfiable(reason) => return Readiness::Unsatisfiable(reason),
+                DependencyState::Pending => is_ready = false,
             }
             let limit = other.start_timeout_s.zip(progress.started_at);
             let Some((seconds, since)) = limit else { continue };
             let until = since.plus_ms(u64::from(seconds) * 1000);
             if until <= now {
-                return Readiness::Never(format!(
+                return Readiness::Unsatisfiable(format!(
                     "dependency {} was not {} within {seconds} s",
                     dependency.container_name,
                     dependency.condition.as_str()
                 ));
             }
-            gives_up_at = Some(gives_up_at.map_or(until, |earlier| earlier.min(until)));
+            deadline = Some(deadline.map_or(until, |earlier| earlier.min(until)));
         }
-        if is_ready { Readiness::Ready } else { Readiness::Waits(gives_up_at) }
+        if is_ready { Readiness::Ready } else { Readiness::Waiting(deadline) }
     }
 
-    /// Whether everything that depends on `container` has ended, so that it may be stopped.
+    /// Returns whether all dependents of `container` have exited, so that it may be stopped.
     pub(crate) fn may_stop(&self, container: &str) -> bool {
         self.containers().all(|(definition, progress)| {
             let awaited = definition.depends_on.iter().map(|dependency| dependency.container_name.as_str());
-            let depends =
-                awaited.chain(sources(definition)).chain(linked(definition)).any(|name| name == container);
+            let depends = awaited
+                .chain(volume_sources(definition))
+                .chain(linked(definition))
+                .any(|name| name == container);
             !depends || progress.phase == Phase::Ended
         })
     }
 }
 
-/// Names of the containers whose volumes one takes.
-fn sources(definition: &ContainerDefinition) -> impl Iterator<Item = &str> {
+/// Returns the names of the containers whose volumes this one mounts.
+fn volume_sources(definition: &ContainerDefinition) -> impl Iterator<Item = &str> {
     definition.volumes_from.iter().map(|from| from.source_container.as_str())
 }
 
-/// Names of the containers that one is linked to.
+/// Returns the names of the containers that this one links to.
 fn linked(definition: &ContainerDefinition) -> impl Iterator<Item = &str> {
     definition.links.iter().filter_map(|link| link.split(':').next())
 }
 
-enum Come {
-    Yes,
-    NotYet,
-    Never(String),
+enum DependencyState {
+    Satisfied,
+    Pending,
+    Unsatisfiable(String),
 }
 
-fn come_so_far(dependency: &ContainerDependency, other: &ContainerProgress) -> Come {
+fn evaluate_dependency(dependency: &ContainerDependency, other: &ContainerProgress) -> DependencyState {
     let name = &dependency.container_name;
     let has_ended = other.phase == Phase::Ended;
     if has_ended && !other.was_started() {
-        return Come::Never(format!("dependency {name} did not start"));
+        return DependencyState::Unsatisfiable(format!("dependency {name} did not start"));
     }
     match dependency.condition {
-        DependencyCondition::Start if other.was_started() => Come::Yes,
-        DependencyCondition::Complete | DependencyCondition::Success if !has_ended => Come::NotYet,
-        DependencyCondition::Complete => Come::Yes,
+        DependencyCondition::Start if other.was_started() => DependencyState::Satisfied,
+        DependencyCondition::Complete | DependencyCondition::Success if !has_ended => {
+            DependencyState::Pending
+        }
+        DependencyCondition::Complete => DependencyState::Satisfied,
         DependencyCondition::Success => match other.exit_code {
-            Some(0) => Come::Yes,
-            Some(code) => Come::Never(format!("dependency {name} ended with code {code}")),
-            None => Come::Never(format!("dependency {name} ended without a code")),
+            Some(0) => DependencyState::Satisfied,
+            Some(code) => DependencyState::Unsatisfiable(format!("dependency {name} ended with code {code}")),
+            None => DependencyState::Unsatisfiable(format!("dependency {name} ended without a code")),
         },
         DependencyCondition::Healthy if has_ended => {
-            Come::Never(format!("dependency {name} ended before it was healthy"))
+            DependencyState::Unsatisfiable(format!("dependency {name} ended before it was healthy"))
         }
         DependencyCondition::Healthy => match other.health {
-            HealthStatus::Healthy => Come::Yes,
-            HealthStatus::Unhealthy => Come::Never(format!("dependency {name} is unhealthy")),
-            HealthStatus::Unknown => Come::NotYet,
+            HealthStatus::Healthy => DependencyState::Satisfied,
+            HealthStatus::Unhealthy => {
+                DependencyState::Unsatisfiable(format!("dependency {name} is unhealthy"))
+            }
+            HealthStatus::Unknown => DependencyState::Pending,
         },
-        DependencyCondition::Start => Come::NotYet,
+        DependencyCondition::Start => DependencyState::Pending,
     }
 }

@@ -1,11 +1,11 @@
-//! What the masters are told of a task.
+//! Task status reports for the masters.
 
 use crate::run::{ContainerProgress, Phase, TaskRun};
 use alloc::string::String;
 use barque_model::{ContainerReport, TaskReport, TaskStatus};
 
 impl TaskRun {
-    /// What the masters should know.
+    /// Returns the task's current status report.
     #[must_use]
     pub fn report(&self) -> TaskReport {
         let progress = &self.progress;
@@ -17,7 +17,7 @@ impl TaskRun {
                 runtime_id: progress.runtime_id.clone(),
                 image_digest: progress.image_digest.clone(),
                 is_from_registry: progress.is_from_registry,
-                // For everybody else it runs while it is started again.
+                // A restarting container is reported as running.
                 exit_code: progress.exit_code.filter(|_| progress.phase == Phase::Ended),
                 reason: if progress.phase == Phase::Restarting {
                     String::new()

@@ -1,4 +1,4 @@
-//! The engine's memory of one task.
+//! The engine's state for one task.
 
 use crate::action::Action;
 use crate::retry::Retry;
@@ -9,101 +9,102 @@ use alloc::vec::Vec;
 use barque_model::task::NetworkBinding;
 use barque_model::{ContainerDefinition, HealthStatus, StopCode, TaskId, TaskStatus, Timestamp};
 
-/// One task on this machine.
+/// The state machine of one task on this host.
 #[derive(Debug, Clone)]
 pub struct TaskRun {
     pub(crate) id: TaskId,
     pub(crate) settings: Settings,
-    /// What it runs, in the order of the definition; as long as `progress.containers`.
+    /// Container definitions, in definition order; parallel to `progress.containers`.
     pub(crate) definitions: Vec<ContainerDefinition>,
     pub(crate) progress: Progress,
-    /// Actions under way with their deadlines.
+    /// Actions in flight, with their deadlines.
     pub(crate) in_flight: BTreeMap<Action, Timestamp>,
-    /// Actions that failed and wait to be tried again.
+    /// Failed actions that are scheduled for a retry.
     pub(crate) retries: BTreeMap<Action, Retry>,
-    /// Containers that were told to end since the agent started: after a restart they are told again.
-    pub(crate) told_to_end: BTreeSet<String>,
+    /// Containers that received SIGTERM since the agent started. After an agent restart the signal is sent
+    /// again.
+    pub(crate) sigterm_sent: BTreeSet<String>,
 }
 
-/// What of a run survives the agent: plain data.
+/// The persistent part of a run, which survives an agent restart.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
-    /// The highest status it had.
+    /// Highest status reached.
     pub last_status: Option<TaskStatus>,
-    /// Why it stops, once it does.
+    /// Why the task is stopping, if it is.
     pub stop: Option<StopCause>,
-    /// The sandbox is there.
+    /// Whether the sandbox exists.
     pub has_sandbox: bool,
-    /// Nothing of it is left on the machine, and nothing will be made any more.
+    /// Whether all of the task's resources have been removed; none are created afterwards.
     pub is_removed: bool,
-    /// It is nobody's any more: no wait before the clean-up.
+    /// Whether to skip the cleanup delay, because the task is no longer assigned.
     pub clean_up_now: bool,
     /// When the first image pull began.
     pub pull_started_at: Option<Timestamp>,
     /// When the last image pull ended.
     pub pull_stopped_at: Option<Timestamp>,
-    /// When it became RUNNING.
+    /// When the task became RUNNING.
     pub started_at: Option<Timestamp>,
-    /// When its containers had ended.
+    /// When the task's containers had exited.
     pub execution_stopped_at: Option<Timestamp>,
-    /// When it became STOPPED.
+    /// When the task became STOPPED.
     pub stopped_at: Option<Timestamp>,
-    /// Its containers, in the order of the definition.
+    /// Containers, in task definition order.
     pub containers: Vec<ContainerProgress>,
 }
 
 /// Why a task stops.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StopCause {
-    /// As a code; `None` if the masters decided it.
+    /// Stop code; `None` if the masters requested the stop.
     pub code: Option<StopCode>,
-    /// In words; empty if the masters decided it.
+    /// Human-readable reason; empty if the masters requested the stop.
     pub reason: String,
 }
 
-/// How far a container has come.
+/// Lifecycle progress of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerProgress {
-    /// Where it is.
+    /// Current phase.
     pub phase: Phase,
-    /// The runtime's own id.
+    /// Container ID assigned by the runtime.
     pub runtime_id: String,
-    /// `sha256:...` of its image.
+    /// Image digest (`sha256:...`).
     pub image_digest: String,
-    /// A registry knows its image by that digest.
+    /// Whether `image_digest` is a registry digest.
     pub is_from_registry: bool,
-    /// Its exit code, once it ended after a start.
+    /// Exit code, once the container has started and exited.
     pub exit_code: Option<i32>,
-    /// Why it failed.
+    /// Failure reason.
     pub reason: String,
-    /// Its health.
+    /// Health status.
     pub health: HealthStatus,
-    /// Since when it is so; `None` if nobody has found out anything yet.
+    /// When the health status last changed; `None` if it never has.
     pub health_since: Option<Timestamp>,
     /// Ports published on the host.
     pub bindings: Vec<NetworkBinding>,
-    /// When it was created.
+    /// When the container was created.
     pub created_at: Option<Timestamp>,
-    /// When it was started last.
+    /// When the container last started.
     pub started_at: Option<Timestamp>,
-    /// When it ended last.
+    /// When the container last exited.
     pub finished_at: Option<Timestamp>,
-    /// A start went unanswered: it may be running, or run yet.
+    /// A start call got no response, so the container may be running or may still start.
     pub may_run: bool,
-    /// When it was first asked to end.
+    /// When the stop signal was first sent.
     pub term_at: Option<Timestamp>,
-    /// When it was last killed.
+    /// When SIGKILL was last sent.
     pub kill_at: Option<Timestamp>,
-    /// How often it was killed in vain.
+    /// Number of kill attempts that had no effect.
     pub kills: u32,
-    /// When its health was last checked.
+    /// When the last health check ran.
     pub checked_at: Option<Timestamp>,
-    /// Failed health checks in a row.
+    /// Consecutive failed health checks.
     pub failed_checks: u32,
-    /// How often it was started again in place.
+    /// Number of in-place restarts.
     pub restarts: u32,
-    /// How many of these followed each other, without a long run between them: the next pause comes of it.
-    pub restarts_in_row: u32,
+    /// Number of consecutive restarts without a long run in between; determines the next backoff.
+    pub consecutive_restarts: u32,
 }
 
 impl Default for ContainerProgress {
@@ -128,20 +129,20 @@ impl Default for ContainerProgress {
             checked_at: None,
             failed_checks: 0,
             restarts: 0,
-            restarts_in_row: 0,
+            consecutive_restarts: 0,
         }
     }
 }
 
 impl ContainerProgress {
-    /// Whether its first process was ever started.
+    /// Returns whether the container has ever started.
     #[must_use]
     pub fn was_started(&self) -> bool {
         self.started_at.is_some()
     }
 
-    /// Its health is known anew.
-    pub(crate) fn judge(&mut self, health: HealthStatus, now: Timestamp) {
+    /// Updates the health status and, if it changed, its timestamp.
+    pub(crate) fn set_health(&mut self, health: HealthStatus, now: Timestamp) {
         if self.health != health {
             self.health = health;
             self.health_since = Some(now);
@@ -149,32 +150,32 @@ impl ContainerProgress {
     }
 }
 
-/// Where a container is. Ordered: it only moves up, but for [`TaskRun::adopt`], which believes the machine, and for its restart
-/// policy.
+/// The lifecycle phase of a container. It only advances, except when [`TaskRun::adopt`] resets it to the
+/// runtime's state or the restart policy restarts the container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Its image is not here yet.
+    /// The image has not been pulled yet.
     Waiting,
-    /// Its image is here.
+    /// The image is available.
     Pulled,
-    /// It is created.
+    /// The container has been created.
     Created,
-    /// It has ended and is started again in place, maybe after a pause. For everybody else it runs.
+    /// The container exited and is being restarted in place, possibly after a backoff. Reported as running.
     Restarting,
-    /// It runs.
+    /// The container is running.
     Running,
-    /// It has ended, or will never be started.
+    /// The container has exited or will never be started.
     Ended,
 }
 
 impl TaskRun {
-    /// A task of which nothing has happened yet.
+    /// Creates a run for a new task.
     #[must_use]
     pub fn new(id: TaskId, definitions: Vec<ContainerDefinition>, settings: Settings) -> Self {
         Self::resume(id, definitions, settings, Progress::default())
     }
 
-    /// A task as it was remembered. [`TaskRun::adopt`] must follow before the first step.
+    /// Restores a run from a checkpoint. [`TaskRun::adopt`] must be called before the first step.
     #[must_use]
     pub fn resume(
         id: TaskId,
@@ -190,47 +191,48 @@ impl TaskRun {
             progress,
             in_flight: BTreeMap::new(),
             retries: BTreeMap::new(),
-            told_to_end: BTreeSet::new(),
+            sigterm_sent: BTreeSet::new(),
         }
     }
 
-    /// The task.
+    /// Returns the task ID.
     #[must_use]
     pub const fn id(&self) -> TaskId {
         self.id
     }
 
-    /// What must survive the agent.
+    /// Returns the state to checkpoint.
     #[must_use]
     pub const fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// Where the task is.
+    /// Returns the task's current status.
     #[must_use]
     pub fn status(&self) -> TaskStatus {
         self.progress.last_status.unwrap_or(TaskStatus::Pending)
     }
 
-    /// Whether it is over.
+    /// Returns whether the task is STOPPED.
     #[must_use]
     pub const fn is_stopped(&self) -> bool {
         self.progress.stopped_at.is_some()
     }
 
-    /// Whether it is over and nothing of it is left: it may be forgotten once its last report is committed.
+    /// Returns whether the task is STOPPED and cleaned up. It may be dropped once its last report is
+    /// committed.
     #[must_use]
     pub const fn is_finished(&self) -> bool {
         self.is_stopped() && self.progress.is_removed
     }
 
-    /// How long an action may take.
+    /// Returns the timeout of an action.
     #[must_use]
     pub fn deadline_ms(&self, action: &Action) -> u64 {
         let check_timeout_s = match action {
             Action::CheckHealth { container } => self
                 .position(container)
-                .and_then(|at| self.definitions.get(at)?.health_check.as_ref())
+                .and_then(|index| self.definitions.get(index)?.health_check.as_ref())
                 .map_or(5, |check| check.timeout_s),
             Action::CreateSandbox
             | Action::Pull { .. }
@@ -247,7 +249,7 @@ impl TaskRun {
         self.definitions.iter().position(|definition| definition.name == container)
     }
 
-    /// Each container's definition with its progress.
+    /// Returns each container's definition and progress.
     pub(crate) fn containers(&self) -> impl Iterator<Item = (&ContainerDefinition, &ContainerProgress)> {
         self.definitions.iter().zip(&self.progress.containers)
     }
@@ -257,12 +259,12 @@ impl TaskRun {
     }
 
     pub(crate) fn container_mut(&mut self, name: &str) -> Option<&mut ContainerProgress> {
-        let at = self.position(name)?;
-        self.progress.containers.get_mut(at)
+        let index = self.position(name)?;
+        self.progress.containers.get_mut(index)
     }
 
-    /// The first reason to stop stands.
-    pub(crate) fn stop_because(&mut self, code: Option<StopCode>, reason: &str) {
+    /// Records a stop cause, unless one is already set.
+    pub(crate) fn request_stop(&mut self, code: Option<StopCode>, reason: &str) {
         if self.progress.stop.is_none() {
             self.progress.stop = Some(StopCause { code, reason: reason.into() });
         }

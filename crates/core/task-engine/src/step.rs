@@ -1,4 +1,4 @@
-//! What to do next.
+//! Chooses the next actions of a run.
 
 use crate::action::{Action, Step};
 use crate::fact::{Failure, FailureKind};
@@ -11,11 +11,12 @@ use alloc::vec::Vec;
 use barque_model::{StopCode, TaskStatus, Timestamp};
 
 impl TaskRun {
-    /// Says what to begin now, and when to ask again. Asked twice, it says nothing new the second time.
+    /// Returns the actions to start now and the next wake-up time. A second call without new facts returns no
+    /// further actions.
     pub fn step(&mut self, now: Timestamp) -> Step {
         let mut step = Step::default();
         self.expire(now);
-        self.settle(now);
+        self.update_status(now);
         if let Some(stopped_at) = self.progress.stopped_at {
             self.clean_up(&mut step, stopped_at, now);
         } else if self.progress.stop.is_some() {
@@ -26,7 +27,7 @@ impl TaskRun {
         } else {
             let ended_before = self.ended_count();
             self.start_containers(&mut step, now);
-            // A dependency that can never be met changes the picture within this very step.
+            // An unsatisfiable dependency changes the task's state, so step again immediately.
             if self.progress.stop.is_some() || self.ended_count() > ended_before {
                 let mut next = self.step(now);
                 next.actions.splice(0..0, step.actions);
@@ -40,12 +41,12 @@ impl TaskRun {
         step
     }
 
-    /// Containers that have ended or were given up.
+    /// Returns the number of containers that have exited or been abandoned.
     fn ended_count(&self) -> usize {
         self.progress.containers.iter().filter(|progress| progress.phase == Phase::Ended).count()
     }
 
-    /// Begins an action, unless it is under way or waits for its next try. Says whether it began.
+    /// Issues an action unless it is in flight or in retry backoff. Returns whether it was issued.
     pub(crate) fn issue(&mut self, step: &mut Step, action: Action, now: Timestamp) -> bool {
         if self.in_flight.contains_key(&action) {
             return false;
@@ -60,27 +61,27 @@ impl TaskRun {
         true
     }
 
-    /// Actions past their deadline have failed.
+    /// Fails all actions that are past their deadline.
     fn expire(&mut self, now: Timestamp) {
-        let late: Vec<Action> = self
+        let expired: Vec<Action> = self
             .in_flight
             .iter()
             .filter(|(_, deadline)| **deadline <= now)
             .map(|(action, _)| action.clone())
             .collect();
-        for action in late {
-            let waited = duration(self.deadline_ms(&action));
+        for action in expired {
+            let waited = format_duration(self.deadline_ms(&action));
             let reason = format!(
                 "DockerTimeoutError: Could not transition to {}; timed out after waiting {waited}",
-                action.aim()
+                action.target_state()
             );
-            self.failed(action, Failure { kind: FailureKind::TimedOut, reason }, now);
+            self.on_action_failed(action, Failure { kind: FailureKind::TimedOut, reason }, now);
         }
     }
 
-    /// Draws the conclusions: reasons to stop, status, times.
-    fn settle(&mut self, now: Timestamp) {
-        // A container that the task can do without is not waited for once it has failed.
+    /// Derives the stop cause, status and timestamps from the containers' states.
+    fn update_status(&mut self, now: Timestamp) {
+        // Do not wait for a non-essential container that has failed.
         let all_started = self.containers().all(|(definition, progress)| {
             progress.was_started() || (!definition.essential && progress.phase == Phase::Ended)
         });
@@ -92,49 +93,51 @@ impl TaskRun {
             .any(|(definition, progress)| definition.essential && progress.phase == Phase::Ended);
         let all_ended = self.progress.containers.iter().all(|progress| progress.phase == Phase::Ended);
         if essential_ended || all_ended {
-            self.stop_because(Some(StopCode::EssentialContainerExited), ESSENTIAL_EXITED);
+            self.request_stop(Some(StopCode::EssentialContainerExited), ESSENTIAL_EXITED);
         }
         if self.progress.stop.is_some() {
-            self.give_up_unstarted();
+            self.abandon_unstarted();
         }
-        let status = self.conclude(now);
+        let status = self.derive_status(now);
         self.progress.last_status = Some(self.status().max(status));
     }
 
-    fn conclude(&mut self, now: Timestamp) -> TaskStatus {
+    fn derive_status(&mut self, now: Timestamp) -> TaskStatus {
         let progress = &mut self.progress;
         if progress.stop.is_none() {
             return if progress.started_at.is_some() { TaskStatus::Running } else { TaskStatus::Pending };
         }
-        // What may run unseen is ended by removing it; until then the task is not over.
-        let is_over = |each: &crate::run::ContainerProgress| each.phase == Phase::Ended || each.may_run;
-        let starts = self
+        // A container that may be running undetected is stopped by removing it; until then the task is not
+        // STOPPED.
+        let is_finished =
+            |container: &crate::run::ContainerProgress| container.phase == Phase::Ended || container.may_run;
+        let is_starting = self
             .in_flight
             .keys()
             .any(|action| matches!(action, Action::Start { .. } | Action::Restart { .. }));
-        if starts || !progress.containers.iter().all(is_over) {
+        if is_starting || !progress.containers.iter().all(is_finished) {
             return TaskStatus::Stopping;
         }
         progress.execution_stopped_at.get_or_insert(now);
-        if progress.containers.iter().any(|each| each.may_run) {
+        if progress.containers.iter().any(|container| container.may_run) {
             return TaskStatus::Deprovisioning;
         }
         progress.stopped_at.get_or_insert(now);
         TaskStatus::Stopped
     }
 
-    /// While the task stops, what has not been started never will be.
-    fn give_up_unstarted(&mut self) {
-        // Nobody waits for an image any more; should it come, it is just there.
+    /// Marks containers that have not started as ended, because the task is stopping.
+    fn abandon_unstarted(&mut self) {
+        // Stop waiting for pulls; an image that still arrives is harmless.
         self.in_flight.retain(|action, _| !matches!(action, Action::Pull { .. }));
         self.retries.retain(|action, _| matches!(action, Action::Signal { .. } | Action::RemoveSandbox));
         for (definition, progress) in self.definitions.iter().zip(&mut self.progress.containers) {
-            let starts = [
+            let start_actions = [
                 Action::Start { container: definition.name.clone() },
                 Action::Restart { container: definition.name.clone() },
             ];
             let unstarted = progress.phase < Phase::Running && !progress.may_run;
-            if unstarted && !starts.iter().any(|start| self.in_flight.contains_key(start)) {
+            if unstarted && !start_actions.iter().any(|start| self.in_flight.contains_key(start)) {
                 progress.phase = Phase::Ended;
             }
         }
@@ -145,8 +148,9 @@ impl TaskRun {
         if needs_sandbox && !self.progress.has_sandbox {
             self.issue(step, Action::CreateSandbox, now);
         }
-        for at in 0..self.definitions.len() {
-            let Some((definition, progress)) = self.definitions.get(at).zip(self.progress.containers.get(at))
+        for index in 0..self.definitions.len() {
+            let Some((definition, progress)) =
+                self.definitions.get(index).zip(self.progress.containers.get(index))
             else {
                 continue;
             };
@@ -162,9 +166,9 @@ impl TaskRun {
                     Readiness::Ready => {
                         self.issue(step, Action::Create { container }, now);
                     }
-                    Readiness::Waits(_) => {}
-                    Readiness::Never(why) => {
-                        self.cannot_start(&container, &format!("CannotCreateContainerError: {why}"));
+                    Readiness::Waiting(_) => {}
+                    Readiness::Unsatisfiable(reason) => {
+                        self.cannot_start(&container, &format!("CannotCreateContainerError: {reason}"));
                     }
                 },
                 Phase::Created => self.start_container(step, container, now),
@@ -186,13 +190,13 @@ impl TaskRun {
             Readiness::Ready => {
                 self.issue(step, Action::Start { container }, now);
             }
-            Readiness::Waits(gives_up_at) => {
-                if let Some(at) = gives_up_at {
+            Readiness::Waiting(deadline) => {
+                if let Some(at) = deadline {
                     step.wake(at);
                 }
             }
-            Readiness::Never(why) => {
-                self.cannot_start(&container, &format!("CannotStartContainerError: {why}"));
+            Readiness::Unsatisfiable(reason) => {
+                self.cannot_start(&container, &format!("CannotStartContainerError: {reason}"));
             }
         }
     }
@@ -211,8 +215,8 @@ impl TaskRun {
     }
 }
 
-/// As ECS's agent writes durations: `3m0s`.
-fn duration(ms: u64) -> String {
+/// Formats a duration as the ECS agent does, such as `3m0s`.
+fn format_duration(ms: u64) -> String {
     let (minutes, seconds) = (ms / 60_000, ms % 60_000 / 1000);
     if minutes > 0 { format!("{minutes}m{seconds}s") } else { format!("{seconds}s") }
 }

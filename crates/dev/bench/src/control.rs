@@ -1,4 +1,4 @@
-//! What several suites ask of masters over the public gRPC API.
+//! Helpers for the public gRPC API, shared by several suites.
 
 use anyhow::anyhow;
 use barque_proto::control::v1::masters_client::MastersClient;
@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
-/// Tasks of a page at the most.
-const PAGE: u32 = 1000;
-/// A page of tasks with all that is known of them takes some megabytes.
+/// Page size for listing tasks.
+const PAGE_SIZE: u32 = 1000;
+/// Decoding limit. A full page of tasks takes several megabytes.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A connection to a master.
@@ -27,25 +27,25 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// To the first of these that answers.
+    /// Connects to the first reachable address.
     pub(crate) async fn connect(addresses: &[String]) -> anyhow::Result<Self> {
-        let mut why = "there is no master".to_owned();
+        let mut last_error = "no master addresses were given".to_owned();
         for address in addresses {
             let endpoint = Endpoint::from_shared(address.clone())?;
             match endpoint.tcp_nodelay(true).connect().await {
                 Ok(channel) => return Ok(Self { channel }),
-                Err(error) => why = format!("{address}: {error}"),
+                Err(error) => last_error = format!("{address}: {error}"),
             }
         }
-        Err(anyhow!(why))
+        Err(anyhow!(last_error))
     }
 
     pub(crate) async fn status(&self) -> Result<GetStatusResponse, Status> {
-        let asked = MastersClient::new(self.channel.clone()).get_status(GetStatusRequest::default()).await;
-        asked.map(tonic::Response::into_inner)
+        let response = MastersClient::new(self.channel.clone()).get_status(GetStatusRequest::default()).await;
+        response.map(tonic::Response::into_inner)
     }
 
-    /// Registers a definition with one container.
+    /// Registers a task definition with one container.
     pub(crate) async fn register(
         &self,
         family: &str,
@@ -60,44 +60,52 @@ impl Control {
         };
         let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
         let mut definitions = TaskDefinitionsClient::new(self.channel.clone());
-        definitions.register_task_definition(register).await.map(drop).map_err(said)
+        definitions.register_task_definition(register).await.map(drop).map_err(status_message)
     }
 
     pub(crate) async fn create_service(&self, request: CreateServiceRequest) -> anyhow::Result<()> {
-        ServicesClient::new(self.channel.clone()).create_service(request).await.map(drop).map_err(said)
+        ServicesClient::new(self.channel.clone())
+            .create_service(request)
+            .await
+            .map(drop)
+            .map_err(status_message)
     }
 
-    /// Begins to replace all tasks of a service.
+    /// Forces a new deployment of a service.
     pub(crate) async fn redeploy(&self, service: &str) -> anyhow::Result<()> {
         let update = UpdateServiceRequest {
             service: service.to_owned(),
             force_new_deployment: true,
             ..UpdateServiceRequest::default()
         };
-        ServicesClient::new(self.channel.clone()).update_service(update).await.map(drop).map_err(said)
+        ServicesClient::new(self.channel.clone())
+            .update_service(update)
+            .await
+            .map(drop)
+            .map_err(status_message)
     }
 
     pub(crate) async fn service(&self, name: &str) -> Result<ServiceView, Status> {
-        let wanted = GetServiceRequest { service: name.to_owned(), ..GetServiceRequest::default() };
-        let said = ServicesClient::new(self.channel.clone()).get_service(wanted).await?.into_inner();
-        said.service.ok_or_else(|| Status::not_found(name))
+        let request = GetServiceRequest { service: name.to_owned(), ..GetServiceRequest::default() };
+        let response = ServicesClient::new(self.channel.clone()).get_service(request).await?.into_inner();
+        response.service.ok_or_else(|| Status::not_found(name))
     }
 
-    /// All tasks of a service that should run, as this master has them; or those that should not.
+    /// Lists all tasks of a service with the `desired` status, from this master's local state.
     pub(crate) async fn tasks(&self, service: &str, desired: &str) -> Result<Vec<TaskView>, Status> {
         let client = TasksClient::new(self.channel.clone());
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (mut tasks, mut page_token) = (Vec::new(), String::new());
         loop {
-            let wanted = ListTasksRequest {
+            let request = ListTasksRequest {
                 service: service.to_owned(),
                 desired_status: desired.to_owned(),
-                page_size: PAGE,
+                page_size: PAGE_SIZE,
                 page_token,
                 stale: true,
                 ..ListTasksRequest::default()
             };
-            let page = client.list_tasks(wanted).await?.into_inner();
+            let page = client.list_tasks(request).await?.into_inner();
             tasks.extend(page.tasks);
             page_token = page.next_page_token;
             if page_token.is_empty() {
@@ -107,8 +115,8 @@ impl Control {
     }
 }
 
-/// A container that takes next to nothing.
-pub(crate) fn small(image: &str) -> ContainerDefinition {
+/// Returns a container definition with minimal resources.
+pub(crate) fn small_container(image: &str) -> ContainerDefinition {
     ContainerDefinition {
         name: "main".to_owned(),
         image: image.to_owned(),
@@ -118,17 +126,17 @@ pub(crate) fn small(image: &str) -> ContainerDefinition {
     }
 }
 
-/// Looks each `interval` until something holds, and says how long that took. Whoever is asked has other things to do; and while there is
-/// no leader, nothing is known to hold.
+/// Polls `condition` every `interval` until it holds, and returns the elapsed time. `Unavailable` errors, as
+/// during an election, count as not holding.
 pub(crate) async fn until(
-    what: &str,
-    (patience, interval): (Duration, Duration),
-    mut holds: impl AsyncFnMut() -> Result<bool, Status>,
+    description: &str,
+    (time_limit, interval): (Duration, Duration),
+    mut condition: impl AsyncFnMut() -> Result<bool, Status>,
 ) -> anyhow::Result<Duration> {
-    let begun = Instant::now();
-    let looks = async {
+    let started = Instant::now();
+    let polling = async {
         loop {
-            match holds().await {
+            match condition().await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
                 Err(status) if status.code() == Code::Unavailable => {}
@@ -137,14 +145,16 @@ pub(crate) async fn until(
             sleep(interval).await;
         }
     };
-    let held = timeout(patience, looks).await.map_err(|_| anyhow!("not within {patience:?}: {what}"))?;
-    held.map(|()| begun.elapsed()).map_err(said)
+    let result = timeout(time_limit, polling)
+        .await
+        .map_err(|_| anyhow!("timed out after {time_limit:?} waiting until: {description}"))?;
+    result.map(|()| started.elapsed()).map_err(status_message)
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it goes to map_err")]
-pub(crate) fn said(status: Status) -> anyhow::Error {
+#[expect(clippy::needless_pass_by_value, reason = "passed to map_err")]
+pub(crate) fn status_message(status: Status) -> anyhow::Error {
     anyhow!("{}", status.message())
 }
 
-/// How long anything may take to be ready.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for startup and shutdown.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);

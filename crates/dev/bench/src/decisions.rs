@@ -1,23 +1,23 @@
-//! Single decisions on a full fleet, each followed by what it causes: the task starts, and an older one ends. Timed is all
-//! that a decision needs: bringing the view up to date, and placing.
+//! Measures single placement decisions on a full fleet. After each decision the task starts and an older one
+//! stops. The time covers updating the view and placing.
 
 use crate::fleet::{Fleet, Service};
 use crate::measure::Measure;
 use barque_model::placement::{BinpackField, PlacementConstraint, PlacementStrategy, SpreadField};
 use barque_model::{InstanceId, TaskId, TaskStatus, attribute};
 use barque_placement::{Request, service_strategies};
-use barque_reconcile::KeptViews;
+use barque_reconcile::ViewCache;
 use barque_state::Event;
 use cpu_time::ThreadTime;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Tasks that a measurement adds to the fleet before it begins to end the oldest of them.
-const AHEAD: usize = 500;
+/// Number of tasks added before the oldest ones start being stopped.
+const BACKLOG: usize = 500;
 
-/// Decisions between two looks at the clock, which itself takes about a microsecond. Their tasks start together, as those
-/// of callers at the same time do.
-const TOGETHER: usize = 16;
+/// Decisions per clock reading, which itself takes about a microsecond. Their tasks start together, like
+/// those of concurrent callers.
+const BATCH_SIZE: usize = 16;
 
 pub(crate) fn measure(quick: bool) -> Vec<Measure> {
     let decisions = if quick { 3200 } else { 32_000 };
@@ -35,56 +35,59 @@ pub(crate) fn measure(quick: bool) -> Vec<Measure> {
     let sizes: &[usize] = if quick { &[5000] } else { &[5000, 20_000] };
     for &instances in sizes {
         let mut fleet = Fleet::new(instances, instances / 10, 100);
-        let title = |what: &str| format!("{instances} instances, {} tasks: {what}", instances * 10);
-        for (name, strategies, aim) in &chains {
-            let with = |request: Request| request.with_strategies(strategies.clone());
-            let measure = Measure::new(title(name), rate(&mut fleet, decisions, with), "decisions/s");
-            measures.push(Measure { aim: *aim, ..measure });
+        let title = |label: &str| format!("{instances} instances, {} tasks: {label}", instances * 10);
+        for (name, strategies, target) in &chains {
+            let configure = |request: Request| request.with_strategies(strategies.clone());
+            let measure = Measure::new(title(name), rate(&mut fleet, decisions, configure), "decisions/s");
+            measures.push(Measure { target: *target, ..measure });
         }
-        let some = PlacementConstraint::MemberOf("attribute:ecs.availability-zone == us-east-1a".into());
-        let with = |request: Request| {
-            request.with_constraints(std::slice::from_ref(&some)).expect("the expression can be read")
+        let constraint =
+            PlacementConstraint::MemberOf("attribute:ecs.availability-zone == us-east-1a".into());
+        let configure = |request: Request| {
+            request.with_constraints(std::slice::from_ref(&constraint)).expect("the expression should parse")
         };
-        let value = rate(&mut fleet, decisions / 4, with);
-        measures.push(Measure::new(title("spread, with a memberOf"), value, "decisions/s"));
+        let value = rate(&mut fleet, decisions / 4, configure);
+        measures.push(Measure::new(title("spread, with a memberOf constraint"), value, "decisions/s"));
     }
     measures
 }
 
-/// Decisions per second for single tasks of all services in turn.
-fn rate(fleet: &mut Fleet, decisions: usize, with: impl Fn(Request) -> Request) -> f64 {
+/// Returns decisions per second, placing one task of each service in rotation.
+fn rate(fleet: &mut Fleet, decisions: usize, configure: impl Fn(Request) -> Request) -> f64 {
     let services: Vec<Service> = fleet.services.clone();
     let requests: Vec<Request> =
-        services.iter().map(|service| with(Request { count: 1, ..service.request.clone() })).collect();
-    let mut views = KeptViews::default();
+        services.iter().map(|service| configure(Request { count: 1, ..service.request.clone() })).collect();
+    let mut views = ViewCache::default();
     let mut events: Vec<Event> = Vec::new();
     let mut running: VecDeque<(TaskId, InstanceId)> = VecDeque::new();
     let mut spent = Duration::ZERO;
-    let rounds = decisions / TOGETHER;
-    // The first rounds make the views and are not counted.
+    let rounds = decisions / BATCH_SIZE;
+    // The first rounds build the views and are not measured.
     for round in 0..rounds + 10 {
         let now = fleet.builder.now();
-        let chosen: Vec<(usize, u64)> = (0..TOGETHER)
-            .map(|each| ((round * TOGETHER + each) % services.len(), fleet.numbers.next()))
+        let chosen: Vec<(usize, u64)> = (0..BATCH_SIZE)
+            .map(|offset| ((round * BATCH_SIZE + offset) % services.len(), fleet.rng.next()))
             .collect();
         let state = fleet.builder.state();
-        let begun = ThreadTime::now();
-        views.follow(state, &events);
+        let started = ThreadTime::now();
+        views.apply_events(state, &events);
         let placements: Vec<_> = chosen
             .iter()
-            .map(|(at, seed)| views.place(state, &services[*at].key.cluster, &requests[*at], (now, *seed)))
+            .map(|(index, seed)| {
+                views.place(state, &services[*index].key.cluster, &requests[*index], (now, *seed))
+            })
             .collect();
         if round >= 10 {
-            spent += begun.elapsed();
+            spent += started.elapsed();
         }
         events.clear();
-        for ((at, _), placement) in chosen.iter().zip(placements) {
-            let placed = placement.placed.first().expect("the fleet has room");
-            let (task, applied) = fleet.start(&services[*at], placed.instance);
+        for ((index, _), placement) in chosen.iter().zip(placements) {
+            let placed = placement.placed.first().expect("the fleet should have capacity");
+            let (task, applied) = fleet.start(&services[*index], placed.instance);
             events.extend(applied.events);
             running.push_back((task, placed.instance));
         }
-        while running.len() > AHEAD
+        while running.len() > BACKLOG
             && let Some((task, instance)) = running.pop_front()
         {
             events.extend(fleet.report(task, instance, TaskStatus::Stopped).events);
@@ -94,5 +97,5 @@ fn rate(fleet: &mut Fleet, decisions: usize, with: impl Fn(Request) -> Request) 
     for (task, instance) in running {
         fleet.report(task, instance, TaskStatus::Stopped);
     }
-    (rounds * TOGETHER) as f64 / spent.as_secs_f64()
+    (rounds * BATCH_SIZE) as f64 / spent.as_secs_f64()
 }

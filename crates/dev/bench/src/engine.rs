@@ -1,4 +1,5 @@
-//! What a Docker Engine is asked beside its own command, which takes longer to start than an answer does.
+//! A minimal Docker Engine API client, used because starting the `docker` CLI takes longer than the request
+//! itself.
 
 use anyhow::{Context, anyhow};
 use barque_runtime_docker::DockerConfig;
@@ -11,24 +12,24 @@ use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use tokio::net::UnixStream;
 
-/// Where the Engine of this machine listens.
+/// Returns the socket path of the local Docker daemon.
 pub(crate) fn local() -> anyhow::Result<PathBuf> {
-    Ok(DockerConfig::of_environment()?.socket)
+    Ok(DockerConfig::from_env()?.socket)
 }
 
-/// Runs `docker` with the Engine at this socket.
+/// Runs the `docker` CLI against the daemon at `socket`.
 pub(crate) async fn docker(socket: &Path, arguments: &[&str]) -> anyhow::Result<()> {
     let host = format!("--host=unix://{}", socket.display());
-    crate::subprocess::said("docker", &[&[host.as_str()], arguments].concat()).await
+    crate::subprocess::run_command("docker", &[&[host.as_str()], arguments].concat()).await
 }
 
-/// Asks an Engine for something.
+/// Sends a GET request and parses the JSON response.
 pub(crate) async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> anyhow::Result<T> {
     let body = call(socket, Method::GET, path, Bytes::new()).await?;
     serde_json::from_slice(&body).with_context(|| path.to_owned())
 }
 
-/// Gives an Engine something to do.
+/// Sends a POST request with a JSON body.
 pub(crate) async fn post(socket: &Path, path: &str, body: &serde_json::Value) -> anyhow::Result<()> {
     call(socket, Method::POST, path, body.to_string().into()).await.map(drop)
 }
@@ -41,9 +42,9 @@ async fn call(socket: &Path, method: Method, path: &str, body: Bytes) -> anyhow:
         .map_err(|error| unreachable(&error))?;
     let request = Request::builder().method(method).uri(path).header(header::HOST, "docker");
     let request = request.header(header::CONTENT_TYPE, "application/json").body(Full::new(body));
-    let asked = async {
-        let answer = sender.send_request(request?).await;
-        let (head, body) = answer.map_err(|error| unreachable(&error))?.into_parts();
+    let exchange = async {
+        let response = sender.send_request(request?).await;
+        let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
         let body = body.collect().await.map_err(|error| unreachable(&error))?.to_bytes();
         if head.status.is_success() {
             Ok(body)
@@ -52,9 +53,9 @@ async fn call(socket: &Path, method: Method, path: &str, body: Bytes) -> anyhow:
         }
     };
     tokio::select! {
-        answer = asked => answer,
-        // Without an answer it ends only with an error.
-        ended = connection => Err(ended.err().map_or_else(|| anyhow!("the Docker Engine closed the connection"), |error| unreachable(&error))),
+        response = exchange => response,
+        // The connection finishes before the response only on failure.
+        result = connection => Err(result.err().map_or_else(|| anyhow!("the Docker Engine closed the connection"), |error| unreachable(&error))),
     }
 }
 
@@ -76,7 +77,7 @@ struct State {
     pid: u32,
 }
 
-/// Containers with a label, those that have ended too.
+/// Returns the IDs of the containers with a label, including exited ones.
 pub(crate) async fn labelled(label: &str, value: &str) -> anyhow::Result<Vec<String>> {
     let value = value.replace('/', "%2F");
     let filters = format!("%7B%22label%22%3A%5B%22{label}%3D{value}%22%5D%7D");
@@ -85,8 +86,8 @@ pub(crate) async fn labelled(label: &str, value: &str) -> anyhow::Result<Vec<Str
     Ok(containers.into_iter().map(|container| container.id).collect())
 }
 
-/// The first processes of the containers of one of Barque's tasks.
-pub(crate) async fn first_process(task: &str) -> anyhow::Result<Vec<u32>> {
+/// Returns the init PIDs of a Barque task's containers.
+pub(crate) async fn init_pids(task: &str) -> anyhow::Result<Vec<u32>> {
     let mut pids = Vec::new();
     for id in labelled("dev.barque.task", task).await? {
         let inspected: Inspected = get(&local()?, &format!("/v1.41/containers/{id}/json")).await?;

@@ -1,15 +1,15 @@
-//! Clients that call as fast as they are answered, or at a pace; and what that comes to.
+//! Load generation, closed-loop or at a fixed rate, with latency statistics.
 
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-/// A client that makes the same kind of call again and again.
+/// A client that repeats one kind of call.
 pub(crate) trait Caller: Send + Sync + 'static {
     fn call(&self, number: u64) -> impl Future<Output = anyhow::Result<()>> + Send;
 }
 
-/// What a while of load came to.
+/// Throughput and latency of one load run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
     pub(crate) per_second: f64,
@@ -18,88 +18,90 @@ pub(crate) struct Sample {
     pub(crate) longest_ms: f64,
 }
 
-/// When calls count, and how often a client may begin one.
+/// The measurement window, and each client's interval between calls.
 #[derive(Debug, Clone, Copy)]
-struct Hours {
+struct Window {
     from: Instant,
     until: Instant,
     interval: Option<Duration>,
 }
 
-/// Every client calls again as soon as it is answered.
-pub(crate) async fn saturate<C: Caller>(clients: Vec<C>, lasts: Duration) -> anyhow::Result<Sample> {
-    work_all(clients, lasts, None).await
+/// Runs closed-loop load: each client calls again as soon as it gets a response.
+pub(crate) async fn saturate<C: Caller>(clients: Vec<C>, duration: Duration) -> anyhow::Result<Sample> {
+    run_clients(clients, duration, None).await
 }
 
-/// All clients together make so many calls a second. A call that has to wait for the one before it took that long too.
+/// Runs `per_second` calls per second across all clients. Latency includes time queued behind the previous
+/// call, to avoid coordinated omission.
 pub(crate) async fn pace<C: Caller>(
     clients: Vec<C>,
     per_second: f64,
-    lasts: Duration,
+    duration: Duration,
 ) -> anyhow::Result<Sample> {
-    #[expect(clippy::cast_precision_loss, reason = "there are some hundred clients")]
+    #[expect(clippy::cast_precision_loss, reason = "there are at most a few hundred clients")]
     let interval = Duration::from_secs_f64(clients.len() as f64 / per_second.max(1.0));
-    work_all(clients, lasts, Some(interval)).await
+    run_clients(clients, duration, Some(interval)).await
 }
 
-async fn work_all<C: Caller>(
+async fn run_clients<C: Caller>(
     clients: Vec<C>,
-    lasts: Duration,
+    duration: Duration,
     interval: Option<Duration>,
 ) -> anyhow::Result<Sample> {
-    // The first moments show how connections warm up, not how they work.
-    let begun = Instant::now();
-    let from = begun + lasts / 4;
-    let hours = Hours { from, until: from + lasts, interval };
+    // The warm-up is not measured.
+    let started = Instant::now();
+    let from = started + duration / 4;
+    let window = Window { from, until: from + duration, interval };
     let count = u32::try_from(clients.len()).unwrap_or(u32::MAX).max(1);
-    let mut working = JoinSet::new();
+    let mut workers = JoinSet::new();
     for (number, client) in (0_u32..).zip(clients) {
-        // With a pace, they shall not all call at the same moment.
-        let first = begun + interval.unwrap_or_default() * number / count;
-        working.spawn(async move { work(&client, hours, first).await });
+        // Stagger the start of paced clients.
+        let first = started + interval.unwrap_or_default() * number / count;
+        workers.spawn(async move { run_client(&client, window, first).await });
     }
-    let mut took_ms = Vec::new();
-    while let Some(worked) = working.join_next().await {
-        took_ms.extend(worked??);
+    let mut latencies_ms = Vec::new();
+    while let Some(result) = workers.join_next().await {
+        latencies_ms.extend(result??);
     }
-    took_ms.sort_by(f64::total_cmp);
-    let at = |percent: usize| took_ms.get(took_ms.len() * percent / 100).copied().unwrap_or(f64::NAN);
-    #[expect(clippy::cast_precision_loss, reason = "no bench makes so many calls")]
-    let per_second = took_ms.len() as f64 / lasts.as_secs_f64();
-    let longest_ms = took_ms.last().copied().unwrap_or(f64::NAN);
-    Ok(Sample { per_second, p50_ms: at(50), p99_ms: at(99), longest_ms })
+    latencies_ms.sort_by(f64::total_cmp);
+    let percentile =
+        |percent: usize| latencies_ms.get(latencies_ms.len() * percent / 100).copied().unwrap_or(f64::NAN);
+    #[expect(clippy::cast_precision_loss, reason = "call counts are far below 2^52")]
+    let per_second = latencies_ms.len() as f64 / duration.as_secs_f64();
+    let longest_ms = latencies_ms.last().copied().unwrap_or(f64::NAN);
+    Ok(Sample { per_second, p50_ms: percentile(50), p99_ms: percentile(99), longest_ms })
 }
 
-/// How long each call took that began and ended in time.
-async fn work(client: &impl Caller, hours: Hours, first: Instant) -> anyhow::Result<Vec<f64>> {
-    let (mut took_ms, mut due) = (Vec::new(), first);
+/// Returns the latencies of the calls that started and finished within the window.
+async fn run_client(client: &impl Caller, window: Window, first: Instant) -> anyhow::Result<Vec<f64>> {
+    let (mut latencies_ms, mut due) = (Vec::new(), first);
     for number in 0.. {
-        let begun = match hours.interval {
+        let started = match window.interval {
             Some(interval) => {
                 let planned = due;
                 due += interval;
                 if planned <= Instant::now() {
                     planned
                 } else {
-                    // A timer is up to two milliseconds late, and that is not the time of a call.
+                    // Timers fire up to 2 ms late, which must not count as latency.
                     sleep_until(planned).await;
                     Instant::now()
                 }
             }
             None => Instant::now(),
         };
-        if begun >= hours.until {
+        if started >= window.until {
             break;
         }
         client.call(number).await?;
-        if Instant::now() >= hours.until {
+        if Instant::now() >= window.until {
             break;
         }
-        if begun >= hours.from {
-            took_ms.push(begun.elapsed().as_secs_f64() * 1000.0);
+        if started >= window.from {
+            latencies_ms.push(started.elapsed().as_secs_f64() * 1000.0);
         }
     }
-    Ok(took_ms)
+    Ok(latencies_ms)
 }
 
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {

@@ -1,8 +1,8 @@
-//! How fast Barque is: its pure crates on a fleet in memory, three masters beside three members of etcd, its services beside Docker
-//! Swarm's, its runtimes beside Docker and runc, its calls, and thousands of instances; and what it takes while nothing happens.
+//! Benchmarks for Barque: the pure crates on an in-memory fleet, masters against etcd, services against
+//! Docker Swarm, runtimes against Docker and runc, API latency, large fleets and idle footprint.
 //!
-//! `cargo xtask bench [SUITE..] [--quick] [--json FILE] [--plot FILE]`. What was measured, and how to read it: `README.md` beside this.
-//! No test asserts a time: a machine that is busy with something else would fail it.
+//! Run with `cargo xtask bench [SUITE..] [--quick] [--json FILE] [--plot FILE]`. The crate's `README.md` has
+//! results and explains them. No test asserts a duration, because it would fail on a busy host.
 
 mod api;
 mod control;
@@ -22,82 +22,83 @@ mod plot;
 mod population;
 mod processes;
 mod restart;
-mod sitting;
+mod run_info;
 mod start;
 mod subprocess;
 mod swarm;
 mod tasks;
 mod trace;
 
-use crate::options::Wanted;
+use crate::options::BenchOptions;
 use anyhow::Context;
 use clap::{Parser, ValueEnum};
 use measure::Measure;
-use sitting::Sitting;
+use run_info::RunInfo;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Benchmarks of placement, state and plans, and of masters beside etcd.
+/// Benchmarks for placement, state, reconciliation and complete installations.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure; everything if nothing is named.
+    /// Suites to run; defaults to all.
     suites: Vec<Suite>,
     #[command(flatten)]
-    wanted: Wanted,
-    /// Also write the figures as JSON.
+    wanted: BenchOptions,
+    /// Also write the results as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Where the figures are drawn, as SVG [default: bench.svg beside this program]
+    /// Output file for the SVG plot [default: bench.svg next to this binary]
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Suite {
-    /// Decisions where a task goes.
+    /// Task placement decisions.
     Placement,
     /// Entries applied to the state.
     State,
-    /// Plans for services.
+    /// Service reconciliation plans.
     Reconcile,
     /// GPUs allocated in a replay of a published trace.
     Gpu,
-    /// Replicated writes and linearizable reads, beside etcd.
+    /// Replicated writes and linearizable reads, compared with etcd.
     Writes,
-    /// The time without writes after the leader was killed or told to stop, beside etcd and Swarm.
+    /// Write downtime after the leader is killed or stopped, compared with etcd and Swarm.
     Failover,
-    /// Writes to a master's log, encrypted and not.
+    /// Raft log writes with and without encryption.
     Encryption,
-    /// Containers started through both runtimes, beside `docker run` and runc.
+    /// Container start time of both runtimes, compared with `docker run` and runc.
     Start,
-    /// Memory and processor time of masters, and of an agent with twenty tasks, while nothing happens.
+    /// Idle memory and CPU of the masters and of an agent with twenty tasks.
     Footprint,
     /// Thousands of simulated instances on three masters, with tasks.
     Fleet,
-    /// Services beside Docker Swarm's, on the same Engine.
+    /// Services, compared with Docker Swarm on the same daemon.
     Tasks,
-    /// Calls of the AWS endpoint and of gRPC, with 100 000 tasks in the state.
+    /// AWS and gRPC API calls, with 100 000 tasks in the state.
     Api,
 }
 
 impl Suite {
-    fn measure(self, wanted: &Wanted) -> anyhow::Result<Vec<Measure>> {
+    fn measure(self, options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
         match self {
-            Self::Placement => Ok(decisions::measure(wanted.quick)),
-            Self::State => Ok(entries::measure(wanted.quick)),
-            Self::Reconcile => Ok(plans::measure(wanted.quick)),
+            Self::Placement => Ok(decisions::measure(options.quick)),
+            Self::State => Ok(entries::measure(options.quick)),
+            Self::Reconcile => Ok(plans::measure(options.quick)),
             Self::Gpu => {
-                let folder = wanted.trace.as_deref().context("no folder is given with --trace")?;
-                trace::measure(folder, wanted.quick).map_err(anyhow::Error::from)
+                let directory =
+                    options.trace.as_deref().context("no trace directory was given with --trace")?;
+                trace::measure(directory, options.quick).map_err(anyhow::Error::from)
             }
-            Self::Writes => peers::writes(wanted),
-            Self::Failover => peers::failover(wanted),
-            Self::Encryption => encryption::measure(wanted),
-            Self::Start => start::measure(wanted),
-            Self::Footprint => footprint::measure(wanted),
-            Self::Fleet => instances::measure(wanted),
-            Self::Tasks => tasks::measure(wanted),
-            Self::Api => api::measure(wanted),
+            Self::Writes => peers::writes(options),
+            Self::Failover => peers::failover(options),
+            Self::Encryption => encryption::measure(options),
+            Self::Start => start::measure(options),
+            Self::Footprint => footprint::measure(options),
+            Self::Fleet => instances::measure(options),
+            Self::Tasks => tasks::measure(options),
+            Self::Api => api::measure(options),
         }
     }
 }
@@ -108,17 +109,17 @@ fn main() -> ExitCode {
     let measure = |suite: &Suite| {
         suite
             .measure(&wanted)
-            .inspect_err(|missing| eprintln!("{suite:?}: left out: {missing:#}"))
+            .inspect_err(|reason| eprintln!("{suite:?}: left out: {reason:#}"))
             .unwrap_or_default()
     };
-    let (sitting, measures) = Sitting::of(|| suites.iter().flat_map(measure).collect::<Vec<_>>());
+    let (sitting, measures) = RunInfo::record(|| suites.iter().flat_map(measure).collect::<Vec<_>>());
     print!("{sitting}\n\n{}", measure::table(&measures));
     let plot = plot.or_else(|| Some(std::env::current_exe().ok()?.with_file_name("bench.svg")));
     let mut exit = ExitCode::SUCCESS;
     for (path, text) in [(json, measure::json(&sitting, &measures)), (plot, plot::svg(&measures))] {
         let Some(path) = path else { continue };
         match std::fs::write(&path, text) {
-            Ok(()) => eprintln!("written: {}", path.display()),
+            Ok(()) => eprintln!("wrote {}", path.display()),
             Err(error) => {
                 eprintln!("{}: {error}", path.display());
                 exit = ExitCode::FAILURE;

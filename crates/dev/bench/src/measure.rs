@@ -1,47 +1,47 @@
-//! A figure, and how figures are shown.
+//! Measurements and their output formats.
 
 use crate::load::{largest, median};
-use crate::sitting::Sitting;
+use crate::run_info::RunInfo;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// What callers are counted as.
+/// Dimension name for the number of clients.
 pub(crate) const CLIENTS: &str = "clients";
 
-/// One figure.
+/// A single measurement.
 #[derive(Debug, Clone)]
 pub(crate) struct Measure {
     pub(crate) name: String,
     pub(crate) value: f64,
     pub(crate) unit: &'static str,
-    /// What we want: at least so much of a rate, at most so much of a time.
-    pub(crate) aim: Option<f64>,
-    /// What it was measured with more and less of, if that was so.
+    /// Target value: a minimum for rates, a maximum for times.
+    pub(crate) target: Option<f64>,
+    /// The scaled parameter, if the measurement is part of a series.
     pub(crate) size: Option<Size>,
 }
 
-/// How much of something there was: 5 000 instances, 64 clients.
+/// A parameter value, such as 5 000 instances or 64 clients.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Size {
     pub(crate) count: f64,
-    pub(crate) of: &'static str,
+    pub(crate) dimension: &'static str,
 }
 
 impl Measure {
     pub(crate) fn new(name: impl Into<String>, value: f64, unit: &'static str) -> Self {
-        Self { name: name.into(), value, unit, aim: None, size: None }
+        Self { name: name.into(), value, unit, target: None, size: None }
     }
 
-    pub(crate) fn aiming_at(self, aim: f64) -> Self {
-        Self { aim: Some(aim), ..self }
+    pub(crate) fn with_target(self, target: f64) -> Self {
+        Self { target: Some(target), ..self }
     }
 
-    pub(crate) fn with(self, count: impl Into<f64>, of: &'static str) -> Self {
-        Self { size: Some(Size { count: count.into(), of }), ..self }
+    pub(crate) fn with_size(self, count: impl Into<f64>, dimension: &'static str) -> Self {
+        Self { size: Some(Size { count: count.into(), dimension }), ..self }
     }
 
-    /// The value with as many digits as mean something.
+    /// Formats the value with about three significant digits.
     pub(crate) fn rounded(&self) -> String {
         let digits = usize::from(self.value < 10.0) + usize::from(self.value < 100.0);
         format!("{:.digits$}", self.value)
@@ -49,67 +49,69 @@ impl Measure {
 
     fn label(&self) -> String {
         match self.size {
-            Some(Size { count, of }) => format!("{}, {count} {of}", self.name),
+            Some(Size { count, dimension }) => format!("{}, {count} {dimension}", self.name),
             None => self.name.clone(),
         }
     }
 }
 
-/// One figure for each that was measured in several rounds: the median, and of what must never happen the most.
+/// Aggregates rounds into one value per measurement: the median, or the maximum if the target is zero.
 pub(crate) fn medians(rounds: Vec<Measure>) -> Vec<Measure> {
     let mut figures: Vec<(Measure, Vec<f64>)> = Vec::new();
     for measure in rounds {
         let value = measure.value;
-        match figures.iter_mut().find(|(known, _)| (&known.name, known.size) == (&measure.name, measure.size))
+        match figures
+            .iter_mut()
+            .find(|(existing, _)| (&existing.name, existing.size) == (&measure.name, measure.size))
         {
             Some((_, values)) => values.push(value),
             None => figures.push((measure, vec![value])),
         }
     }
-    let one = |(measure, values): (Measure, Vec<f64>)| {
-        let value = if measure.aim == Some(0.0) { largest(values) } else { median(values) };
+    let aggregate = |(measure, values): (Measure, Vec<f64>)| {
+        let value = if measure.target == Some(0.0) { largest(values) } else { median(values) };
         Measure { value, ..measure }
     };
-    figures.into_iter().map(one).collect()
+    figures.into_iter().map(aggregate).collect()
 }
 
-/// The same figure for several sizes.
+/// One measurement across several sizes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Curve {
     pub(crate) name: String,
     pub(crate) unit: &'static str,
-    pub(crate) of: &'static str,
-    /// Size and value, in the order of sizes.
+    pub(crate) dimension: &'static str,
+    /// (size, value) pairs, sorted by size.
     pub(crate) points: Vec<(f64, f64)>,
 }
 
 impl Curve {
-    /// The power of the size that the value grows with: 0 if it stays the same, 1 if it doubles with the size.
+    /// Returns the scaling exponent from a log-log fit: 0 for constant, 1 for linear growth.
     pub(crate) fn slope(&self) -> Option<f64> {
         let logarithms = self.points.iter().filter(|(size, value)| *size > 0.0 && *value > 0.0);
         let logarithms: Vec<(f64, f64)> = logarithms.map(|(size, value)| (size.ln(), value.ln())).collect();
-        #[expect(clippy::cast_precision_loss, reason = "a curve has some points")]
+        #[expect(clippy::cast_precision_loss, reason = "a curve has few points")]
         let count = logarithms.len() as f64;
         let mean = |part: fn(&(f64, f64)) -> f64| logarithms.iter().map(part).sum::<f64>() / count;
         let (x, y) = (mean(|point| point.0), mean(|point| point.1));
-        let across: f64 = logarithms.iter().map(|point| (point.0 - x).powi(2)).sum();
-        let along: f64 = logarithms.iter().map(|point| (point.0 - x) * (point.1 - y)).sum();
-        (across > 0.0).then(|| along / across)
+        let variance: f64 = logarithms.iter().map(|point| (point.0 - x).powi(2)).sum();
+        let covariance: f64 = logarithms.iter().map(|point| (point.0 - x) * (point.1 - y)).sum();
+        (variance > 0.0).then(|| covariance / variance)
     }
 }
 
-/// What was measured for more than one size, in the order in which it was measured first.
+/// Returns the curves of measurements with more than one size, in order of first appearance.
 pub(crate) fn curves(measures: &[Measure]) -> Vec<Curve> {
     let mut curves: Vec<Curve> = Vec::new();
-    let mut places: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    let mut indices: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for measure in measures {
-        let Some(Size { count, of }) = measure.size else { continue };
-        let place = *places.entry((&measure.name, of)).or_insert_with(|| {
+        let Some(Size { count, dimension }) = measure.size else { continue };
+        let index = *indices.entry((&measure.name, dimension)).or_insert_with(|| {
             let (name, unit) = (measure.name.clone(), measure.unit);
-            curves.push(Curve { name, unit, of, points: Vec::new() });
+            curves.push(Curve { name, unit, dimension, points: Vec::new() });
             curves.len() - 1
         });
-        curves[place].points.push((count, measure.value));
+        curves[index].points.push((count, measure.value));
     }
     for curve in &mut curves {
         curve.points.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -118,36 +120,35 @@ pub(crate) fn curves(measures: &[Measure]) -> Vec<Curve> {
     curves
 }
 
-/// For people.
+/// Formats the measurements as a text table.
 pub(crate) fn table(measures: &[Measure]) -> String {
     let width = measures.iter().map(|measure| measure.label().len()).max().unwrap_or_default();
     let mut text = String::new();
     for measure in measures {
-        let aim = measure.aim.map(|aim| format!("   aim {aim}")).unwrap_or_default();
+        let target = measure.target.map(|target| format!("   target {target}")).unwrap_or_default();
         let (label, value, unit) = (measure.label(), measure.rounded(), measure.unit);
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "{label:width$}  {value:>10} {unit}{aim}");
+        let _ = writeln!(text, "{label:width$}  {value:>10} {unit}{target}");
     }
-    // More clients are more load, not a larger installation.
-    for curve in curves(measures).iter().filter(|curve| curve.of != CLIENTS) {
+    // The client count scales the load, not the installation.
+    for curve in curves(measures).iter().filter(|curve| curve.dimension != CLIENTS) {
         let Some(slope) = curve.slope() else { continue };
-        let _ = writeln!(text, "{}: grows with the power {slope:.2} of {}", curve.name, curve.of);
+        let _ = writeln!(text, "{}: scaling exponent {slope:.2} in {}", curve.name, curve.dimension);
     }
     text
 }
 
-/// For machines.
-pub(crate) fn json(sitting: &Sitting, measures: &[Measure]) -> String {
-    let each = |measure: &Measure| {
-        let mut value =
-            json!({ "name": measure.name, "value": measure.value, "unit": measure.unit, "aim": measure.aim });
-        if let Some(Size { count, of }) = measure.size {
-            value[of] = json!(count);
+/// Formats the measurements as JSON.
+pub(crate) fn json(run_info: &RunInfo, measures: &[Measure]) -> String {
+    let to_json = |measure: &Measure| {
+        let mut value = json!({ "name": measure.name, "value": measure.value, "unit": measure.unit, "aim": measure.target });
+        if let Some(Size { count, dimension }) = measure.size {
+            value[dimension] = json!(count);
         }
         value
     };
-    let measures: Vec<_> = measures.iter().map(each).collect();
-    format!("{:#}\n", json!({ "sitting": sitting, "measures": measures }))
+    let measures: Vec<_> = measures.iter().map(to_json).collect();
+    format!("{:#}\n", json!({ "sitting": run_info, "measures": measures }))
 }
 
 #[cfg(test)]
@@ -155,18 +156,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn good_rounds_hide_no_loss() {
+    fn reports_worst_round_for_zero_targets() {
         let round = |value: f64| {
-            let took = |size: f64| Measure::new("took", value * size, "s").with(size, "tasks");
-            [took(1.0), took(10.0), Measure::new("lost", value, "").aiming_at(0.0)]
+            let took = |size: f64| Measure::new("took", value * size, "s").with_size(size, "tasks");
+            [took(1.0), took(10.0), Measure::new("lost", value, "").with_target(0.0)]
         };
         let figures = medians([7.0, 0.0, 2.0].into_iter().flat_map(round).collect());
         assert_eq!(figures.iter().map(|figure| figure.value).collect::<Vec<_>>(), [2.0, 20.0, 7.0]);
     }
 
     #[test]
-    fn a_curve_knows_how_it_grows() {
-        let square = |size: f64| Measure::new("cost", size * size * 3.0, "s").with(size, "tasks");
+    fn computes_scaling_exponent() {
+        let square = |size: f64| Measure::new("cost", size * size * 3.0, "s").with_size(size, "tasks");
         let measures = [square(100.0), Measure::new("alone", 1.0, "s"), square(10.0), square(1000.0)];
         let curves = curves(&measures);
         assert_eq!(curves.len(), 1);

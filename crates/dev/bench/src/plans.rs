@@ -1,4 +1,5 @@
-//! Plans for a thousand services that are as they should be: what a new leader does first, and what each change costs.
+//! Measures reconciliation of a thousand steady services, which a new leader does first and which bounds the
+//! cost of each change.
 
 use crate::fleet::Fleet;
 use crate::measure::Measure;
@@ -9,7 +10,7 @@ use cpu_time::ThreadTime;
 pub(crate) fn measure(quick: bool) -> Vec<Measure> {
     let services = 1000;
     let mut fleet = Fleet::new(5000, services, 50);
-    // Past every time after which a task counts as healthy.
+    // Advance past every health grace period.
     fleet.builder.wait_ms(120_000);
     let mut seed = 0;
     let mut plan_all = |fleet: &Fleet| -> Vec<Command> {
@@ -17,25 +18,25 @@ pub(crate) fn measure(quick: bool) -> Vec<Measure> {
         let (state, now) = (fleet.builder.state(), fleet.builder.now());
         fleet.services.iter().flat_map(|service| plan(state, &service.key, now, seed).commands).collect()
     };
-    // Deployments complete, and the services say that they are steady.
+    // Reconcile until all deployments are complete and the services are steady.
     for round in 0.. {
         let commands = plan_all(&fleet);
         if commands.is_empty() {
             break;
         }
-        assert!(round < 10, "the services come to rest");
+        assert!(round < 10, "the services must converge");
         for command in commands {
             fleet.builder.accept(command);
         }
     }
     let rounds = if quick { 5 } else { 50 };
-    let begun = ThreadTime::now();
+    let started = ThreadTime::now();
     for _ in 0..rounds {
-        assert_eq!(plan_all(&fleet), [], "nothing has changed");
+        assert_eq!(plan_all(&fleet), [], "a steady service needs no commands");
     }
-    let value = begun.elapsed().as_secs_f64() * 1000.0 / f64::from(rounds);
+    let value = started.elapsed().as_secs_f64() * 1000.0 / f64::from(rounds);
     vec![
         Measure::new(format!("plans for {services} services of 50 tasks, nothing to do"), value, "ms")
-            .aiming_at(50.0),
+            .with_target(50.0),
     ]
 }

@@ -1,32 +1,32 @@
-//! Figures as an SVG: one panel for each thing that was measured. With several sizes it has curves, both axes logarithmic, so that the
-//! slope is the power they grow with; else bars.
+//! Plots measurements as SVG, one panel per subject. Series are drawn as log-log curves, whose slope is the
+//! scaling exponent. Single values are drawn as bars.
 //!
-//! `what: Barque` and `what: etcd` share a panel. It can be read on light and on dark pages.
+//! Names such as `writes: Barque` and `writes: etcd` share a panel. The plot supports light and dark themes.
 
 mod bars;
 
 use crate::measure::{CLIENTS, Curve, Measure, curves};
 use std::fmt::Write as _;
 
-const PANELS_OF_ROW: usize = 2;
+const PANELS_PER_ROW: usize = 2;
 const PANEL: (f64, f64) = (450.0, 250.0);
-/// Room beside the area of a panel, for the numbers at its axes, and for titles and names of lines, which are longer than it is wide.
+/// Panel margins, for axis labels, titles and legends.
 const LEFT: f64 = 62.0;
 const RIGHT: f64 = 86.0;
 const TOP: f64 = 44.0;
 const BOTTOM: f64 = 40.0;
 const LINES_MAX: usize = 4;
 
-/// Colours of the lines, on light pages and on dark ones: who sees fewer colours can tell them apart too.
+/// Colour-blind-safe line colours, for light and dark themes.
 const COLOURS: [(&str, &str); LINES_MAX] =
     [("#0b62a8", "#6cb6f5"), ("#b84a00", "#f09a5b"), ("#00745a", "#4fc9a6"), ("#8a3f86", "#dd9ad9")];
 
 fn style() -> String {
     let lines = |colour: fn(&(&'static str, &'static str)) -> &'static str| -> String {
-        let each = COLOURS.iter().map(colour).enumerate().map(|(place, colour)| {
-            format!(".l{place} polyline{{stroke:{colour}}}.l{place} circle,.l{place} rect{{fill:{colour}}}")
+        let rules = COLOURS.iter().map(colour).enumerate().map(|(index, colour)| {
+            format!(".l{index} polyline{{stroke:{colour}}}.l{index} circle,.l{index} rect{{fill:{colour}}}")
         });
-        each.collect()
+        rules.collect()
     };
     format!(
         "text{{font:11px system-ui,sans-serif;fill:#333}}.title{{font-weight:600}}.page{{fill:#fff}}.grid{{stroke:#ddd}}\
@@ -45,73 +45,74 @@ struct Axis {
 
 impl Axis {
     fn over(values: impl Iterator<Item = f64>) -> Self {
-        let (least, most) = values
+        let (min, max) = values
             .filter(|value| *value > 0.0)
-            .fold((f64::MAX, f64::MIN_POSITIVE), |(least, most), value| (least.min(value), most.max(value)));
-        // A line that goes along shall not look like one that jumps.
-        let (from, to) =
-            if most / least < 4.0 { (least / 2.0, most * 2.0) } else { (least / 1.2, most * 1.2) };
+            .fold((f64::MAX, f64::MIN_POSITIVE), |(min, max), value| (min.min(value), max.max(value)));
+        // Pad a narrow range so that a flat line looks flat.
+        let (from, to) = if max / min < 4.0 { (min / 2.0, max * 2.0) } else { (min / 1.2, max * 1.2) };
         Self { from, to }
     }
 
-    /// Where a value is between the ends, from 0 to 1.
-    fn at(&self, value: f64) -> f64 {
+    /// Returns the relative position of `value` on the axis, from 0 to 1.
+    fn position(&self, value: f64) -> f64 {
         (value.max(self.from) / self.from).ln() / (self.to / self.from).ln()
     }
 
-    fn marks(&self) -> Vec<f64> {
+    fn ticks(&self) -> Vec<f64> {
         let decades = |steps: &[f64]| -> Vec<f64> {
             let marks = (-6..9).flat_map(|power| steps.iter().map(move |step| step * 10_f64.powi(power)));
-            marks.filter(|mark| (self.from..=self.to).contains(mark)).collect()
+            marks.filter(|tick| (self.from..=self.to).contains(tick)).collect()
         };
         let marks = decades(&[1.0, 2.0, 5.0]);
         if marks.len() > 7 { decades(&[1.0]) } else { marks }
     }
 }
 
-/// All figures, each beside those that it belongs with.
+/// Renders all measurements, grouped into panels.
 pub(crate) fn svg(measures: &[Measure]) -> String {
     let curves = curves(measures);
-    // A logarithmic axis has no place for what is always nought.
+    // A curve that is always zero cannot be drawn on a logarithmic axis.
     let lines = curves.iter().filter(|curve| curve.slope().is_some());
-    let lines = grouped(lines.map(|curve| (curve.name.as_str(), (curve.unit, curve.of), curve)), LINES_MAX);
+    let lines =
+        grouped(lines.map(|curve| (curve.name.as_str(), (curve.unit, curve.dimension), curve)), LINES_MAX);
     let single = measures.iter().filter(|measure| curves.iter().all(|curve| curve.name != measure.name));
     let single =
         grouped(single.map(|measure| (measure.name.as_str(), measure.unit, measure)), bars::BARS_MAX);
     let mut panels: Vec<String> = lines.iter().map(|(title, _, lines)| panel(title, lines)).collect();
     panels.extend(single.iter().map(|(title, unit, bars)| bars::panel(title, unit, bars)));
-    #[expect(clippy::cast_precision_loss, reason = "there are some panels")]
-    let place = |number: usize| {
-        ((number % PANELS_OF_ROW) as f64 * PANEL.0, (number / PANELS_OF_ROW) as f64 * PANEL.1)
+    #[expect(clippy::cast_precision_loss, reason = "there are few panels")]
+    let panel_origin = |number: usize| {
+        ((number % PANELS_PER_ROW) as f64 * PANEL.0, (number / PANELS_PER_ROW) as f64 * PANEL.1)
     };
-    let (width, height) = (PANEL.0 * 2.0, place(panels.len().div_ceil(PANELS_OF_ROW) * PANELS_OF_ROW).1);
+    let (width, height) =
+        (PANEL.0 * 2.0, panel_origin(panels.len().div_ceil(PANELS_PER_ROW) * PANELS_PER_ROW).1);
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\">\n\
          <style>{}</style>\n<rect class=\"page\" width=\"100%\" height=\"100%\"/>\n",
         style()
     );
     for (number, panel) in panels.iter().enumerate() {
-        let (x, y) = place(number);
+        let (x, y) = panel_origin(number);
         let _ = writeln!(svg, "<g transform=\"translate({x} {y})\">{panel}</g>");
     }
     svg.push_str("</svg>\n");
     svg
 }
 
-/// What shares a panel: its title, what all in it have alike, and each with its name.
+/// A panel's title, the key that its entries share, and its named entries.
 type Group<'a, K, T> = (&'a str, K, Vec<(&'a str, T)>);
 
 fn grouped<'a, K: PartialEq, T>(
-    all: impl Iterator<Item = (&'a str, K, T)>,
+    entries: impl Iterator<Item = (&'a str, K, T)>,
     count_max: usize,
 ) -> Vec<Group<'a, K, T>> {
     let mut groups: Vec<Group<'a, K, T>> = Vec::new();
-    for (name, kind, one) in all {
+    for (name, kind, entry) in entries {
         let (title, name) = name.rsplit_once(": ").unwrap_or((name, ""));
         match groups.iter_mut().find(|group| group.0 == title && group.1 == kind && group.2.len() < count_max)
         {
-            Some((_, _, others)) => others.push((name, one)),
-            None => groups.push((title, kind, vec![(name, one)])),
+            Some((_, _, others)) => others.push((name, entry)),
+            None => groups.push((title, kind, vec![(name, entry)])),
         }
     }
     groups
@@ -119,14 +120,15 @@ fn grouped<'a, K: PartialEq, T>(
 
 fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
     let points = || lines.iter().flat_map(|(_, curve)| curve.points.iter());
-    let (across, up) = (Axis::over(points().map(|point| point.0)), Axis::over(points().map(|point| point.1)));
-    let x = |value: f64| LEFT + across.at(value) * (PANEL.0 - LEFT - RIGHT);
-    let y = |value: f64| PANEL.1 - BOTTOM - up.at(value) * (PANEL.1 - TOP - BOTTOM);
-    let (unit, of) = lines.first().map(|(_, curve)| (curve.unit, curve.of)).unwrap_or_default();
+    let (x_axis, y_axis) =
+        (Axis::over(points().map(|point| point.0)), Axis::over(points().map(|point| point.1)));
+    let x = |value: f64| LEFT + x_axis.position(value) * (PANEL.0 - LEFT - RIGHT);
+    let y = |value: f64| PANEL.1 - BOTTOM - y_axis.position(value) * (PANEL.1 - TOP - BOTTOM);
+    let (unit, dimension) = lines.first().map(|(_, curve)| (curve.unit, curve.dimension)).unwrap_or_default();
     let mut svg = format!("<text class=\"title\" x=\"{LEFT}\" y=\"16\">{}, {unit}</text>", escaped(title));
     let (bottom, right) = (PANEL.1 - BOTTOM, PANEL.0 - RIGHT);
-    for mark in up.marks() {
-        let (at, text) = (y(mark), number(mark));
+    for tick in y_axis.ticks() {
+        let (at, text) = (y(tick), number(tick));
         let _ = write!(svg, "<path class=\"grid\" d=\"M{LEFT} {at:.1}H{right}\"/>");
         let _ =
             write!(svg, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{text}</text>", LEFT - 6.0, at + 4.0);
@@ -140,33 +142,33 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
         let _ =
             write!(svg, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{text}</text>", bottom + 15.0);
     }
-    let _ = write!(svg, "<text x=\"{right}\" y=\"{}\" text-anchor=\"end\">{of}</text>", bottom + 31.0);
-    let (mut key, mut slopes) = (LEFT, Vec::new());
-    for (place, (name, curve)) in lines.iter().enumerate() {
+    let _ = write!(svg, "<text x=\"{right}\" y=\"{}\" text-anchor=\"end\">{dimension}</text>", bottom + 31.0);
+    let (mut legend_x, mut slopes) = (LEFT, Vec::new());
+    for (index, (name, curve)) in lines.iter().enumerate() {
         let at: Vec<String> =
             curve.points.iter().map(|point| format!("{:.1},{:.1}", x(point.0), y(point.1))).collect();
-        let _ = write!(svg, "<g class=\"l{place}\"><polyline points=\"{}\"/>", at.join(" "));
+        let _ = write!(svg, "<g class=\"l{index}\"><polyline points=\"{}\"/>", at.join(" "));
         for point in &curve.points {
             let _ = write!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\"/>", x(point.0), y(point.1));
         }
-        if let Some((slope, last)) = curve.slope().zip(curve.points.last()).filter(|_| of != CLIENTS) {
-            let at = free_line(&mut slopes, y(last.1) + 4.0);
+        if let Some((slope, last)) = curve.slope().zip(curve.points.last()).filter(|_| dimension != CLIENTS) {
+            let at = reserve_label_position(&mut slopes, y(last.1) + 4.0);
             let _ = write!(svg, "<text x=\"{}\" y=\"{at:.1}\">slope {slope:.2}</text>", right + 4.0);
         }
         if !name.is_empty() {
-            let _ = write!(svg, "<rect x=\"{key}\" y=\"25\" width=\"9\" height=\"9\"/>");
-            let _ = write!(svg, "<text x=\"{}\" y=\"34\">{}</text>", key + 13.0, escaped(name));
+            let _ = write!(svg, "<rect x=\"{legend_x}\" y=\"25\" width=\"9\" height=\"9\"/>");
+            let _ = write!(svg, "<text x=\"{}\" y=\"34\">{}</text>", legend_x + 13.0, escaped(name));
             #[expect(clippy::cast_precision_loss, reason = "names are short")]
             let width = name.len() as f64 * 6.2 + 26.0;
-            key += width;
+            legend_x += width;
         }
         svg.push_str("</g>");
     }
     svg
 }
 
-/// Takes room for a line of text, at this height or as little below it as those before allow.
-fn free_line(taken: &mut Vec<f64>, mut at: f64) -> f64 {
+/// Reserves the first free label position at or below `offset`.
+fn reserve_label_position(taken: &mut Vec<f64>, mut at: f64) -> f64 {
     while taken.iter().any(|other| (other - at).abs() < 12.0) {
         at += 1.0;
     }
@@ -192,9 +194,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_one_kind_share_a_panel() {
-        let curve =
-            |name: &str, unit| [1, 256].map(|clients| Measure::new(name, 500.0, unit).with(clients, CLIENTS));
+    fn related_curves_share_a_panel() {
+        let curve = |name: &str, unit| {
+            [1, 256].map(|clients| Measure::new(name, 500.0, unit).with_size(clients, CLIENTS))
+        };
         let svg =
             svg(&[curve("writes: Barque", "/s"), curve("writes: etcd", "/s"), curve("p99", "ms")].concat());
         assert_eq!(svg.matches("class=\"title\"").count(), 2, "{svg}");
@@ -203,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn single_figures_are_bars_as_long_as_they_are_large() {
+    fn single_values_become_proportional_bars() {
         let svg = svg(&[
             Measure::new("failover: Barque", 500.0, "ms"),
             Measure::new("failover: etcd", 1000.0, "ms"),

@@ -1,4 +1,4 @@
-//! What processes take, as the kernel counts it.
+//! Reads process resource usage from `/proc`.
 
 use crate::measure::Measure;
 use anyhow::{Context, anyhow};
@@ -11,32 +11,32 @@ use std::str::FromStr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Ticks of the kernel's clock of processes in a second, on every machine that we know.
+/// `USER_HZ`, which is 100 on all supported platforms.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Shares of a core that processes use in the time that comes, in percent.
-pub(crate) async fn shares(pids: &[u32], lasts: Duration) -> anyhow::Result<Vec<f64>> {
-    let used = || pids.iter().map(|pid| used_s(*pid)).collect::<Result<Vec<_>, _>>();
-    let (begun, before) = (Instant::now(), used()?);
-    sleep(lasts).await;
-    let took_s = begun.elapsed().as_secs_f64();
+/// Measures each process's CPU usage over `duration`, in percent of a core.
+pub(crate) async fn cpu_percent(pids: &[u32], duration: Duration) -> anyhow::Result<Vec<f64>> {
+    let used = || pids.iter().map(|pid| cpu_time_s(*pid)).collect::<Result<Vec<_>, _>>();
+    let (started, before) = (Instant::now(), used()?);
+    sleep(duration).await;
+    let elapsed_s = started.elapsed().as_secs_f64();
     let used = used()?.into_iter().zip(before).map(|(now, before)| now - before);
-    Ok(used.map(|used_s| used_s / took_s * 100.0).collect())
+    Ok(used.map(|used_s| used_s / elapsed_s * 100.0).collect())
 }
 
-/// Sends a signal to a process, unless it has ended.
+/// Sends a signal. A process that has already exited is not an error.
 pub(crate) fn signal(pid: u32, signal: Signal) -> anyhow::Result<()> {
-    // To the kernel 0 means all of our own group.
-    let pid = i32::try_from(pid).ok().filter(|pid| *pid > 0).context("there is no such process")?;
+    // PID 0 would signal this process's whole group.
+    let pid = i32::try_from(pid).ok().filter(|pid| *pid > 0).context("invalid PID")?;
     match kill(Pid::from_raw(pid), signal) {
         Ok(()) | Err(Errno::ESRCH) => Ok(()),
         Err(error) => Err(error.into()),
     }
 }
 
-/// One that has ended holds no memory, even if its parent has not asked for it yet.
+/// Returns whether the process is running. A zombie has no resident memory, so it counts as exited.
 pub(crate) fn is_running(pid: u32) -> bool {
-    number_of::<u64>(&format!("/proc/{pid}/status"), "VmRSS:").is_some()
+    proc_field::<u64>(&format!("/proc/{pid}/status"), "VmRSS:").is_some()
 }
 
 /// Memory usage from `/proc/PID/smaps_rollup`, in MiB.
@@ -53,7 +53,7 @@ impl Memory {
     pub(crate) fn of(pid: u32) -> anyhow::Result<Self> {
         let path = format!("/proc/{pid}/smaps_rollup");
         let field = |name| {
-            number_of(&path, name).map(mib).with_context(|| format!("failed to read {name} from {path}"))
+            proc_field(&path, name).map(mib).with_context(|| format!("failed to read {name} from {path}"))
         };
         Ok(Self { pss_mib: field("Pss:")?, anonymous_mib: field("Pss_Anon:")? })
     }
@@ -76,7 +76,7 @@ impl Memory {
     pub(crate) fn measures(self, subject: &str, target_mib: Option<f64>) -> [Measure; 2] {
         [
             Measure {
-                aim: target_mib,
+                target: target_mib,
                 ..Measure::new(format!("memory (PSS): {subject}"), self.pss_mib, "MiB")
             },
             Measure::new(format!("memory (anonymous): {subject}"), self.anonymous_mib, "MiB"),
@@ -88,26 +88,26 @@ fn mib(kib: f64) -> f64 {
     kib / 1024.0
 }
 
-/// What a process gave the kernel to write to disks, in KiB; 0 if the kernel does not say.
+/// Returns the amount that a process has written to storage, in KiB, or 0 if it is unavailable.
 pub(crate) fn written_kib(pid: u32) -> f64 {
-    let bytes: f64 = number_of(&format!("/proc/{pid}/io"), "write_bytes:").unwrap_or_default();
+    let bytes: f64 = proc_field(&format!("/proc/{pid}/io"), "write_bytes:").unwrap_or_default();
     bytes / 1024.0
 }
 
-/// What a file of the kernel's says after a name.
-fn number_of<T: FromStr>(path: &str, name: &str) -> Option<T> {
+/// Parses the number after `name` in a `/proc` file.
+fn proc_field<T: FromStr>(path: &str, name: &str) -> Option<T> {
     let text = fs::read_to_string(path).ok()?;
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
-/// Processor time that a process has used, in seconds.
-pub(crate) fn used_s(pid: u32) -> anyhow::Result<f64> {
+/// Returns the CPU time of a process, in seconds.
+pub(crate) fn cpu_time_s(pid: u32) -> anyhow::Result<f64> {
     let stat = procfs::process::Process::new(pid.cast_signed()).and_then(|process| process.stat());
     let stat = stat.map_err(|error| anyhow!("process {pid}: {error}"))?;
     Ok((stat.utime + stat.stime) as f64 / TICKS_PER_SECOND)
 }
 
-/// The shims of tasks whose directories are below this one, and their zygote, with their command lines.
+/// Returns the PIDs and command lines of the shims under `directory` and of their zygote.
 pub(crate) fn shims(directory: &Path) -> Vec<(u32, String)> {
     let directory = directory.display().to_string();
     let command = |pid: u32| {
@@ -115,15 +115,15 @@ pub(crate) fn shims(directory: &Path) -> Vec<(u32, String)> {
         (pid, String::from_utf8_lossy(&command).into_owned())
     };
     let is_shim = |(_, command): &(u32, String)| command.contains("oci-shim") && command.contains(&directory);
-    all().map(command).filter(is_shim).collect()
+    all_pids().map(command).filter(is_shim).collect()
 }
 
-/// Processes whose parent is this one.
+/// Returns the children of `pid`.
 pub(crate) fn children(pid: u32) -> Vec<u32> {
-    all().filter(|child| number_of(&format!("/proc/{child}/status"), "PPid:") == Some(pid)).collect()
+    all_pids().filter(|child| proc_field(&format!("/proc/{child}/status"), "PPid:") == Some(pid)).collect()
 }
 
-fn all() -> impl Iterator<Item = u32> {
+fn all_pids() -> impl Iterator<Item = u32> {
     procfs::process::all_processes()
         .into_iter()
         .flatten()

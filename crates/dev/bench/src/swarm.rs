@@ -1,9 +1,9 @@
-//! A Docker Swarm of three managers with their usual settings, each on a machine of its own: an Engine that has its own network, mounts
-//! and processes. Whatever they make there goes with them, and the Engine of this machine has no part in it.
+//! A Docker Swarm of three managers with default settings. Each daemon runs in its own network, mount and PID
+//! namespaces, so it leaves nothing behind and does not involve the host's daemon.
 
-use crate::control::{PATIENCE, until};
+use crate::control::{TIMEOUT, until};
 use crate::engine::{docker, get, post};
-use crate::subprocess::said;
+use crate::subprocess::run_command;
 use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -13,22 +13,23 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 const MEMBERS: usize = 3;
-const LOOK: (Duration, Duration) = (PATIENCE, Duration::from_millis(100));
+const WAIT: (Duration, Duration) = (TIMEOUT, Duration::from_millis(100));
 
 pub(crate) struct Members {
     engines: Vec<Child>,
-    /// They outlive an Engine that is killed. The last one is the switch between the others.
+    /// Network namespaces, which outlive a killed daemon. The last one holds the bridge between the others.
     networks: Vec<Network>,
     data: TempDir,
 }
 
 impl Members {
     pub(crate) async fn start_all() -> anyhow::Result<Self> {
-        let needs =
-            |why| anyhow!("{why:#} (it needs root, and on Debian: apt-get install docker.io iproute2)");
-        said("unshare", &["--net", "dockerd", "--version"]).await.map_err(needs)?;
+        let with_requirements =
+            |reason| anyhow!("{reason:#} (it needs root, and on Debian: apt-get install docker.io iproute2)");
+        run_command("unshare", &["--net", "dockerd", "--version"]).await.map_err(with_requirements)?;
         let data = tempfile::tempdir()?;
-        let mut members = Self { engines: Vec::new(), networks: networks().await.map_err(needs)?, data };
+        let mut members =
+            Self { engines: Vec::new(), networks: networks().await.map_err(with_requirements)?, data };
         for member in 0..MEMBERS {
             let engine = members.engine(member).await?;
             members.engines.push(engine);
@@ -36,37 +37,38 @@ impl Members {
         let (sockets, first) = (members.sockets(), address(0));
         docker(&sockets[0], &["swarm", "init", "--advertise-addr", &first]).await?;
         let swarm: Value = get(&sockets[0], "/v1.41/swarm").await?;
-        let token = swarm["JoinTokens"]["Manager"].as_str().context("the Swarm has no token")?;
+        let token = swarm["JoinTokens"]["Manager"].as_str().context("the Swarm has no join token")?;
         for socket in &sockets[1..] {
             docker(socket, &["swarm", "join", "--token", token, &first]).await?;
         }
         Ok(members)
     }
 
-    /// Where each Engine listens.
+    /// Returns the socket of each daemon.
     pub(crate) fn sockets(&self) -> Vec<PathBuf> {
         (0..MEMBERS).map(|member| self.data.path().join(format!("{member}.sock"))).collect()
     }
 
-    /// Waits until every member takes writes, and says which one leads.
+    /// Waits until every member accepts writes and returns the leader's index.
     pub(crate) async fn leader(&self) -> anyhow::Result<usize> {
         for socket in self.sockets() {
-            until("a manager of the Swarm takes writes", LOOK, async || Ok(write(&socket).await.is_ok()))
-                .await?;
+            until("a Swarm manager accepts writes", WAIT, async || Ok(write(&socket).await.is_ok())).await?;
         }
         let nodes: Vec<Value> = get(&self.sockets()[0], "/v1.41/nodes").await?;
         let leader = nodes.iter().map(|node| &node["ManagerStatus"]).find(|status| status["Leader"] == true);
-        let at = leader.and_then(|status| status["Addr"].as_str()?.split(':').next());
-        (0..MEMBERS).find(|member| Some(address(*member).as_str()) == at).context("the Swarm has no leader")
+        let leader_address = leader.and_then(|status| status["Addr"].as_str()?.split(':').next());
+        (0..MEMBERS)
+            .find(|member| Some(address(*member).as_str()) == leader_address)
+            .context("the Swarm has no leader")
     }
 
-    /// Kills an Engine with all that it has started.
+    /// Kills a daemon and all of its processes.
     pub(crate) async fn kill(&mut self, member: usize) -> anyhow::Result<()> {
         self.engines[member].kill().await.map_err(anyhow::Error::from)
     }
 
-    /// Starts a killed one again.
-    pub(crate) async fn revive(&mut self, member: usize) -> anyhow::Result<()> {
+    /// Restarts a killed daemon.
+    pub(crate) async fn restart(&mut self, member: usize) -> anyhow::Result<()> {
         self.engines[member] = self.engine(member).await?;
         Ok(())
     }
@@ -74,7 +76,12 @@ impl Members {
     async fn engine(&self, member: usize) -> anyhow::Result<Child> {
         let socket = &self.sockets()[member];
         let mut command = Command::new("nsenter");
-        command.arg(self.networks[member].entry()).args(["unshare", "--pid", "--mount-proc", "--kill-child"]);
+        command.arg(self.networks[member].nsenter_arg()).args([
+            "unshare",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+        ]);
         command.args([
             "sh",
             "-c",
@@ -83,12 +90,15 @@ impl Members {
         command.arg(self.data.path().join(member.to_string())).arg(socket);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         let engine = command.spawn().context("nsenter")?;
-        until("an Engine answers", LOOK, async || Ok(get::<Value>(socket, "/version").await.is_ok())).await?;
+        until("the Docker daemon responds", WAIT, async || {
+            Ok(get::<Value>(socket, "/version").await.is_ok())
+        })
+        .await?;
         Ok(engine)
     }
 }
 
-/// The least that a Swarm replicates: a new config.
+/// Makes the smallest replicated write in a Swarm, by creating a config.
 pub(crate) async fn write(socket: &Path) -> anyhow::Result<()> {
     let config = json!({ "Name": format!("value-{}", rand::random::<u64>()), "Data": "MA==" });
     post(socket, "/v1.41/configs/create", &config).await
@@ -114,7 +124,7 @@ async fn networks() -> anyhow::Result<Vec<Network>> {
     Ok(networks)
 }
 
-/// A network namespace, for as long as a process in it waits for its input to end.
+/// A network namespace, kept alive by a process that waits for its input to close.
 struct Network {
     pid: u32,
     _holder: Child,
@@ -124,21 +134,26 @@ impl Network {
     async fn new() -> anyhow::Result<Self> {
         let holder = Command::new("unshare").args(["--net", "cat"]).stdin(Stdio::piped()).spawn();
         let holder = holder.context("unshare")?;
-        let pid = holder.id().context("unshare has ended")?;
-        // Until then it is in the network of this machine, where nothing may be changed.
-        let is_there =
+        let pid = holder.id().context("unshare exited")?;
+        // Until it has executed `cat`, the process may still be in the host's network namespace, which must
+        // not be modified.
+        let is_ready =
             async || Ok(std::fs::read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == b"cat\n"));
-        until("a network is made", LOOK, is_there).await?;
+        until("the network namespace exists", WAIT, is_ready).await?;
         Ok(Self { pid, _holder: holder })
     }
 
-    /// The argument that takes `nsenter` there.
-    fn entry(&self) -> String {
+    /// Returns the `nsenter` argument for this namespace.
+    fn nsenter_arg(&self) -> String {
         format!("--net=/proc/{}/ns/net", self.pid)
     }
 
-    async fn ip(&self, words: &str) -> anyhow::Result<()> {
-        let entry = self.entry();
-        said("nsenter", &[entry.as_str(), "ip"].into_iter().chain(words.split(' ')).collect::<Vec<_>>()).await
+    async fn ip(&self, command: &str) -> anyhow::Result<()> {
+        let entry = self.nsenter_arg();
+        run_command(
+            "nsenter",
+            &[entry.as_str(), "ip"].into_iter().chain(command.split(' ')).collect::<Vec<_>>(),
+        )
+        .await
     }
 }

@@ -1,10 +1,10 @@
-//! The published trace of a GPU cluster, replayed through placement: how much of all GPUs is allocated when as much has been
-//! asked for as there is, and when 30 % more has been.
+//! Replays the published trace of a GPU cluster through placement, and reports GPU allocation at 100 % and
+//! 130 % of capacity requested.
 //!
-//! As the authors did it: tasks of the trace, and then others drawn from it, come in any order until 1.3 times the GPUs of the
-//! cluster have been asked for. None ever ends. Those that fit nowhere are passed over.
+//! Follows the authors' method: the trace's tasks, plus tasks sampled from it, arrive in random order until
+//! they request 1.3 times the cluster's GPUs. Tasks never finish, and those that do not fit are skipped.
 
-use crate::fleet::Numbers;
+use crate::fleet::Rng;
 use crate::measure::Measure;
 use barque_model::container_definition::ResourceType;
 use barque_model::placement::{BinpackField, PlacementStrategy};
@@ -19,11 +19,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What a task of the trace takes.
+/// Resources and devices of a task or machine in the trace.
 type Shape = (Resources, Devices);
 
-pub(crate) fn measure(folder: &Path, quick: bool) -> std::io::Result<Vec<Measure>> {
-    let read = |name: &str| std::fs::read_to_string(folder.join(name));
+pub(crate) fn measure(directory: &Path, quick: bool) -> std::io::Result<Vec<Measure>> {
+    let read = |name: &str| std::fs::read_to_string(directory.join(name));
     let machines: Vec<Shape> = rows(&read("openb_node_list_gpu_node.csv")?)
         .map(|row| (resources(&row), gpus(number(&row, 3), WHOLE)))
         .collect();
@@ -43,18 +43,18 @@ pub(crate) fn measure(folder: &Path, quick: bool) -> std::io::Result<Vec<Measure
         let (mut spent, mut decisions) = (0.0, 0);
         for seed in 0..seeds {
             let arrivals = arrivals(&tasks, &machines, seed);
-            let begun = ThreadTime::now();
+            let started = ThreadTime::now();
             let allocated = replay(&machines, &arrivals, |request| Request {
                 strategies: strategies.clone(),
                 workload: workload.clone(),
                 ..request
             });
-            spent += begun.elapsed().as_secs_f64();
+            spent += started.elapsed().as_secs_f64();
             decisions += arrivals.len();
-            sums.iter_mut().zip(allocated).for_each(|(sum, each)| *sum += each);
+            sums.iter_mut().zip(allocated).for_each(|(sum, percent)| *sum += percent);
         }
         for (sum, arrived) in sums.iter().zip([100, 130]) {
-            let title = format!("GPUs allocated at {arrived} % arrived: {name}");
+            let title = format!("GPUs allocated at {arrived} % requested: {name}");
             measures.push(Measure::new(title, sum / seeds as f64, "%"));
         }
         let rate = decisions as f64 / spent;
@@ -63,7 +63,7 @@ pub(crate) fn measure(folder: &Path, quick: bool) -> std::io::Result<Vec<Measure
     for row in rows(&read("published_default.csv")?) {
         for (column, arrived) in [(3, 100), (5, 130)] {
             let value = row.get(column).and_then(|text| text.parse().ok()).unwrap_or_default();
-            let title = format!("GPUs allocated at {arrived} % arrived: published {}", row[1]);
+            let title = format!("GPUs allocated at {arrived} % requested: published {}", row[1]);
             measures.push(Measure::new(title, value, "%"));
         }
     }
@@ -78,7 +78,7 @@ fn number(row: &[String], column: usize) -> u32 {
     row.get(column).and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
-/// Thousandths of cores serve as CPU units here: only their ratio matters.
+/// Uses millicores directly as CPU units, because only their ratios matter.
 fn resources(row: &[String]) -> Resources {
     Resources { cpu_units: number(row, 1), memory_mib: number(row, 2) }
 }
@@ -91,7 +91,7 @@ fn amount(shape: &Shape) -> u64 {
     shape.1.parts(ResourceType::Gpu).iter().map(|part| u64::from(*part)).sum()
 }
 
-/// The kinds that make up most of the trace.
+/// Returns the most frequent task shapes, which cover 95 % of the trace.
 fn workload(tasks: &[Shape]) -> Workload {
     let mut counts: BTreeMap<&Shape, u32> = BTreeMap::new();
     for task in tasks {
@@ -110,53 +110,53 @@ fn workload(tasks: &[Shape]) -> Workload {
     })
 }
 
-/// Tasks that together ask for 1.3 times the GPUs there are, shuffled.
+/// Returns shuffled tasks that together request 1.3 times the available GPUs.
 fn arrivals(tasks: &[Shape], machines: &[Shape], seed: u64) -> Vec<Shape> {
-    let mut numbers = Numbers::new(seed);
-    let most = machines.iter().map(amount).sum::<u64>() * 13 / 10;
+    let mut rng = Rng::new(seed);
+    let limit = machines.iter().map(amount).sum::<u64>() * 13 / 10;
     let mut arrivals = tasks.to_vec();
-    let mut asked: u64 = arrivals.iter().map(amount).sum();
-    while asked < most {
-        let task = numbers.pick(tasks).clone();
-        asked += amount(&task);
+    let mut requested: u64 = arrivals.iter().map(amount).sum();
+    while requested < limit {
+        let task = rng.pick(tasks).clone();
+        requested += amount(&task);
         arrivals.push(task);
     }
     for last in (1..arrivals.len()).rev() {
-        let other = (numbers.next() % (last as u64 + 1)) as usize;
+        let other = (rng.next() % (last as u64 + 1)) as usize;
         arrivals.swap(last, other);
     }
     arrivals
 }
 
-/// The share of all GPUs allocated, in percent, when 100 % and 130 % of them have been asked for.
-fn replay(machines: &[Shape], arrivals: &[Shape], with: impl Fn(Request) -> Request) -> [f64; 2] {
+/// Returns the percentage of GPUs allocated once 100 % and 130 % of them have been requested.
+fn replay(machines: &[Shape], arrivals: &[Shape], configure: impl Fn(Request) -> Request) -> [f64; 2] {
     let candidates = machines.iter().enumerate().map(|(number, (resources, devices))| {
         let instance = machine(number as u128 + 1, *resources);
         Candidate { devices: devices.clone(), ..Candidate::empty(Arc::new(instance)) }
     });
-    let mut view = View::new(candidates).kept();
-    let all = machines.iter().map(amount).sum::<u64>() as f64;
-    let spec = TaskDefinitionSpec::new(Family::new("trace").expect("a name"), Vec::new());
-    let template = Request::new(&spec, "trace", 1).expect("it has no constraints");
-    let (mut asked, mut allocated, mut at_all) = (0, 0, None);
+    let mut view = View::new(candidates).indexed();
+    let capacity = machines.iter().map(amount).sum::<u64>() as f64;
+    let spec = TaskDefinitionSpec::new(Family::new("trace").expect("the name should be valid"), Vec::new());
+    let template = Request::new(&spec, "trace", 1).expect("a request without constraints should be valid");
+    let (mut requested, mut allocated, mut at_capacity) = (0, 0, None);
     for (seed, task) in arrivals.iter().enumerate() {
         let (resources, devices) = task.clone();
-        let request = with(Request { resources, devices, ..template.clone() });
+        let request = configure(Request { resources, devices, ..template.clone() });
         if !place(&request, &mut view, seed as u64).placed.is_empty() {
             allocated += amount(task);
         }
-        asked += amount(task);
-        if asked as f64 >= all && at_all.is_none() {
-            at_all = Some(allocated);
+        requested += amount(task);
+        if requested as f64 >= capacity && at_capacity.is_none() {
+            at_capacity = Some(allocated);
         }
     }
-    [at_all.unwrap_or_default(), allocated].map(|allocated| allocated as f64 / all * 100.0)
+    [at_capacity.unwrap_or_default(), allocated].map(|allocated| allocated as f64 / capacity * 100.0)
 }
 
 fn machine(number: u128, registered: Resources) -> ContainerInstance {
     ContainerInstance {
         id: InstanceId(number),
-        cluster: ClusterName::new("default").expect("a name"),
+        cluster: ClusterName::new("default").expect("the name should be valid"),
         name: String::new(),
         status: InstanceStatus::Active,
         connected: true,

@@ -1,24 +1,26 @@
-//! Hostile input for everything of Barque that reads any: a function for each reader, with a corpus of what was interesting once.
+//! Fuzz targets for Barque's parsers and input handlers, with a regression corpus.
 //!
 //! ```text
-//! corpus/TARGET* --(as they are, and varied by `mutate` under a seed)--> targets          `cargo test`
-//!       ^-----(found by libFuzzer, which sees what code an input reaches)--- targets      `cargo xtask fuzz TARGET`
+//! corpus/TARGET* --(verbatim, and varied by `mutate` with a seed)--> targets      `cargo test`
+//!       ^-----(inputs found by coverage-guided libFuzzer)----------- targets      `cargo xtask fuzz TARGET`
 //! ```
 //!
 //! # Invariants
-//! - A target returns, whatever it is given. That it panics, hangs or takes all memory is a defect of what it calls.
-//! - Where there is a second opinion it is asked: what was printed is read again, what was encoded is decoded, a damaged log is the
-//!   beginning of the whole one or an error, and a state is sound after any command.
-//! - What was found once stays in the corpus, and `cargo test` runs all of it.
-//! - No nightly compiler and no other tool is needed.
+//! - A target returns for every input. A panic, hang or memory exhaustion is a defect in the code that it
+//!   calls.
+//! - Targets check an oracle where one exists: printing and encoding round-trip, a damaged log yields a
+//!   prefix of the original or an error, and the state's invariants hold after any command.
+//! - Inputs that found a defect stay in the corpus, and `cargo test` runs all of them.
+//! - No nightly compiler or external tool is required.
 //!
 //! # Not here
-//! Readers that Barque has not: cron expressions, load balancers. Those of other crates that only they call: the answers of
-//! registries (`oci-client`). The configuration of masters and agents is read by the binary, and tried
-//! there. Hostile connections are in `/chaos-tests`.
+//! Parsers that Barque does not have (cron expressions, load balancers) and parsers inside dependencies
+//! (registry responses in `oci-client`). The binary's own tests cover master and agent configuration.
+//! Malicious connections are tested in `/chaos-tests`.
 //!
 //! # Map
-//! [`target`] the functions, one file for each kind of reader; [`mutate`](mod@mutate) makes other inputs of inputs; [`corpus`] reads and keeps them.
+//! [`target`] has the targets, one file per kind of input; [`mutate`](mod@mutate) derives new inputs;
+//! [`corpus`] loads and saves them.
 
 pub mod corpus;
 pub mod mutate;
@@ -26,131 +28,131 @@ pub mod target;
 
 pub use mutate::{Form, mutate};
 
-/// Something that reads input, and how that looks.
+/// A fuzz target and the format of its input.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
-    /// Its name, which is that of its file and folder in the corpus.
+    /// Name of the target, and of its corpus file and directory.
     pub name: &'static str,
-    /// What reads.
+    /// Description of what the target tests.
     pub about: &'static str,
-    /// What its inputs look like, so that most of what is made of them is not refused at the first byte.
+    /// Input format, so that most mutations get past the first parsing step.
     pub form: Form,
-    /// How many inputs a test makes: as many as take a second or two.
-    pub tries: u64,
-    /// Reads one.
+    /// Number of mutated inputs per test run, chosen to take one or two seconds.
+    pub iterations: u64,
+    /// Runs the target on one input.
     pub run: fn(&[u8]),
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: [Target; 15] = [
     Target {
         name: "query",
-        about: "the cluster query language: text, tree, answer, and text again",
+        about: "the cluster query language: parsing, evaluation and printing",
         form: Form::Text,
-        tries: 3000,
+        iterations: 3000,
         run: target::text::query,
     },
     Target {
         name: "names",
         about: "ids, ARNs, names, ports, addresses and placement strategies",
         form: Form::Text,
-        tries: 3000,
+        iterations: 3000,
         run: target::text::names,
     },
     Target {
         name: "policy",
-        about: "AWS's policy documents, and whether they allow a call",
+        about: "IAM policy documents and their evaluation",
         form: Form::Json,
-        tries: 1000,
+        iterations: 1000,
         run: target::text::policy,
     },
     Target {
         name: "identity",
-        about: "join tokens, certificates and the files that they are in",
+        about: "join tokens, certificates and their PEM files",
         form: Form::Bytes,
-        tries: 1000,
+        iterations: 1000,
         run: target::identity::identity,
     },
     Target {
         name: "entry",
-        about: "an entry of the log",
+        about: "a Raft log entry",
         form: Form::Message,
-        tries: 3000,
+        iterations: 3000,
         run: target::log::entry,
     },
     Target {
         name: "state",
-        about: "any commands after each other: the state stays sound, and all masters agree",
+        about: "arbitrary command sequences: invariants hold and replicas agree",
         form: Form::Messages,
-        tries: 300,
+        iterations: 300,
         run: target::log::state,
     },
     Target {
         name: "snapshot",
         about: "a snapshot of the state",
         form: Form::Messages,
-        tries: 300,
+        iterations: 300,
         run: target::log::snapshot,
     },
     Target {
         name: "disk",
-        about: "the log of a release on a disk that has changed it",
+        about: "a release's log with disk corruption",
         form: Form::Bytes,
-        tries: 40,
+        iterations: 40,
         run: target::disk::disk,
     },
     Target {
         name: "archive",
-        about: "an archive that is unpacked among links that lead out",
+        about: "an archive unpacked into a directory with escaping symlinks",
         form: Form::Bytes,
-        tries: 100,
+        iterations: 100,
         run: target::archive::files,
     },
     Target {
         name: "image",
-        about: "names of images, and images from files",
+        about: "image references and image archives",
         form: Form::Bytes,
-        tries: 100,
+        iterations: 100,
         run: target::archive::image,
     },
     Target {
         name: "engine",
-        about: "the answers of a Docker Engine, and its events",
+        about: "Docker Engine responses and events",
         form: Form::Json,
-        tries: 300,
+        iterations: 300,
         run: target::engine::engine,
     },
     Target {
         name: "endpoint",
-        about: "what containers and people on a machine ask its agent: method and path, headers, and the body after an empty line",
+        about: "the agent's HTTP endpoints: method and path, headers, then the body after an empty line",
         form: Form::Text,
-        tries: 1000,
+        iterations: 1000,
         run: target::endpoint::endpoint,
     },
     Target {
         name: "aws",
-        about: "each operation of ECS on a whole master: its name in the first line, then the body",
+        about: "every ECS operation on a complete master: the name on the first line, then the body",
         form: Form::NamedJson,
-        tries: 300,
+        iterations: 300,
         run: target::master::aws,
     },
     Target {
         name: "signature",
         about: "the headers of a request to the AWS endpoint",
         form: Form::Text,
-        tries: 500,
+        iterations: 500,
         run: target::master::signature,
     },
     Target {
         name: "grpc",
-        about: "each call of the native API on a whole master: its name in the first line, then the message",
+        about: "every native API call on a complete master: the name on the first line, then the message",
         form: Form::NamedMessage,
-        tries: 300,
+        iterations: 300,
         run: target::master::grpc,
     },
 ];
 
-/// The target of this name.
+/// Returns the target with the given name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)

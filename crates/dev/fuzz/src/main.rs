@@ -1,5 +1,5 @@
-//! Gives targets inputs that are made without a look at what they reach, for where there is nothing to build libFuzzer with; and tries
-//! single inputs again. `cargo xtask fuzz` calls it.
+//! Fuzzes targets without coverage guidance, for hosts that cannot build libFuzzer, and replays individual
+//! inputs. Invoked by `cargo xtask fuzz`.
 
 use anyhow::Context;
 use barque_fuzz::{TARGETS, Target, corpus, find, mutate};
@@ -10,21 +10,21 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Hostile input for what reads it.
+/// Run Barque's fuzz targets.
 #[derive(Parser)]
 struct Arguments {
-    /// The target; without one they are listed.
+    /// Target to run; lists the targets if omitted.
     target: Option<String>,
-    /// How long to vary the corpus. 0 is to try it as it is.
+    /// How long to mutate the corpus; 0 only replays it.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
-    /// What the inputs follow from.
+    /// RNG seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Write the corpus into this folder instead, a file for each input.
+    /// Write the corpus into this directory instead, one file per input.
     #[arg(long)]
     unpack: Option<PathBuf>,
-    /// Files to try instead.
+    /// Input files to replay instead.
     inputs: Vec<PathBuf>,
 }
 
@@ -36,10 +36,10 @@ fn main() -> ExitCode {
         }
         return if target.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     };
-    let outcome = if let Some(folder) = unpack {
-        corpus::unpack(target, &folder).with_context(|| folder.display().to_string())
+    let outcome = if let Some(directory) = unpack {
+        corpus::unpack(target, &directory).with_context(|| directory.display().to_string())
     } else if inputs.is_empty() {
-        vary(target, Duration::from_secs(seconds), seed)
+        fuzz(target, Duration::from_secs(seconds), seed)
     } else {
         let try_file = |path: &PathBuf| {
             let input = std::fs::read(path).with_context(|| path.display().to_string())?;
@@ -49,23 +49,23 @@ fn main() -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(fault) => {
-            println!("{fault:#}");
+        Err(failure) => {
+            println!("{failure:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn vary(target: &Target, time: Duration, seed: u64) -> anyhow::Result<()> {
+fn fuzz(target: &Target, time: Duration, seed: u64) -> anyhow::Result<()> {
     let inputs = corpus::read(target)?;
     inputs.iter().try_for_each(|(_, input)| corpus::try_input(target, input))?;
-    let (mut random, begun, mut count) = (StdRng::seed_from_u64(seed), Instant::now(), 0_u64);
-    while begun.elapsed() < time {
-        let mut pick = || inputs[random.random_range(0..inputs.len())].1.as_slice();
-        let (own, other) = (pick(), pick());
-        corpus::try_input(target, &mutate(&mut random, target.form, own, other))?;
+    let (mut rng, started, mut count) = (StdRng::seed_from_u64(seed), Instant::now(), 0_u64);
+    while started.elapsed() < time {
+        let mut pick = || inputs[rng.random_range(0..inputs.len())].1.as_slice();
+        let (base, other) = (pick(), pick());
+        corpus::try_input(target, &mutate(&mut rng, target.form, base, other))?;
         count += 1;
     }
-    println!("{}: {count} inputs in {:.1} s, seed {seed}", target.name, begun.elapsed().as_secs_f64());
+    println!("{}: {count} inputs in {:.1} s, seed {seed}", target.name, started.elapsed().as_secs_f64());
     Ok(())
 }

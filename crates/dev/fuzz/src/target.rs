@@ -1,4 +1,4 @@
-//! The functions that are given hostile input.
+//! The fuzz targets.
 
 pub mod archive;
 pub mod disk;

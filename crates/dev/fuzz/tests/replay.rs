@@ -1,25 +1,25 @@
-//! Every target bears its corpus, and inputs that are made of it.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Runs every target on its corpus and on mutations of it.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use barque_fuzz::{TARGETS, corpus, find, mutate};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-fn bears(name: &str) {
+fn replay(name: &str) {
     let target = find(name).unwrap();
     let inputs = corpus::read(target).unwrap();
     assert!(!inputs.is_empty(), "{name} has no corpus");
-    let mut faults = Vec::new();
+    let mut failures = Vec::new();
     for (file, input) in &inputs {
-        faults.extend(corpus::try_input(target, input).err().map(|fault| format!("{file}: {fault}")));
+        failures.extend(corpus::try_input(target, input).err().map(|failure| format!("{file}: {failure}")));
     }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
-    for seed in 0..target.tries {
-        let mut random = StdRng::seed_from_u64(seed);
-        let mut pick = || inputs[random.random_range(0..inputs.len())].1.as_slice();
-        let (own, other) = (pick(), pick());
-        let input = mutate(&mut random, target.form, own, other);
-        corpus::try_input(target, &input).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    for seed in 0..target.iterations {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut pick = || inputs[rng.random_range(0..inputs.len())].1.as_slice();
+        let (base, other) = (pick(), pick());
+        let input = mutate(&mut rng, target.form, base, other);
+        corpus::try_input(target, &input).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
     }
 }
 
@@ -28,12 +28,12 @@ macro_rules! targets {
         $(
             #[test]
             fn $name() {
-                bears(stringify!($name));
+                replay(stringify!($name));
             }
         )*
 
         #[test]
-        fn every_target_is_here() {
+        fn every_target_has_a_test() {
             assert_eq!(TARGETS.map(|target| target.name), [$(stringify!($name)),*]);
         }
     };

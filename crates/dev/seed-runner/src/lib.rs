@@ -15,31 +15,31 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// What became of a world.
+/// Result of one simulation run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// What it was made of.
+    /// Seed of the run.
     pub seed: u64,
-    /// A fold of all that happened in it.
+    /// Hash of everything that happened.
     pub digest: u64,
-    /// How long it lasted, in its own time.
+    /// Duration of the run in virtual time.
     pub simulated_ms: u64,
-    /// How long it took to be well after everything was mended.
+    /// Time to converge after all faults were repaired.
     pub healed_after_ms: u64,
-    /// What went wrong on purpose, and how often.
+    /// Number of injected faults, by kind.
     pub faults: BTreeMap<String, u64>,
-    /// What should never have happened.
+    /// The first invariant violation, if any.
     pub violation: Option<Violation>,
 }
 
-/// Something that should never have happened.
+/// An invariant violation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// When, in the time of the world.
+    /// Virtual time of the violation.
     pub at_ms: u64,
-    /// What should have held.
+    /// The invariant that was violated.
     pub invariant: String,
-    /// What was there instead.
+    /// What was observed instead.
     pub found: String,
 }
 
@@ -67,7 +67,7 @@ pub fn run_all(
     let RunOptions { from, fail_fast } = options;
     let next = AtomicU64::new(from);
     let end = from + seeds;
-    let begin = Instant::now();
+    let started = Instant::now();
     let work = || {
         let mut outcomes = Vec::new();
         loop {
@@ -79,7 +79,8 @@ pub fn run_all(
             let is_checked = (seed - from).is_multiple_of(100);
             if is_checked && simulate(seed) != outcome {
                 let (at_ms, invariant) = (0, "a seed is the same world each time".to_owned());
-                outcome.violation = Some(Violation { at_ms, invariant, found: "another one".to_owned() });
+                outcome.violation =
+                    Some(Violation { at_ms, invariant, found: "the second run differed".to_owned() });
             }
             if let Some(Violation { at_ms, invariant, found }) = &outcome.violation {
                 println!("seed {seed} at {at_ms} ms: {invariant}: {found}");
@@ -99,7 +100,7 @@ pub fn run_all(
             .collect()
     });
     outcomes.sort_by_key(|outcome| outcome.seed);
-    summarise(&outcomes, begin.elapsed());
+    summarise(&outcomes, started.elapsed());
     outcomes
 }
 
@@ -113,7 +114,7 @@ pub fn exit_code(outcomes: &[Outcome]) -> ExitCode {
     }
 }
 
-fn summarise(outcomes: &[Outcome], took: Duration) {
+fn summarise(outcomes: &[Outcome], elapsed: Duration) {
     let simulated_h = outcomes.iter().map(|outcome| outcome.simulated_ms).sum::<u64>() as f64 / 3_600_000.0;
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
     for (fault, count) in outcomes.iter().flat_map(|outcome| &outcome.faults) {
@@ -122,16 +123,16 @@ fn summarise(outcomes: &[Outcome], took: Duration) {
     let digest = outcomes.iter().fold(0_u64, |digest, outcome| digest.rotate_left(5) ^ outcome.digest);
     let violations = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count();
     let slowest_ms = outcomes.iter().map(|outcome| outcome.healed_after_ms).max().unwrap_or_default();
-    let (seeds, took_s) = (outcomes.len(), took.as_secs_f64());
+    let (seeds, elapsed_s) = (outcomes.len(), elapsed.as_secs_f64());
     println!(
-        "{seeds} seeds, {simulated_h:.2} simulated hours in {took_s:.1} s: {:.1} simulated hours per hour",
-        simulated_h * 3600.0 / took_s
+        "{seeds} seeds, {simulated_h:.2} simulated hours in {elapsed_s:.1} s: {:.1} simulated hours per hour",
+        simulated_h * 3600.0 / elapsed_s
     );
     for (fault, count) in faults {
         println!("  {count:>8} {fault}");
     }
     println!(
-        "well again after {} s at the latest; digest {digest:016x}; violations: {violations}",
+        "converged within {} s; digest {digest:016x}; violations: {violations}",
         slowest_ms.div_ceil(1000)
     );
 }

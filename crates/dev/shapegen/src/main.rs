@@ -1,5 +1,5 @@
-//! `barque-shapegen`: writes the shapes again from the committed tables;
-//! `barque-shapegen SERVICE MODEL` first reduces a published `service-2.json(.gz)` to the table of SERVICE.
+//! `barque-shapegen` regenerates the shapes from the committed tables. `barque-shapegen SERVICE MODEL` first
+//! reduces a published `service-2.json(.gz)` to the table of SERVICE.
 
 use std::path::Path;
 

@@ -1,12 +1,13 @@
-//! From wire names to Rust identifiers.
+//! Converts wire names to Rust identifiers.
 
-/// The field name for a wire name: `enableECSManagedTags` becomes `enable_ecs_managed_tags`. Keywords are raw.
+/// Returns the field name for a wire name: `enableECSManagedTags` becomes `enable_ecs_managed_tags`. Keywords
+/// become raw identifiers.
 pub fn field(wire: &str) -> String {
     let snake = snake(wire);
     if KEYWORDS.contains(&snake.as_str()) { format!("r#{snake}") } else { snake }
 }
 
-/// The wire name that serde's `camelCase` rule makes of a field name.
+/// Returns the wire name that serde's `camelCase` rule derives from a field name.
 pub fn camel(field: &str) -> String {
     let field = field.strip_prefix("r#").unwrap_or(field);
     let mut camel = String::with_capacity(field.len());
@@ -24,7 +25,7 @@ pub fn camel(field: &str) -> String {
     camel
 }
 
-/// Keywords that wire names are known to hit.
+/// Rust keywords that can occur as wire names.
 const KEYWORDS: &[&str] =
     &["type", "ref", "match", "move", "use", "in", "loop", "enum", "impl", "where", "static"];
 
@@ -33,9 +34,9 @@ const KEYWORDS: &[&str] =
 fn snake(wire: &str) -> String {
     let chars: Vec<char> = wire.chars().collect();
     let mut snake = String::with_capacity(wire.len() + 4);
-    for (at, &c) in chars.iter().enumerate() {
-        let before = at.checked_sub(1).and_then(|before| chars.get(before));
-        let after = chars.get(at + 1);
+    for (index, &c) in chars.iter().enumerate() {
+        let before = index.checked_sub(1).and_then(|before| chars.get(before));
+        let after = chars.get(index + 1);
         let starts_word = c.is_ascii_uppercase()
             && before.is_some_and(|before| {
                 !before.is_ascii_uppercase() || after.is_some_and(char::is_ascii_lowercase)
@@ -53,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_snake_case_and_know_their_way_back() {
+    fn converts_between_wire_and_field_names() {
         let cases = [
             ("clusterName", "cluster_name", "clusterName"),
             ("enableECSManagedTags", "enable_ecs_managed_tags", "enableEcsManagedTags"),

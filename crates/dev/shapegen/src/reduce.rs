@@ -1,4 +1,4 @@
-//! From a published service model to the reduced table.
+//! Reduces a published service model to the committed table.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use crate::Error;
 use crate::services::Service;
 use crate::table::{Kind, Operation, Shape, Table};
 
-/// The part of `service-2.json` that is read. What has no field here (documentation above all) is dropped on reading.
+/// The relevant part of `service-2.json`. Other fields, notably the documentation, are dropped during
+/// parsing.
 #[derive(Deserialize)]
 pub struct Model {
     metadata: Metadata,
@@ -65,17 +66,19 @@ struct ModelShape {
     fault: bool,
 }
 
-/// Keeps the operations that `service` serves with every shape they reach, and of the others the names and errors.
+/// Keeps the served operations with all shapes reachable from them, and only the names and errors of the
+/// others.
 ///
 /// # Errors
-/// [`Error::Missing`] when a served operation or a referenced shape is not in the model.
+///
+/// Returns [`Error::Missing`] if a served operation or a referenced shape is not in the model.
 pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> {
     let missing = |what: String| Error::Missing { service: service.name, what };
     if let Some(name) = service.served.iter().find(|name| !model.operations.contains_key(**name)) {
         return Err(missing(format!("operation {name}")));
     }
     let mut operations = BTreeMap::new();
-    let mut wanted: Vec<&str> = Vec::new();
+    let mut pending: Vec<&str> = Vec::new();
     for (name, operation) in &model.operations {
         let served = service.served.contains(&name.as_str());
         let keep = |reference: &Option<Reference>| {
@@ -83,24 +86,24 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
         };
         let mut errors: Vec<String> = operation.errors.iter().map(|e| e.shape.clone()).collect();
         errors.sort();
-        wanted.extend(operation.errors.iter().map(|e| e.shape.as_str()));
+        pending.extend(operation.errors.iter().map(|e| e.shape.as_str()));
         if served {
-            wanted.extend(operation.input.iter().chain(&operation.output).map(|r| r.shape.as_str()));
+            pending.extend(operation.input.iter().chain(&operation.output).map(|r| r.shape.as_str()));
         }
         let operation = Operation { input: keep(&operation.input), output: keep(&operation.output), errors };
         operations.insert(name.clone(), operation);
     }
     let mut shapes = BTreeMap::new();
-    while let Some(name) = wanted.pop() {
+    while let Some(name) = pending.pop() {
         if shapes.contains_key(name) {
             continue;
         }
         let shape = model.shapes.get(name).ok_or_else(|| missing(format!("shape {name}")))?;
-        wanted.extend(shape.members.values().map(|r| r.shape.as_str()));
-        wanted.extend(
+        pending.extend(shape.members.values().map(|r| r.shape.as_str()));
+        pending.extend(
             [&shape.member, &shape.key, &shape.value].into_iter().flatten().map(|r| r.shape.as_str()),
         );
-        shapes.insert(name.to_owned(), facts(shape));
+        shapes.insert(name.to_owned(), reduce_shape(shape));
     }
     Ok(Table {
         version: model.metadata.api_version.clone(),
@@ -110,7 +113,7 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
     })
 }
 
-fn facts(shape: &ModelShape) -> Shape {
+fn reduce_shape(shape: &ModelShape) -> Shape {
     let name = |reference: &Option<Reference>| reference.as_ref().map(|r| r.shape.clone());
     Shape {
         kind: shape.kind,

@@ -1,4 +1,4 @@
-//! From the reduced table to Rust.
+//! Generates Rust code from the reduced table.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -8,10 +8,12 @@ use crate::name::{camel, field};
 use crate::services::Service;
 use crate::table::{Kind, Shape, Table};
 
-/// The text of `shapes.rs`: a struct per structure with every member optional, and the service's error types.
+/// Returns the source of `shapes.rs`: one struct per structure with all members optional, and the service's
+/// error types.
 ///
 /// # Errors
-/// [`Error::Missing`] when the table names a shape that it does not hold.
+///
+/// Returns [`Error::Missing`] if the table refers to a shape that it does not contain.
 pub fn render(service: &'static Service, table: &Table) -> Result<String, Error> {
     let renderer = Renderer { service, table };
     let inputs = renderer.reached(table.operations.values().filter_map(|o| o.input.as_deref()))?;
@@ -38,15 +40,15 @@ impl<'a> Renderer<'a> {
         self.table.shapes.get(name).ok_or_else(missing)
     }
 
-    /// Every shape that can be reached from `roots`.
+    /// Returns all shapes reachable from `roots`.
     fn reached(&self, roots: impl Iterator<Item = &'a str>) -> Result<BTreeSet<&'a str>, Error> {
-        let mut wanted: Vec<&str> = roots.collect();
+        let mut pending: Vec<&str> = roots.collect();
         let mut reached = BTreeSet::new();
-        while let Some(name) = wanted.pop() {
+        while let Some(name) = pending.pop() {
             if reached.insert(name) {
                 let shape = self.shape(name)?;
-                wanted.extend(shape.members.values().map(String::as_str));
-                wanted.extend([&shape.member, &shape.value].into_iter().flatten().map(String::as_str));
+                pending.extend(shape.members.values().map(String::as_str));
+                pending.extend([&shape.member, &shape.value].into_iter().flatten().map(String::as_str));
             }
         }
         Ok(reached)
@@ -77,7 +79,7 @@ impl<'a> Renderer<'a> {
             if !attributes.is_empty() {
                 let _ = writeln!(text, "    #[serde({})]", attributes.join(", "));
             }
-            let boxed = self.leads_back(target, name)?;
+            let boxed = self.is_recursive(target, name)?;
             let rust = self.rust_type(target)?;
             let rust = if boxed { format!("Box<{rust}>") } else { rust };
             let _ = writeln!(text, "    pub {field}: Option<{rust}>,");
@@ -86,16 +88,17 @@ impl<'a> Renderer<'a> {
         Ok(())
     }
 
-    /// Whether a member of shape `from` can hold `to` again without a list or a map between, so that it needs a box.
-    fn leads_back(&self, from: &str, to: &str) -> Result<bool, Error> {
-        let mut wanted = vec![from.to_owned()];
+    /// Returns whether shape `from` contains `to` without a list or map in between, so that the member must
+    /// be boxed.
+    fn is_recursive(&self, from: &str, to: &str) -> Result<bool, Error> {
+        let mut pending = vec![from.to_owned()];
         let mut seen = BTreeSet::new();
-        while let Some(name) = wanted.pop() {
+        while let Some(name) = pending.pop() {
             if name == to {
                 return Ok(true);
             }
             if seen.insert(name.clone()) {
-                wanted.extend(self.shape(&name)?.members.values().cloned());
+                pending.extend(self.shape(&name)?.members.values().cloned());
             }
         }
         Ok(false)

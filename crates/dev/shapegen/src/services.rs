@@ -1,14 +1,14 @@
-//! Which AWS services are served, and which of their operations. Adding an operation starts here.
+//! Lists the served AWS services and operations. To add an operation, start here.
 
 /// One AWS service whose shapes are generated.
 pub struct Service {
-    /// The signing name: `ecs`.
+    /// Signing name, such as `ecs`.
     pub name: &'static str,
-    /// The committed reduced table, from the workspace's root.
+    /// Path of the committed table, relative to the workspace root.
     pub table_path: &'static str,
-    /// The generated Rust, from the workspace's root.
+    /// Path of the generated code, relative to the workspace root.
     pub rust_path: &'static str,
-    /// Operations with shapes. Every other operation of the model is kept by name and declared errors only.
+    /// Operations whose shapes are generated. For all others, only the name and the declared errors are kept.
     pub served: &'static [&'static str],
 }
 

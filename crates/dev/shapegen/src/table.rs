@@ -1,11 +1,11 @@
-//! The reduced table: what is kept of a service model.
+//! The reduced form of a service model.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-/// The facts of one service.
+/// The reduced model of one service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Table {
     /// API version of the model: `2014-11-13`.
@@ -13,9 +13,9 @@ pub struct Table {
     /// Prefix of the `X-Amz-Target` header of JSON services: `AmazonEC2ContainerServiceV20141113`.
     #[serde(rename = "targetPrefix")]
     pub target_prefix: String,
-    /// Every operation of the service; those served have an input and an output.
+    /// All operations of the service. Only served ones have an input and an output.
     pub operations: BTreeMap<String, Operation>,
-    /// Every shape that the served operations and the errors reach.
+    /// All shapes reachable from the served operations and the errors.
     pub shapes: BTreeMap<String, Shape>,
 }
 
@@ -28,14 +28,14 @@ pub struct Operation {
     /// Name of the output structure, when the operation is served.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
-    /// Names of the errors it declares, sorted.
+    /// Sorted names of the declared errors.
     pub errors: Vec<String>,
 }
 
-/// One shape. Which fields are filled depends on `kind`.
+/// One shape. Which fields are set depends on `kind`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Shape {
-    /// What the shape is.
+    /// Shape type.
     #[serde(rename = "type")]
     pub kind: Kind,
     /// Structures: wire name to shape name.
@@ -65,7 +65,7 @@ pub struct Shape {
     /// Strings: the only values allowed.
     #[serde(default, rename = "enum", skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
-    /// The value must not appear in messages or logs.
+    /// Whether the value must be kept out of messages and logs.
     #[serde(default, skip_serializing_if = "is_false")]
     pub sensitive: bool,
     /// Structures: exactly one member may be set.
@@ -77,7 +77,7 @@ pub struct Shape {
     /// Structures: an error.
     #[serde(default, rename = "exception", skip_serializing_if = "is_false")]
     pub error: bool,
-    /// Errors: the server's fault (HTTP 500) instead of the caller's (HTTP 400).
+    /// Errors: a server error (HTTP 500) rather than a client error (HTTP 400).
     #[serde(default, skip_serializing_if = "is_false")]
     pub fault: bool,
 }
@@ -102,12 +102,13 @@ pub enum Kind {
     Double,
     /// True or false.
     Boolean,
-    /// A moment; on the JSON wire seconds since 1970 with a fraction.
+    /// A point in time, encoded in JSON as fractional seconds since the Unix epoch.
     Timestamp,
 }
 
 impl Table {
-    /// The committed text: JSON with one operation or shape a line, so that a newer model gives a readable difference.
+    /// Serializes the table as JSON with one operation or shape per line, so that model updates produce
+    /// readable diffs.
     pub fn to_text(&self) -> String {
         let mut text = String::from("{\n");
         let quoted = |s: &str| serde_json::Value::from(s).to_string();

@@ -1,4 +1,4 @@
-//! The committed files are what the generator makes today.
+//! Checks that the committed files match the generator's output.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ fn root() -> &'static Path {
 }
 
 #[test]
-fn committed_shapes_are_those_of_the_committed_table() {
+fn committed_shapes_are_up_to_date() {
     for service in SERVICES {
         let committed = std::fs::read_to_string(root().join(service.rust_path)).unwrap();
         let rendered = render_one(root(), service).unwrap();
@@ -21,11 +21,11 @@ fn committed_shapes_are_those_of_the_committed_table() {
 }
 
 #[test]
-fn committed_table_is_written_canonically_and_knows_every_served_operation() {
+fn committed_table_is_canonical_and_complete() {
     for service in SERVICES {
         let text = std::fs::read_to_string(root().join(service.table_path)).unwrap();
         let table: barque_shapegen::table::Table = serde_json::from_str(&text).unwrap();
-        assert!(table.to_text() == text, "{} is not as the generator writes it", service.table_path);
+        assert!(table.to_text() == text, "{} is not in canonical form", service.table_path);
         assert!(!text.contains("documentation"), "documentation leaked into {}", service.table_path);
         for name in service.served {
             assert!(table.operations[*name].input.is_some(), "{name} has no shapes: reduce the model again");
@@ -60,11 +60,11 @@ fn toy() -> Model {
             "ServerException": {"type": "structure", "members": {}, "exception": true, "fault": true}
         }
     });
-    serde_json::from_value(model).expect("the toy model is a model")
+    serde_json::from_value(model).expect("the toy model should parse")
 }
 
 #[test]
-fn only_facts_of_served_operations_survive_the_reduction() {
+fn reduction_keeps_only_served_shapes() {
     expect![[r#"
         {
         "version":"2020-01-01",
@@ -90,7 +90,7 @@ fn only_facts_of_served_operations_survive_the_reduction() {
 }
 
 #[test]
-fn recursion_is_boxed_and_wire_names_survive() {
+fn boxes_recursion_and_preserves_wire_names() {
     let table = reduce::reduce(&TOY, &toy()).unwrap();
     let rust = render::render(&TOY, &table).unwrap();
     let from = rust.find("#[derive(Clone").unwrap();
@@ -139,7 +139,7 @@ fn recursion_is_boxed_and_wire_names_survive() {
 }
 
 #[test]
-fn a_served_operation_that_the_model_lacks_is_an_error() {
+fn rejects_served_operation_missing_from_model() {
     static WRONG: Service = Service { name: "toy", table_path: "", rust_path: "", served: &["Nope"] };
     expect!["the model of toy lacks operation Nope"]
         .assert_eq(&reduce::reduce(&WRONG, &toy()).unwrap_err().to_string());

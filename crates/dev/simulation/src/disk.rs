@@ -1,9 +1,11 @@
-//! The disk of a simulated machine: real files that lose, with the power, what was not synced.
+//! The disk of a simulated machine: real files that lose unsynced data on power loss.
 //!
-//! Each 512 bytes that were written since the last sync are there afterwards or are not, for themselves: records are torn, and holes
-//! may be in them. New names, removed ones and shorter files are there at once. Snapshots are written past this disk: see `snapshots`.
+//! Each 512-byte sector written since the last sync survives or is lost independently, so records can be torn
+//! or have holes. Creating, removing and truncating files is immediately durable. Snapshots bypass this disk;
+//! see `snapshots`.
 //!
-//! It may also be slow, full, or fail to read, write or sync. Whoever writes to a full disk waits, as with `storage`'s own.
+//! The disk can also be slow or full, or fail a read, write or sync. Writes to a full disk block, as they do
+//! in `storage`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,16 +24,16 @@ use crate::{system, workers};
 use barque_rng::Random;
 
 const SECTOR_BYTES: u64 = 512;
-/// What an operation is told that came too late.
+/// Error message for operations after a power loss.
 pub(crate) const NO_POWER: &str = "the disk has no power";
-/// What somebody is told whose data may be lost.
-pub(crate) const NOT_SYNCED: &str = "the disk has lost what it should sync";
-const NOT_WRITTEN: &str = "the disk cannot write";
-const NOT_READ: &str = "the disk cannot read";
-/// Between two tries to write where there is no room.
-const FULL_PAUSE: Duration = Duration::from_millis(100);
+/// Error message of a failed sync, after which data may be lost.
+pub(crate) const NOT_SYNCED: &str = "the disk failed to sync";
+const NOT_WRITTEN: &str = "the disk failed to write";
+const NOT_READ: &str = "the disk failed to read";
+/// Retry backoff for writes to a full disk.
+const FULL_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What a disk may fail to do.
+/// A disk operation that can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Read,
@@ -40,7 +42,7 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// What somebody is told for whom it failed.
+    /// Returns the error message for a failure of this operation.
     const fn failure(self) -> &'static str {
         match self {
             Self::Read => NOT_READ,
@@ -50,28 +52,28 @@ impl Operation {
     }
 }
 
-/// A disk. It outlives the programs that use it; clones are the same disk.
+/// A simulated disk, which outlives the processes that use it. Clones share the same disk.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Disk(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     has_power: bool,
-    /// Counts the programs that used it. Files that an earlier one opened reach nothing any more.
-    users: u64,
-    /// So many writes and syncs, and the power fails.
+    /// Incremented when a process ends. Files opened in an earlier generation no longer change the disk.
+    generation: u64,
+    /// Number of writes and syncs after which the power fails.
     fails_after: Option<u64>,
-    /// The next operation of this kind fails.
+    /// Kind of the next operation that fails.
     fails_next: Option<Operation>,
-    /// What the program that uses it was told last when something failed: it must not go on.
+    /// The first failure reported to the current process, which must then halt.
     failure: Option<&'static str>,
     is_full: bool,
-    /// The longest that a sync takes.
+    /// Maximum latency of a sync.
     latency_ms_max: u64,
     unsynced: BTreeMap<PathBuf, Unsynced>,
 }
 
-/// What a file was at its last sync, where it has changed since.
+/// A file's length and overwritten sectors as of its last sync.
 #[derive(Debug)]
 struct Unsynced {
     length: u64,
@@ -79,7 +81,7 @@ struct Unsynced {
 }
 
 impl Disk {
-    /// A program begins to use it.
+    /// Powers the disk on for a new process.
     pub(crate) fn switch_on(&self) {
         let mut state = self.0.lock();
         state.has_power = true;
@@ -88,8 +90,8 @@ impl Disk {
         state.fails_next = None;
     }
 
-    /// Is well from now on, and nothing is about to happen to it.
-    pub(crate) fn mend(&self) {
+    /// Clears all active and scheduled faults.
+    pub(crate) fn repair(&self) {
         let mut state = self.0.lock();
         (state.fails_after, state.fails_next, state.is_full, state.latency_ms_max) = (None, None, false, 0);
     }
@@ -98,22 +100,22 @@ impl Disk {
         self.0.lock().is_full = is_full;
     }
 
-    /// Lets a sync take up to so long.
+    /// Sets the maximum latency of a sync.
     pub(crate) fn set_latency(&self, ms_max: u64) {
         self.0.lock().latency_ms_max = ms_max;
     }
 
-    /// Lets the next operation of this kind fail.
+    /// Makes the next operation of this kind fail.
     pub(crate) fn fail_next(&self, operation: Operation) {
         self.0.lock().fails_next = Some(operation);
     }
 
-    /// What has failed under the program that uses it, as that was told.
+    /// Returns the failure that was reported to the current process, if any.
     pub(crate) fn failure(&self) -> Option<&'static str> {
         self.0.lock().failure
     }
 
-    /// Lets the power fail in the middle of the work: after so many writes and syncs.
+    /// Schedules a power loss after `operations` more writes and syncs.
     pub(crate) fn fail_after(&self, operations: u64) {
         self.0.lock().fails_after = Some(operations);
     }
@@ -122,20 +124,21 @@ impl Disk {
         self.0.lock().has_power
     }
 
-    /// The program that uses it is gone. What it wrote is not.
+    /// Invalidates the open files of a killed process. Its writes are kept.
     pub(crate) fn close_files(&self) {
-        self.0.lock().users += 1;
+        self.0.lock().generation += 1;
     }
 
-    /// The power is gone. Answers with how much of what was not synced is too, in bytes.
+    /// Cuts the power and returns the number of unsynced bytes that were lost.
     ///
     /// # Errors
-    /// If the real disk fails.
+    ///
+    /// Returns an error if the real disk fails.
     pub(crate) fn switch_off(&self, random: &mut Random) -> io::Result<u64> {
         let mut state = self.0.lock();
         state.has_power = false;
-        state.users += 1;
-        // All, nothing, or anything between.
+        state.generation += 1;
+        // Lose nothing, about half, or everything.
         let lost_permille = random.pick(&[0, 500, 1000]).unwrap_or_default();
         let mut lost = 0;
         for (path, unsynced) in std::mem::take(&mut state.unsynced) {
@@ -154,7 +157,7 @@ impl Disk {
 
     fn open_file(&self, path: &Path, file: File) -> io::Result<OpenFile> {
         let state = self.powered()?;
-        Ok(OpenFile { disk: self.clone(), users: state.users, path: path.to_owned(), file })
+        Ok(OpenFile { disk: self.clone(), generation: state.generation, path: path.to_owned(), file })
     }
 
     fn powered(&self) -> io::Result<MutexGuard<'_, State>> {
@@ -168,38 +171,38 @@ fn no_power() -> io::Error {
 }
 
 impl State {
-    /// Counts an operation. It is the last one if the power fails now.
-    fn operate(&mut self) -> io::Result<()> {
+    /// Counts an operation, and fails it if the scheduled power loss is due.
+    fn count_operation(&mut self) -> io::Result<()> {
         match &mut self.fails_after {
             Some(0) => {
                 self.has_power = false;
                 return Err(no_power());
             }
-            Some(left) => *left -= 1,
+            Some(remaining) => *remaining -= 1,
             None => {}
         }
         Ok(())
     }
 
-    /// Whether an operation of this kind fails now.
-    fn fails(&mut self, operation: Operation) -> io::Result<()> {
+    /// Returns an error if a failure is scheduled for this kind of operation.
+    fn check_failure(&mut self, operation: Operation) -> io::Result<()> {
         if self.fails_next.take_if(|next| *next == operation).is_none() {
             return Ok(());
         }
-        // A program ends with the first.
+        // The process halts on the first failure, so keep that one.
         self.failure.get_or_insert(operation.failure());
         Err(io::Error::other(operation.failure()))
     }
 
-    /// Remembers what is written over.
-    fn remember(&mut self, path: &Path, file: &File, written: Range<u64>) -> io::Result<()> {
+    /// Saves the sectors that a write is about to overwrite.
+    fn save_sectors(&mut self, path: &Path, file: &File, written: Range<u64>) -> io::Result<()> {
         let length = file.metadata()?.len();
         let new = || Unsynced { length, sectors: BTreeMap::new() };
         let unsynced = self.unsynced.entry(path.to_owned()).or_insert_with(new);
         for sector in written.start / SECTOR_BYTES..written.end.div_ceil(SECTOR_BYTES) {
             if let Entry::Vacant(vacant) = unsynced.sectors.entry(sector) {
                 let mut before = Vec::new();
-                let mut reader = At { file, offset: sector * SECTOR_BYTES }.take(SECTOR_BYTES);
+                let mut reader = OffsetReader { file, offset: sector * SECTOR_BYTES }.take(SECTOR_BYTES);
                 reader.read_to_end(&mut before)?;
                 before.resize(SECTOR_BYTES as usize, 0);
                 vacant.insert(before);
@@ -209,12 +212,12 @@ impl State {
     }
 }
 
-struct At<'a> {
+struct OffsetReader<'a> {
     file: &'a File,
     offset: u64,
 }
 
-impl Read for At<'_> {
+impl Read for OffsetReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.file.read_at(buffer, self.offset)?;
         self.offset += count as u64;
@@ -266,17 +269,16 @@ impl FileSystem for Disk {
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     disk: Disk,
-    users: u64,
+    generation: u64,
     path: PathBuf,
     file: File,
 }
 
 impl OpenFile {
-    /// Does something to the file, unless the power failed since it was opened: then nothing is done, and nobody is there to
-    /// hear of it.
+    /// Applies `change` to the file. Does nothing if the process that opened the file has since ended.
     fn change(&self, change: impl FnOnce(&mut State) -> io::Result<()>) -> io::Result<()> {
         let mut state = self.disk.0.lock();
-        if state.users != self.users {
+        if state.generation != self.generation {
             return Ok(());
         }
         if !state.has_power {
@@ -285,13 +287,13 @@ impl OpenFile {
         change(&mut state)
     }
 
-    /// Fails if the disk cannot read just now.
-    fn fail_to_read(&self) -> io::Result<()> {
+    /// Returns an error if a read failure is scheduled.
+    fn check_read_failure(&self) -> io::Result<()> {
         let mut state = self.disk.0.lock();
-        if state.users == self.users { state.fails(Operation::Read) } else { Ok(()) }
+        if state.generation == self.generation { state.check_failure(Operation::Read) } else { Ok(()) }
     }
 
-    /// The disk takes its time.
+    /// Simulates the latency of a sync.
     fn wait(&self) {
         let latency_ms = system::below(self.disk.0.lock().latency_ms_max + 1);
         if latency_ms > 0 {
@@ -299,12 +301,12 @@ impl OpenFile {
         }
     }
 
-    fn wait_for_room(&self) {
+    fn wait_for_space(&self) {
         let is_full = || {
             let state = self.disk.0.lock();
-            state.is_full && state.has_power && state.users == self.users
+            state.is_full && state.has_power && state.generation == self.generation
         };
-        while is_full() && workers::pause(FULL_PAUSE) {}
+        while is_full() && workers::pause(FULL_RETRY_BACKOFF) {}
     }
 }
 
@@ -320,10 +322,11 @@ impl Handle for OpenFile {
     fn sync(&self) -> io::Result<()> {
         self.wait();
         self.change(|state| {
-            state.operate()?;
+            state.count_operation()?;
             let unsynced = state.unsynced.remove(&self.path);
-            let Err(failure) = state.fails(Operation::Sync) else { return Ok(()) };
-            // The kernel forgets what it could not write: some of it is there, and the next sync would succeed.
+            let Err(failure) = state.check_failure(Operation::Sync) else { return Ok(()) };
+            // Like Linux, drop the dirty pages that failed to write. Some data persists, and the next sync
+            // would succeed.
             for (sector, before) in unsynced.into_iter().flat_map(|unsynced| unsynced.sectors) {
                 if system::below(2) == 0 {
                     self.file.write_all_at(&before, sector * SECTOR_BYTES)?;
@@ -334,7 +337,7 @@ impl Handle for OpenFile {
     }
 }
 
-/// A place in an open file.
+/// A position in an open file.
 #[derive(Debug)]
 pub(crate) struct Cursor {
     file: Arc<OpenFile>,
@@ -343,7 +346,7 @@ pub(crate) struct Cursor {
 
 impl Read for Cursor {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.fail_to_read()?;
+        self.file.check_read_failure()?;
         let count = self.file.file.read_at(buffer, self.offset)?;
         self.offset += count as u64;
         Ok(count)
@@ -352,19 +355,19 @@ impl Read for Cursor {
 
 impl Write for Cursor {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.wait_for_room();
+        self.file.wait_for_space();
         let OpenFile { path, file, .. } = self.file.as_ref();
         let end = self.offset + bytes.len() as u64;
         self.file.change(|state| {
-            state.remember(path, file, self.offset..end)?;
-            if let Err(failure) = state.fails(Operation::Write) {
-                // Some of it may be there.
+            state.save_sectors(path, file, self.offset..end)?;
+            if let Err(failure) = state.check_failure(Operation::Write) {
+                // Part of the data may have been written.
                 let written = usize::try_from(system::below(bytes.len() as u64)).unwrap_or_default();
                 file.write_all_at(&bytes[..written], self.offset)?;
                 return Err(failure);
             }
             file.write_all_at(bytes, self.offset)?;
-            state.operate()
+            state.count_operation()
         })?;
         self.offset = end;
         Ok(bytes.len())
@@ -377,12 +380,12 @@ impl Write for Cursor {
 
 impl Seek for Cursor {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        let (from, by) = match to {
+        let (from, delta) = match to {
             SeekFrom::Start(offset) => (offset, 0),
-            SeekFrom::Current(by) => (self.offset, by),
-            SeekFrom::End(by) => (self.file.file.metadata()?.len(), by),
+            SeekFrom::Current(delta) => (self.offset, delta),
+            SeekFrom::End(delta) => (self.file.file.metadata()?.len(), delta),
         };
-        self.offset = from.checked_add_signed(by).ok_or(io::ErrorKind::InvalidInput)?;
+        self.offset = from.checked_add_signed(delta).ok_or(io::ErrorKind::InvalidInput)?;
         Ok(self.offset)
     }
 }

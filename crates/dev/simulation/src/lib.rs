@@ -1,27 +1,32 @@
-//! The whole world: real masters and agents on a simulated network, on simulated disks, in virtual time and one after the other, while
-//! everything goes wrong.
+//! Deterministic full-stack simulation: real masters and agents on a simulated network and simulated disks,
+//! in virtual time, under fault injection.
 //!
 //! ```text
-//! seed -> faults of this world, chance
-//!   users --> masters: controller, dispatcher, replica, openraft, log -- a disk that loses what was not synced
+//! seed -> fault schedule and all randomness
+//!   users --> masters: controller, dispatcher, replica, openraft, log -- a disk that loses unsynced data
 //!                 |  gRPC and HTTP/2 over turmoil's network
-//!              agents -- containers that only pretend
-//! safety (faults) --> everything is mended --> within a minute all is well
+//!              agents -- simulated containers
+//! safety checks under faults --> all faults are repaired --> the system must converge within a minute
 //! ```
 //!
 //! **Invariants**
-//! - A seed gives the same world, bit for bit: [`Outcome::digest`] is a fold of all that happened. Time and randomness come from
-//!   `system`, and threads run in turns (`workers`).
-//! - A process holds one world, because libraries count in globals and a panic may take everything with it: the program starts
-//!   one for each seed.
+//! - A seed reproduces a run bit for bit, and [`Outcome::digest`] hashes everything that happened. Time and
+//!   randomness come from `system`, and threads run one at a time (`workers`).
+//! - Each process runs one simulation, because libraries keep global counters and a panic may abort the
+//!   process. The binary spawns a process per seed.
 //!
-//! **Not here**: the decisions of masters and agents in quantity (`testkit`, thousands of times faster); real processes, TLS
-//! and the AWS endpoint (`chaos-tests`).
+//! **Not here**: high-volume testing of master and agent decisions (`testkit`, which is thousands of times
+//! faster); real processes, TLS and the AWS endpoint (`chaos-tests`).
 //!
-//! Map: `world` time, events and machines, `fault` what may go wrong, `master` and `instance` what runs on machines, `disk`, `snapshots`,
-//! `damage`, `network`, `workers` and `system` what is under that, `user` and `operator` what people ask for, `observer` looks, `oracle` and
-//! `rules` what must hold. The defects that must be found here are in `chaos-tests/mutants`, what the code does seldom, and here often, in
-//! `barque-buggify`.
+//! **Modules**
+//! - `world` drives time, events and machines; `fault` schedules faults.
+//! - `master` and `instance` run on the machines.
+//! - `disk`, `snapshots`, `damage`, `network`, `workers` and `system` simulate the environment.
+//! - `user` and `operator` generate requests.
+//! - `observer` samples the masters; `oracle` and `rules` check the invariants.
+//!
+//! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
+//! code paths frequent.
 
 mod damage;
 mod disk;
@@ -49,38 +54,40 @@ use barque_seed_runner::{Outcome, Violation};
 
 use world::World;
 
-/// All machines run on one stack.
+/// Stack size of the simulation thread, which all machines share.
 const STACK_BYTES: usize = 64 << 20;
-/// How often to look whether a world has come to its end.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How long its clock may stand still: so much of the processor's time, for others may need that; or so long if everybody waits.
-const STUCK_AFTER: Duration = Duration::from_secs(60);
-const IDLE_AFTER: Duration = Duration::from_secs(900);
+/// Interval between checks for whether the simulation has finished.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Limits on how long virtual time may stand still: in CPU time, which is independent of host load, and in
+/// wall time, to catch deadlocks.
+const STALL_CPU_TIME_MAX: Duration = Duration::from_secs(60);
+const STALL_WALL_TIME_MAX: Duration = Duration::from_secs(900);
 
-/// Lives through the world of a seed, once in a process. Its files are in `dir`, which is empty. With `is_loud` it tells on standard
-/// output what happens.
+/// Runs the simulation for `seed`, with its files in the empty directory `dir`. May be called only once per
+/// process. If `is_verbose` is set, prints events to standard output.
 #[must_use]
-pub fn live(seed: u64, span: Duration, dir: &Path, is_loud: bool) -> Outcome {
+pub fn simulate(seed: u64, span: Duration, dir: &Path, is_verbose: bool) -> Outcome {
     let files = dir.to_owned();
-    // A thread of its own has drawn nothing yet: the order of hash maps goes back to a number that a thread draws once.
+    // Use a fresh thread, because each thread seeds its hash map order once from the RNG.
     let world = Builder::new().stack_size(STACK_BYTES).spawn(move || {
         system::seed(seed);
         system::enter();
-        outcome(seed, World::new(seed, &files, is_loud), span)
+        outcome(seed, World::new(seed, &files, is_verbose), span)
     });
-    let world = world.expect("a machine has threads");
-    let (mut age, mut worked, mut since) = (system::time(), system::processor_time(), Instant::now());
+    let world = world.expect("the simulation thread should start");
+    let (mut virtual_time, mut cpu_time, mut since) = (system::time(), system::cpu_time(), Instant::now());
     while !world.is_finished() {
-        std::thread::sleep(LOOK_EVERY);
-        if system::time() != age {
-            (age, worked, since) = (system::time(), system::processor_time(), Instant::now());
-        } else if system::processor_time() - worked > STUCK_AFTER || since.elapsed() > IDLE_AFTER {
-            return stuck(seed, millis(age));
+        std::thread::sleep(POLL_INTERVAL);
+        if system::time() != virtual_time {
+            (virtual_time, cpu_time, since) = (system::time(), system::cpu_time(), Instant::now());
+        } else if system::cpu_time() - cpu_time > STALL_CPU_TIME_MAX || since.elapsed() > STALL_WALL_TIME_MAX
+        {
+            return stuck(seed, millis(virtual_time));
         }
     }
-    let mut outcome = world.join().expect("what panics in a world is caught there");
+    let mut outcome = world.join().expect("panics in the simulation should be caught");
     if let Some(violation) = &mut outcome.violation {
-        // Another directory each time.
+        // Remove the temporary directory's path, which differs between runs.
         violation.found = violation.found.replace(&dir.display().to_string(), "");
     }
     outcome
@@ -90,9 +97,9 @@ fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Somebody does something again and again without a pause: to him that takes no time. Or all wait for each other.
+/// Returns the outcome of a run whose virtual time stopped because of a busy loop or a deadlock.
 fn stuck(seed: u64, at_ms: u64) -> Outcome {
-    let (invariant, found) = ("time goes on".to_owned(), "somebody tries again without a pause".to_owned());
+    let (invariant, found) = ("virtual time advances".to_owned(), "busy loop or deadlock".to_owned());
     let violation = Some(Violation { at_ms, invariant, found });
     Outcome { seed, digest: 0, simulated_ms: at_ms, healed_after_ms: 0, faults: BTreeMap::new(), violation }
 }
@@ -101,20 +108,21 @@ fn outcome(seed: u64, mut world: World, span: Duration) -> Outcome {
     let oracle = world.oracle.clone();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.to_string();
-        // The log's engine panics when it cannot sync, and its owner expects that. What is beside the world is not its business.
-        let is_expected = [disk::NO_POWER, disk::NOT_SYNCED].iter().any(|text_of| text.contains(text_of));
+        // raft-engine panics when a sync fails, which its owner handles. Panics outside the simulation are
+        // ignored.
+        let is_expected = [disk::NO_POWER, disk::NOT_SYNCED].iter().any(|message| text.contains(message));
         if system::is_inside() && !is_expected {
             oracle.violate("nothing panics", text);
         }
     }));
-    let healed_after = catch_unwind(AssertUnwindSafe(|| world.live(span))).unwrap_or_default();
-    let rare = system::rare().counts().map(|(what, count)| (what.to_owned(), count));
+    let healed_after = catch_unwind(AssertUnwindSafe(|| world.run(span))).unwrap_or_default();
+    let rare = system::buggify().counts().map(|(kind, count)| (kind.to_owned(), count));
     Outcome {
         seed,
         digest: world.digest(),
-        simulated_ms: millis(world.age()),
+        simulated_ms: millis(world.elapsed()),
         healed_after_ms: millis(healed_after),
-        faults: world.counts.iter().map(|(what, count)| (what.clone(), *count)).chain(rare).collect(),
+        faults: world.counts.iter().map(|(kind, count)| (kind.clone(), *count)).chain(rare).collect(),
         violation: world.oracle.violation(),
     }
 }

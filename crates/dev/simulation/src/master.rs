@@ -1,4 +1,4 @@
-//! A master as it is, but for its disk, its network and its threads.
+//! Runs a real master with a simulated disk, network and threads.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -24,13 +24,13 @@ use crate::workers::Lockstep;
 use crate::{observer, system, user};
 
 const RAFT_PORT: u16 = 7020;
-/// Where agents and the other masters call.
+/// Port that agents and other masters call.
 pub(crate) const CONTROL_PORT: u16 = 7010;
 const CLUSTER_ID: &str = "world";
-/// As a master serves its own: how far apart pings are, and how long one may take.
+/// HTTP/2 keepalive interval, as in production.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// What outlives a master's process.
+/// The state of a master that outlives its process.
 #[derive(Debug, Clone)]
 pub(crate) struct Master {
     pub(crate) id: u64,
@@ -38,21 +38,21 @@ pub(crate) struct Master {
     pub(crate) disk: Disk,
     pub(crate) workers: Lockstep,
     pub(crate) timing: Timing,
-    /// The longest that its users pause.
+    /// Maximum pause between its users' writes.
     pub(crate) write_pause_ms_max: u64,
-    /// How the process ended by itself.
-    pub(crate) ending: Arc<Mutex<Option<Ending>>>,
+    /// Why the process exited, if it did so on its own.
+    pub(crate) exit: Arc<Mutex<Option<Exit>>>,
 }
 
-/// A master that ended although its machine runs.
+/// The exit of a master whose machine is still running.
 #[derive(Debug)]
-pub(crate) struct Ending {
-    /// It did not even start, because of what is on its disk.
-    pub(crate) is_refusal: bool,
+pub(crate) struct Exit {
+    /// Whether the master refused to start because of the contents of its disk.
+    pub(crate) is_startup_failure: bool,
     pub(crate) reason: String,
 }
 
-/// A master as the others know it.
+/// Returns the Raft node descriptor of a master.
 pub(crate) fn node(id: u64) -> Node {
     Node {
         name: name(id),
@@ -67,34 +67,34 @@ pub(crate) async fn run(master: Master, operator: Operator, oracle: Oracle) -> t
     system::become_machine(master.id);
     let Err(error) = serve(&master, operator, &oracle).await;
     if master.disk.has_power() {
-        let is_refusal = matches!(error.downcast_ref(), Some(StartError::Storage(_)));
-        *master.ending.lock() = Some(Ending { is_refusal, reason: error.to_string() });
+        let is_startup_failure = matches!(error.downcast_ref(), Some(StartError::Storage(_)));
+        *master.exit.lock() = Some(Exit { is_startup_failure, reason: error.to_string() });
     }
-    // A machine without power does nothing. The world notices.
+    // Wait for the world to notice the exit or the power loss.
     std::future::pending().await
 }
 
 async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<Infallible, Box<dyn Error>> {
-    unlock(&master.dir);
-    let security = Security::over(network::connect);
+    remove_locks(&master.dir);
+    let security = Security::with_dial(network::connect);
     let consensus = ConsensusConfig {
         security: security.clone(),
         workers: Arc::new(master.workers),
         timing: master.timing,
-        // Few, so that a master that was away gets a snapshot.
-        snapshot_every_entries: 250,
+        // Small values, so that a lagging master needs snapshot installation.
+        snapshot_interval_entries: 250,
         log_entries_kept: 50,
         ..ConsensusConfig::new(master.id, node(master.id), master.dir.clone(), CLUSTER_ID.to_owned())
     };
     let replica = Replica::start_on(Arc::new(master.disk.clone()), ReplicaConfig::new(consensus)).await?;
     replica.consensus().serve_on(network::listen(RAFT_PORT).await?);
-    if let Some(founders) = operator.founders(master.id) {
-        replica.consensus().initialize(founders).await?;
+    if let Some(initial_members) = operator.initial_members(master.id) {
+        replica.consensus().initialize(initial_members).await?;
     }
     let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-    let agents =
+    let dispatcher_config =
         DispatcherConfig { security, ..DispatcherConfig::new(master.id, CLUSTER_ID.to_owned(), scope) };
-    let dispatcher = Dispatcher::start(agents, replica.clone());
+    let dispatcher = Dispatcher::start(dispatcher_config, replica.clone());
     let _controller = Controller::start(replica.clone(), Retention::default());
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -102,19 +102,20 @@ async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<I
         .add_service(dispatcher.name_service())
         .add_service(dispatcher.peer_service());
     let serving = server.serve_with_incoming(network::listen(CONTROL_PORT).await?);
-    observer::begin(&replica, oracle);
-    user::begin(&replica, oracle, master.write_pause_ms_max);
+    observer::spawn(&replica, oracle);
+    user::spawn(&replica, oracle, master.write_pause_ms_max);
     tokio::spawn(operator::serve(replica.clone(), operator));
     tokio::select! {
         reason = replica.halted() => Err(reason.into()),
-        served = serving => Err(format!("it serves no more: {served:?}").into()),
+        served = serving => Err(format!("the server stopped: {served:?}").into()),
     }
 }
 
-/// The locks of a process that died with its machine are gone; here they are held by what it left behind.
-fn unlock(dir: &Path) {
+/// Removes the lock files. A real crash releases its locks, but a simulated one may leave their owners alive
+/// in this process.
+fn remove_locks(dir: &Path) {
     for lock in ["raft/LOCK", "raft/log/LOCK"] {
-        // There is none at the first start.
+        // The files do not exist on the first start.
         let _ = std::fs::remove_file(dir.join(lock));
     }
 }

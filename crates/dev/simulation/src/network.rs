@@ -1,4 +1,4 @@
-//! The simulated network: names of machines, and connections as the product takes them.
+//! The simulated network: machine names, firewall rules and connections.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +17,8 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use crate::system;
 
-/// Firewall rules by source machine and destination name. The value says whether established connections break too.
+/// Firewall rules by source machine and destination name. The value is whether established connections are
+/// reset too.
 static BLOCKED: Mutex<BTreeMap<(u64, String), bool>> = Mutex::new(BTreeMap::new());
 /// Connection attempts by machine.
 static OPENED: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
@@ -35,12 +36,13 @@ pub(crate) fn connections_opened_by(machine: u64) -> u64 {
     OPENED.lock().get(&machine).copied().unwrap_or_default()
 }
 
-/// The name of a machine.
+/// Returns the host name of a machine.
 pub(crate) fn name(id: u64) -> String {
     format!("machine-{id}")
 }
 
-/// Connects to a machine by its name. To be refused takes no time: whoever tries again without a pause does so for ever.
+/// Connects to a machine by name. A refused connection takes no virtual time, so a retry loop without backoff
+/// stalls the simulation.
 pub(crate) fn connect(to: Uri) -> BoxFuture<'static, io::Result<Connection>> {
     Box::pin(async move {
         let host = to.host().ok_or(io::ErrorKind::InvalidInput)?;
@@ -55,7 +57,7 @@ pub(crate) fn connect(to: Uri) -> BoxFuture<'static, io::Result<Connection>> {
     })
 }
 
-/// The connecting end of a connection, which a firewall rule can break.
+/// The client end of a connection, which a firewall rule can reset.
 #[derive(Debug)]
 struct Outbound {
     socket: TcpStream,

@@ -1,5 +1,6 @@
-//! The operator of the masters: he changes who they are while everything goes wrong, and puts away what machines that began anew have
-//! left behind, and starts agents again that know no master any more. What he wants is asked of every master until one has done it.
+//! A simulated operator that changes the membership during faults, deregisters the instances that reset
+//! machines left behind, and restarts agents that know no current master. Each change is retried on every
+//! master until one completes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::master::node;
 use crate::system;
 use crate::user::{CLUSTER, USER};
 
-/// A change of the members.
+/// A membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Add(u64),
@@ -24,27 +25,27 @@ pub(crate) enum Change {
     Replace { old: u64, new: u64 },
 }
 
-/// What he wants. Clones are the same operator.
+/// The operator's desired state. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Operator(Arc<Mutex<Wishes>>);
+pub(crate) struct Operator(Arc<Mutex<OperatorState>>);
 
 #[derive(Debug, Default)]
-struct Wishes {
-    founders: BTreeSet<u64>,
-    /// Masters that an agent is told of when it starts.
+struct OperatorState {
+    initial_members: BTreeSet<u64>,
+    /// Seed masters for an agent that starts.
     masters: Vec<u64>,
-    /// Under way, and whether it is done.
+    /// The membership change in progress, and whether it has completed.
     change: Option<(Change, bool)>,
-    /// Names of machines that began anew.
-    renewed: BTreeSet<String>,
-    /// Names of machines whose agents no master hears.
-    silent: BTreeSet<String>,
+    /// Names of machines that lost their agent state.
+    reset: BTreeSet<String>,
+    /// Names of machines whose agents are disconnected.
+    disconnected: BTreeSet<String>,
 }
 
 impl Operator {
-    /// One who founds a cluster of these masters.
-    pub(crate) fn of(founders: BTreeSet<u64>) -> Self {
-        Self(Arc::new(Mutex::new(Wishes { founders, ..Wishes::default() })))
+    /// Creates an operator that bootstraps a cluster of `initial_members`.
+    pub(crate) fn new(initial_members: BTreeSet<u64>) -> Self {
+        Self(Arc::new(Mutex::new(OperatorState { initial_members, ..OperatorState::default() })))
     }
 
     pub(crate) fn set_masters(&self, masters: Vec<u64>) {
@@ -55,14 +56,14 @@ impl Operator {
         self.0.lock().masters.clone()
     }
 
-    /// The first members, if this master is one of them.
-    pub(crate) fn founders(&self, master: u64) -> Option<BTreeMap<u64, Node>> {
-        let wishes = self.0.lock();
-        let founders = wishes.founders.contains(&master).then_some(&wishes.founders);
-        founders.map(|founders| founders.iter().map(|id| (*id, node(*id))).collect())
+    /// Returns the initial members if `master` is one of them.
+    pub(crate) fn initial_members(&self, master: u64) -> Option<BTreeMap<u64, Node>> {
+        let inner = self.0.lock();
+        let initial_members = inner.initial_members.contains(&master).then_some(&inner.initial_members);
+        initial_members.map(|initial_members| initial_members.iter().map(|id| (*id, node(*id))).collect())
     }
 
-    pub(crate) fn want(&self, change: Change) {
+    pub(crate) fn request(&self, change: Change) {
         self.0.lock().change = Some((change, false));
     }
 
@@ -70,70 +71,71 @@ impl Operator {
         self.0.lock().change.is_none()
     }
 
-    /// The change that has been made since this was asked last.
+    /// Returns and clears the completed change, if any.
     pub(crate) fn take_done(&self) -> Option<Change> {
         self.0.lock().change.take_if(|(_, is_done)| *is_done).map(|(change, _)| change)
     }
 
-    /// This machine has forgotten who it was.
-    pub(crate) fn begins_anew(&self, machine: String) {
-        self.0.lock().renewed.insert(machine);
+    /// Records that a machine has lost its agent state.
+    pub(crate) fn record_reset(&self, machine: String) {
+        self.0.lock().reset.insert(machine);
     }
 
-    /// Whether no master hears the agent of this machine.
-    pub(crate) fn misses(&self, machine: &str) -> bool {
-        self.0.lock().silent.contains(machine)
+    /// Returns whether this machine's agent is disconnected.
+    pub(crate) fn is_disconnected(&self, machine: &str) -> bool {
+        self.0.lock().disconnected.contains(machine)
     }
 
-    fn look(&self, state: &State) {
+    fn observe(&self, state: &State) {
         let live = || state.instances().filter(|instance| instance.status != InstanceStatus::Inactive);
-        let mut silent: BTreeSet<String> = live().map(|instance| instance.name.clone()).collect();
-        for heard in live().filter(|instance| instance.connected) {
-            silent.remove(&heard.name);
+        let mut disconnected: BTreeSet<String> = live().map(|instance| instance.name.clone()).collect();
+        for instance in live().filter(|instance| instance.connected) {
+            disconnected.remove(&instance.name);
         }
-        self.0.lock().silent = silent;
+        self.0.lock().disconnected = disconnected;
     }
 
-    /// Instances that a machine was before, and that nobody will ever be again.
-    fn left_behind(&self, state: &State) -> Vec<InstanceId> {
-        let wishes = self.0.lock();
-        let is_left = |name: &String| {
-            let mut known: Vec<_> = state.instances().filter(|instance| instance.name == *name).collect();
-            // The last one is what the machine is now: not always the newest, for it may have got an older disk.
-            known.sort_by_key(|instance| (instance.connected, instance.registered_at));
-            known.pop();
-            known.retain(|instance| !instance.connected && instance.status != InstanceStatus::Inactive);
-            known.into_iter().map(|instance| instance.id)
+    /// Returns the former instances of reset machines, which will never reconnect.
+    fn stale_instances(&self, state: &State) -> Vec<InstanceId> {
+        let inner = self.0.lock();
+        let stale_of = |name: &String| {
+            let mut instances: Vec<_> = state.instances().filter(|instance| instance.name == *name).collect();
+            // The last one is the machine's current instance. It is not always the newest, because an older
+            // disk may have been restored.
+            instances.sort_by_key(|instance| (instance.connected, instance.registered_at));
+            instances.pop();
+            instances.retain(|instance| !instance.connected && instance.status != InstanceStatus::Inactive);
+            instances.into_iter().map(|instance| instance.id)
         };
-        wishes.renewed.iter().flat_map(is_left).collect()
+        inner.reset.iter().flat_map(stale_of).collect()
     }
 }
 
-/// Does at one master what he wants, until that dies.
+/// Executes the operator's changes through one master, until that master dies.
 pub(crate) async fn serve(replica: Replica, operator: Operator) {
     let Ok(cluster) = ClusterName::new(CLUSTER) else { return };
     loop {
         tokio::time::sleep(Duration::from_millis(system::below(1500))).await;
-        let wanted = operator.0.lock().change.filter(|(_, is_done)| !is_done);
-        if let Some((change, _)) = wanted
-            && carry_out(&replica, change).await.is_ok()
+        let pending = operator.0.lock().change.filter(|(_, is_done)| !is_done);
+        if let Some((change, _)) = pending
+            && apply_change(&replica, change).await.is_ok()
         {
-            let mut wishes = operator.0.lock();
-            wishes.change = wishes.change.map(|(wanted, is_done)| (wanted, is_done || wanted == change));
+            let mut inner = operator.0.lock();
+            inner.change = inner.change.map(|(pending, is_done)| (pending, is_done || pending == change));
         }
         let left_behind = replica.with_state(|state| {
-            operator.look(state);
-            operator.left_behind(state)
+            operator.observe(state);
+            operator.stale_instances(state)
         });
         for instance in left_behind {
             let command = DeregisterInstance { cluster: cluster.clone(), instance, force: true };
-            // Whatever becomes of it: he looks again.
+            // Failures are retried in the next iteration.
             let _ = replica.propose(USER, Command::DeregisterInstance(command)).await;
         }
     }
 }
 
-async fn carry_out(replica: &Replica, change: Change) -> Result<(), MembershipError> {
+async fn apply_change(replica: &Replica, change: Change) -> Result<(), MembershipError> {
     let consensus = replica.consensus();
     match change {
         Change::Add(id) => {

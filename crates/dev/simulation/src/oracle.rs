@@ -1,4 +1,4 @@
-//! What must hold, and a fold of all that happened.
+//! Checks the global invariants and computes the digest of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use barque_state::State;
 use parking_lot::Mutex;
 
 use crate::system;
-use crate::world::Service;
+use crate::world::Availability;
 use barque_rng::mix;
 
 /// A reason why the simulated installation has not yet recovered from its faults.
@@ -30,16 +30,16 @@ pub(crate) enum NotConverged {
     Tasks { missing: Vec<(String, String)>, unreported: Vec<String> },
 }
 
-/// How far a master is.
+/// A master's applied state, summarized.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Position {
     index: u64,
     digest: u64,
-    /// What the state's clock shows.
+    /// The state machine's clock.
     clock: Timestamp,
-    /// What somebody wants and has not got.
+    /// Description of a service that has not converged.
     unmet: Option<String>,
-    /// Tasks that are said to run, and where.
+    /// Tasks that the state reports as running, with their hosts.
     running: BTreeMap<String, String>,
 }
 
@@ -49,20 +49,22 @@ impl Position {
         Self { index, digest, clock, ..Self::default() }
     }
 
-    /// With all by which it is judged once nothing goes wrong any more: that takes a while.
-    pub(crate) fn in_full(state: &State) -> Self {
+    /// Like `of`, but also computes the convergence data, which is expensive.
+    pub(crate) fn with_convergence(state: &State) -> Self {
         let running = |task: &&Arc<Task>| task.last_status == TaskStatus::Running;
         let services = state.services().filter(|service| service.status == ServiceStatus::Active);
         let mut unmet = services.filter_map(|service| {
             let tasks = state.tasks_of_service(&service.key).filter(running);
             let count = tasks.filter(|task| task.desired_status == DesiredStatus::Running).count() as u64;
-            let (wanted, deployments) = (service.desired_count, service.deployments.len());
-            let is_met = count == u64::from(wanted) && deployments == 1;
+            let (desired, deployments) = (service.desired_count, service.deployments.len());
+            let is_met = count == u64::from(desired) && deployments == 1;
             (!is_met).then(|| {
-                let left: Vec<String> =
-                    state.tasks_of_service(&service.key).filter_map(|task| left(state, task)).collect();
-                let left = left.join(", ");
-                format!("{}: {count} of {wanted}, {deployments} deployments; {left}", service.key)
+                let unfinished: Vec<String> = state
+                    .tasks_of_service(&service.key)
+                    .filter_map(|task| describe_task(state, task))
+                    .collect();
+                let unfinished = unfinished.join(", ");
+                format!("{}: {count} of {desired}, {deployments} deployments; {unfinished}", service.key)
             })
         });
         Self {
@@ -77,79 +79,80 @@ impl Position {
     }
 }
 
-/// A task that is not over, for people who look for what it waits for.
-fn left(state: &State, task: &Task) -> Option<String> {
-    let of = task.service.as_ref().map(|(_, deployment)| *deployment)?;
+/// Describes a service task that has not stopped, for diagnostics.
+fn describe_task(state: &State, task: &Task) -> Option<String> {
+    let deployment = task.service.as_ref().map(|(_, deployment)| *deployment)?;
     let (id, host) = (task.id.to_string(), host(state, task));
     let id = id.get(..6)?;
-    (!task.is_stopped())
-        .then(|| format!("{id} of {of} {} to be {} {host}", task.last_status, task.desired_status))
+    (!task.is_stopped()).then(|| {
+        format!("{id} of {deployment} {}, desired {}, {host}", task.last_status, task.desired_status)
+    })
 }
 
-/// The machine of a task, and whether its agent is heard.
+/// Describes a task's instance and its connectivity.
 fn host(state: &State, task: &Task) -> String {
     state.instance_of(task).map_or_else(
         || "nowhere".to_owned(),
-        |host| format!("on {} {}", host.name, if host.connected { "here" } else { "silent" }),
+        |host| format!("on {} {}", host.name, if host.connected { "connected" } else { "disconnected" }),
     )
 }
 
-/// A master believes a clock that has been wrong for so long.
-const DOUBTED: Duration = Duration::from_secs(600);
-/// Clocks may be a minute ahead without having leapt.
+/// Time after which a master accepts a clock jump.
+const CLOCK_JUMP_ACCEPTED_AFTER: Duration = Duration::from_secs(600);
+/// Tolerated clock lead. Up to a minute of skew does not count as a jump.
 const AHEAD_MS_MAX: u64 = 120_000;
 
-/// Sees all machines. Clones see the same.
+/// Observer of all machines. Clones share the same observations.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Oracle(Arc<Mutex<Seen>>);
+pub(crate) struct Oracle(Arc<Mutex<Observations>>);
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Observations {
     now: Duration,
     digest: u64,
     violation: Option<Violation>,
-    /// The state after an entry, as the first master had it that was seen there.
+    /// State digest by log index, as first observed on any master.
     states: BTreeMap<u64, u64>,
-    /// By family: how often a revision was asked for, and the newest of which somebody was told.
+    /// By family: the number of write requests and the latest acknowledged revision.
     written: BTreeMap<Family, (u32, u32)>,
-    /// The newest term and leader.
+    /// The latest term and its leader.
     leader: (u64, u64),
-    /// By master: the last term in which it led.
+    /// By master: the last term in which it was leader.
     led: BTreeMap<u64, u64>,
-    permits: BTreeMap<u64, Permit>,
+    leases: BTreeMap<u64, Lease>,
     positions: BTreeMap<u64, Position>,
-    /// Nothing goes wrong any more: masters that have taken a write since.
-    mended: Option<BTreeSet<u64>>,
-    /// Whether users hold back their writes.
+    /// Set once faults are repaired: the masters that have acknowledged a write since.
+    repaired: Option<BTreeSet<u64>>,
+    /// Whether user writes are suspended.
     is_idle: bool,
     /// By master, since the last [`Oracle::take_service`].
-    service: BTreeMap<u64, Service>,
-    /// How many events each entry had that had any.
+    service: BTreeMap<u64, Availability>,
+    /// Event count by log index, for entries that had events.
     events: BTreeMap<u64, usize>,
-    /// Up to where somebody has heard of them.
+    /// The simulated watcher's cursor.
     cursor: u64,
-    /// By master: the id of its data directory, and whether it has a vote with it.
+    /// By master: the ID of its data directory, and whether it is a voter with that directory.
     directories: BTreeMap<u64, (u64, bool)>,
     /// Masters whose disks were rolled back, and which may therefore take a new directory id.
     rolled_back: BTreeSet<u64>,
-    /// A master has begun with a wrong clock. It cannot know.
-    has_begun_wrong: bool,
+    /// Whether a master started with a wrong clock, which it cannot detect.
+    has_started_with_wrong_clock: bool,
 }
 
-/// That a master may decide.
+/// An observed leader lease.
 #[derive(Debug)]
-struct Permit {
+struct Lease {
     term: u64,
     until: Instant,
-    /// When it was first and last seen.
+    /// When the lease was first and last observed.
     since: Instant,
-    seen: Instant,
+    last_seen: Instant,
 }
 
-impl Seen {
-    fn fold(&mut self, happened: u64) {
+impl Observations {
+    fn fold(&mut self, event: u64) {
         let now = u64::try_from(self.now.as_millis()).unwrap_or(u64::MAX);
-        self.digest = mix(self.digest ^ mix(happened ^ now.rotate_left(32)));
+        self.digest = mix(self.digest ^ mix(event ^ now.rotate_left(32)));
     }
 
     fn violate(&mut self, invariant: &str, found: String) {
@@ -159,7 +162,7 @@ impl Seen {
 }
 
 impl Oracle {
-    /// It is so late.
+    /// Sets the current virtual time.
     pub(crate) fn set_time(&self, now: Duration) {
         self.0.lock().now = now;
     }
@@ -176,34 +179,37 @@ impl Oracle {
         self.0.lock().digest
     }
 
-    /// A master begins with a clock that is so far ahead.
-    pub(crate) fn begins(&self, ahead_s: i64) {
-        self.0.lock().has_begun_wrong |= ahead_s > 60;
+    /// Records that a master starts with its clock `ahead_s` seconds ahead.
+    pub(crate) fn record_start(&self, ahead_s: i64) {
+        self.0.lock().has_started_with_wrong_clock |= ahead_s > 60;
     }
 
-    /// A master is seen with this state.
-    pub(crate) fn stands(&self, master: u64, position: Position) {
-        let mut seen = self.0.lock();
+    /// Records a master's applied state and checks it against the other masters.
+    pub(crate) fn record_position(&self, master: u64, position: Position) {
+        let mut observed = self.0.lock();
         let Position { index, digest, clock, .. } = position;
-        seen.fold(master ^ digest);
-        if *seen.states.entry(index).or_insert(digest) != digest {
-            let found = format!("master {master} differs after entry {index}");
-            seen.violate("masters have one state", found);
+        observed.fold(master ^ digest);
+        if *observed.states.entry(index).or_insert(digest) != digest {
+            let found = format!("master {master} diverges after entry {index}");
+            observed.violate("all masters have the same state", found);
         }
-        let ahead_ms = clock.0.saturating_sub(system::right_clock_ms(seen.now));
-        if ahead_ms > AHEAD_MS_MAX && !seen.has_begun_wrong && seen.now < DOUBTED {
+        let ahead_ms = clock.0.saturating_sub(system::true_clock_ms(observed.now));
+        if ahead_ms > AHEAD_MS_MAX
+            && !observed.has_started_with_wrong_clock
+            && observed.now < CLOCK_JUMP_ACCEPTED_AFTER
+        {
             let found = format!("after entry {index} the state's clock is {ahead_ms} ms ahead");
-            seen.violate("no clock is believed that leaps", found);
+            observed.violate("clock jumps are not accepted", found);
         }
-        seen.positions.insert(master, position);
+        observed.positions.insert(master, position);
     }
 
-    /// Whether nobody has seen the state after this entry yet.
+    /// Returns whether no master has been observed at this index yet.
     pub(crate) fn is_new(&self, index: u64) -> bool {
         !self.0.lock().states.contains_key(&index)
     }
 
-    /// The newest leader.
+    /// Returns the latest leader.
     pub(crate) fn leader(&self) -> u64 {
         self.0.lock().leader.1
     }
@@ -216,44 +222,46 @@ impl Oracle {
         self.0.lock().cursor = cursor;
     }
 
-    /// Somebody who knew all up to `cursor` was told by a master how many events came next, by entry.
-    pub(crate) fn told(&self, master: u64, mut cursor: u64, changes: &[(u64, usize)]) {
-        let mut seen = self.0.lock();
+    /// Checks the (index, event count) pairs that a master returned to a watcher at `cursor`.
+    pub(crate) fn record_watch(&self, master: u64, mut cursor: u64, changes: &[(u64, usize)]) {
+        let mut observed = self.0.lock();
         for (index, events) in changes {
-            let is_next = *index > cursor && seen.events.range(cursor + 1..*index).next().is_none();
-            let is_whole = *seen.events.entry(*index).or_insert(*events) == *events;
-            if !is_next || !is_whole {
-                let found = format!("master {master} told {events} events of entry {index} after {cursor}");
-                seen.violate("watchers are told everything once and in order", found);
+            let is_next = *index > cursor && observed.events.range(cursor + 1..*index).next().is_none();
+            let is_complete = *observed.events.entry(*index).or_insert(*events) == *events;
+            if !is_next || !is_complete {
+                let found = format!(
+                    "master {master} returned {events} events for entry {index} after cursor {cursor}"
+                );
+                observed.violate("watchers receive every event once and in order", found);
             }
             cursor = *index;
         }
     }
 
-    /// Somebody asks for another revision. Answers with how often that has been done.
-    pub(crate) fn asked(&self, family: &Family) -> u32 {
-        let mut seen = self.0.lock();
-        let (asked, _) = seen.written.entry(family.clone()).or_default();
+    /// Records a write request and returns the number of requests for this family.
+    pub(crate) fn record_request(&self, family: &Family) -> u32 {
+        let mut observed = self.0.lock();
+        let (asked, _) = observed.written.entry(family.clone()).or_default();
         *asked += 1;
         *asked
     }
 
-    /// Somebody was told the number of his revision.
-    pub(crate) fn acknowledged(&self, master: u64, family: &Family, revision: u32) {
-        let mut seen = self.0.lock();
-        seen.fold(master ^ u64::from(revision).rotate_left(48));
-        let (asked, last) = seen.written.get(family).copied().unwrap_or_default();
-        if revision > asked {
-            let found = format!("{family} has revision {revision} after {asked} calls");
-            seen.violate("a call is carried out once", found);
+    /// Records that a write was acknowledged with `revision`.
+    pub(crate) fn record_acknowledgement(&self, master: u64, family: &Family, revision: u32) {
+        let mut observed = self.0.lock();
+        observed.fold(master ^ u64::from(revision).rotate_left(48));
+        let (request_count, last) = observed.written.get(family).copied().unwrap_or_default();
+        if revision > request_count {
+            let found = format!("{family} has revision {revision} after {request_count} calls");
+            observed.violate("a call is applied at most once", found);
         } else if revision <= last {
             let found = format!("{family} got revision {revision} after {last}");
-            seen.violate("what is acknowledged is kept", found);
+            observed.violate("acknowledged writes are durable", found);
         }
-        seen.written.insert(family.clone(), (asked, revision));
-        seen.service.entry(master).or_default().has_written = true;
-        if let Some(well) = &mut seen.mended {
-            well.insert(master);
+        observed.written.insert(family.clone(), (request_count, revision));
+        observed.service.entry(master).or_default().has_written = true;
+        if let Some(writable) = &mut observed.repaired {
+            writable.insert(master);
         }
     }
 
@@ -267,148 +275,161 @@ impl Oracle {
     }
 
     /// Records that a master reports itself unready.
-    pub(crate) fn unready(&self, master: u64) {
+    pub(crate) fn record_unready(&self, master: u64) {
         self.0.lock().service.entry(master).or_default().was_unready = true;
     }
 
     /// Returns how each master has served since the previous call.
-    pub(crate) fn take_service(&self) -> BTreeMap<u64, Service> {
+    pub(crate) fn take_service(&self) -> BTreeMap<u64, Availability> {
         std::mem::take(&mut self.0.lock().service)
     }
 
-    /// The newest revisions of which anybody was told: a read that begins now must see them.
-    pub(crate) fn known(&self) -> Vec<(Family, u32)> {
-        let seen = self.0.lock();
-        seen.written.iter().map(|(family, (_, revision))| (family.clone(), *revision)).collect()
+    /// Returns the latest acknowledged revisions, which a read that starts now must see.
+    pub(crate) fn acknowledged_revisions(&self) -> Vec<(Family, u32)> {
+        let observed = self.0.lock();
+        observed.written.iter().map(|(family, (_, revision))| (family.clone(), *revision)).collect()
     }
 
-    /// Somebody who knew these revisions when he began to read has seen those.
-    pub(crate) fn has_read(&self, master: u64, known: &[(Family, u32)], read: Vec<u32>) {
+    /// Checks that a read returned at least the revisions that were `acknowledged_revisions` when it started.
+    pub(crate) fn check_read(&self, master: u64, known: &[(Family, u32)], read: Vec<u32>) {
         for ((family, known), read) in known.iter().zip(read) {
             if read < *known {
-                let found = format!("master {master} showed revision {read} of {family} after {known}");
-                self.violate("a read sees what was acknowledged", found);
+                let found = format!(
+                    "master {master} returned revision {read} of {family} after {known} was acknowledged"
+                );
+                self.violate("reads see all acknowledged writes", found);
             }
         }
     }
 
-    /// A master leads. In one term another one may do so after it: only who decides is alone.
-    pub(crate) fn leads(&self, master: u64, term: u64) {
-        let mut seen = self.0.lock();
-        seen.fold(master ^ term.rotate_left(16));
-        seen.leader = seen.leader.max((term, master));
-        seen.led.insert(master, term);
+    /// Records a leader. A term may have successive leaders; only the leader lease is exclusive.
+    pub(crate) fn record_leader(&self, master: u64, term: u64) {
+        let mut observed = self.0.lock();
+        observed.fold(master ^ term.rotate_left(16));
+        observed.leader = observed.leader.max((term, master));
+        observed.led.insert(master, term);
     }
 
-    /// A master is in this term. Had it forgotten one in which it led, it could vote there again.
-    pub(crate) fn is_in_term(&self, master: u64, term: u64) {
-        let mut seen = self.0.lock();
-        let led = seen.led.get(&master).copied().unwrap_or_default();
+    /// Checks that a master has not forgotten a term in which it led, because it could then vote in it again.
+    pub(crate) fn check_term(&self, master: u64, term: u64) {
+        let mut observed = self.0.lock();
+        let led = observed.led.get(&master).copied().unwrap_or_default();
         if term < led {
-            let found = format!("master {master} led in term {led}, and is in term {term}");
-            seen.violate("a master never goes back to an earlier term", found);
+            let found = format!("master {master} led in term {led} but is now in term {term}");
+            observed.violate("a master's term never decreases", found);
         }
     }
 
-    /// A master is seen while it may decide, until then.
-    pub(crate) fn permitted(&self, master: u64, term: u64, until: Instant) {
-        let mut seen = self.0.lock();
+    /// Records that a master holds the leader lease until `until`, and checks that no other master does.
+    pub(crate) fn record_lease(&self, master: u64, term: u64, until: Instant) {
+        let mut observed = self.0.lock();
         let now = Instant::now();
-        let before = seen.permits.get(&master).filter(|permit| permit.term == term);
-        let since = before.map_or(now, |permit| permit.since);
-        // Both could when the other one was seen last.
-        let is_beside = |permit: &Permit| permit.until > now && permit.seen >= since;
-        let other = seen.permits.iter().find(|(other, permit)| **other != master && is_beside(permit));
-        if let Some((other, Permit { term: others_term, .. })) = other {
-            let found = format!("master {other} of term {others_term} and master {master} of term {term}");
-            seen.violate("one master decides at a time", found);
+        let before = observed.leases.get(&master).filter(|lease| lease.term == term);
+        let since = before.map_or(now, |lease| lease.since);
+        // The leases overlap if both were valid when the other one was last observed.
+        let overlaps = |lease: &Lease| lease.until > now && lease.last_seen >= since;
+        let other = observed.leases.iter().find(|(other, lease)| **other != master && overlaps(lease));
+        if let Some((other, Lease { term: other_term, .. })) = other {
+            let found = format!("master {other} of term {other_term} and master {master} of term {term}");
+            observed.violate("at most one master holds the leader lease", found);
         }
-        seen.permits.insert(master, Permit { term, until, since, seen: now });
+        observed.leases.insert(master, Lease { term, until, since, last_seen: now });
     }
 
-    /// A master decides nothing any more: it has handed over, perhaps.
-    pub(crate) fn steps_down(&self, master: u64) {
-        self.0.lock().permits.remove(&master);
+    /// Records that a master no longer holds the leader lease.
+    pub(crate) fn record_step_down(&self, master: u64) {
+        self.0.lock().leases.remove(&master);
     }
 
-    /// A master runs no more.
-    pub(crate) fn ended(&self, master: u64) {
-        let mut seen = self.0.lock();
-        seen.permits.remove(&master);
-        seen.positions.remove(&master);
+    /// Records that a master has stopped.
+    pub(crate) fn record_exit(&self, master: u64) {
+        let mut observed = self.0.lock();
+        observed.leases.remove(&master);
+        observed.positions.remove(&master);
     }
 
-    /// A master is seen with this data directory. It takes a new id only if a leader finds that it lost acknowledged entries.
-    pub(crate) fn has_directory(&self, master: u64, directory_id: u64, has_vote: bool) {
-        let mut seen = self.0.lock();
-        let before = seen.directories.insert(master, (directory_id, has_vote));
-        if before.is_some_and(|(id, _)| id != directory_id) && !seen.rolled_back.remove(&master) {
-            seen.violate("acknowledged entries stay on disk", format!("master {master} has lost some"));
+    /// Checks a master's directory ID, which changes only if a leader finds that it lost acknowledged
+    /// entries.
+    pub(crate) fn check_directory(&self, master: u64, directory_id: u64, has_vote: bool) {
+        let mut observed = self.0.lock();
+        let before = observed.directories.insert(master, (directory_id, has_vote));
+        if before.is_some_and(|(id, _)| id != directory_id) && !observed.rolled_back.remove(&master) {
+            observed.violate("acknowledged entries stay on disk", format!("master {master} lost entries"));
         }
     }
 
-    /// The id of a master's data directory, if it was last seen to have a vote with it.
+    /// Returns the ID of a master's data directory, if it was last observed as a voter with it.
     pub(crate) fn voting_directory(&self, master: u64) -> Option<u64> {
         self.0.lock().directories.get(&master).and_then(|(id, has_vote)| has_vote.then_some(*id))
     }
 
-    /// The disk of a stopped master was emptied or rolled back.
+    /// Records that the disk of a stopped master was emptied or rolled back.
     pub(crate) fn disk_replaced(&self, master: u64, is_rollback: bool) {
-        let mut seen = self.0.lock();
-        seen.led.remove(&master);
-        seen.directories.remove(&master);
+        let mut observed = self.0.lock();
+        observed.led.remove(&master);
+        observed.directories.remove(&master);
         if is_rollback {
-            seen.rolled_back.insert(master);
+            observed.rolled_back.insert(master);
         }
     }
 
-    /// The highest index that any master has applied.
+    /// Returns the highest index that any master has applied.
     pub(crate) fn newest_index(&self) -> u64 {
         self.0.lock().states.keys().next_back().copied().unwrap_or_default()
     }
 
-    /// Whether a master runs and has applied this index.
+    /// Returns whether a master is running and has applied `index`.
     pub(crate) fn has_applied(&self, master: u64, index: u64) -> bool {
         self.0.lock().positions.get(&master).is_some_and(|position| position.index >= index)
     }
 
-    /// By family, how many writes have been requested. A higher revision stems from a later request.
+    /// Returns the number of write requests by family. A higher revision must come from a later request.
     pub(crate) fn requested(&self) -> BTreeMap<Family, u32> {
-        self.0.lock().written.iter().map(|(family, (asked, _))| (family.clone(), *asked)).collect()
+        self.0
+            .lock()
+            .written
+            .iter()
+            .map(|(family, (request_count, _))| (family.clone(), *request_count))
+            .collect()
     }
 
-    /// Whether a master runs and has a state.
-    pub(crate) fn sees(&self, master: u64) -> bool {
+    /// Returns whether a master is running and its state has been observed.
+    pub(crate) fn is_observed(&self, master: u64) -> bool {
         self.0.lock().positions.contains_key(&master)
     }
 
-    /// Nothing goes wrong any more.
-    pub(crate) fn mended(&self) {
-        self.0.lock().mended = Some(BTreeSet::new());
+    /// Records that all faults have been repaired.
+    pub(crate) fn record_repair(&self) {
+        self.0.lock().repaired = Some(BTreeSet::new());
     }
 
-    pub(crate) fn is_mended(&self) -> bool {
-        self.0.lock().mended.is_some()
+    pub(crate) fn is_repaired(&self) -> bool {
+        self.0.lock().repaired.is_some()
     }
 
-    /// Whether nothing goes wrong any more and this master has taken a write since.
-    pub(crate) fn is_content(&self, master: u64) -> bool {
-        self.0.lock().mended.as_ref().is_some_and(|well| well.contains(&master))
+    /// Returns whether this master has acknowledged a write since the faults were repaired.
+    pub(crate) fn has_written_since_repair(&self, master: u64) -> bool {
+        self.0.lock().repaired.as_ref().is_some_and(|writable| writable.contains(&master))
     }
 
-    /// Whether all is well: each of these masters has taken a write, all are in one state, everybody has got what he wants, and
-    /// what is said to run does. Else what is missing.
-    pub(crate) fn is_well(&self, masters: &[u64], running: &BTreeSet<String>) -> Result<(), NotConverged> {
-        let seen = self.0.lock();
-        let takes_writes = |master: &&u64| seen.mended.as_ref().is_some_and(|well| well.contains(master));
-        let well = masters.iter().filter(takes_writes).count();
-        if well < masters.len() {
-            return Err(NotConverged::Writes { accepting: well, total: masters.len() });
+    /// Checks convergence: every master has acknowledged a write, all have the same state, all services are
+    /// steady, and the reported tasks match the running containers. The error describes what is missing.
+    pub(crate) fn check_converged(
+        &self,
+        masters: &[u64],
+        running: &BTreeSet<String>,
+    ) -> Result<(), NotConverged> {
+        let observed = self.0.lock();
+        let accepts_writes =
+            |master: &&u64| observed.repaired.as_ref().is_some_and(|writable| writable.contains(master));
+        let writable = masters.iter().filter(accepts_writes).count();
+        if writable < masters.len() {
+            return Err(NotConverged::Writes { accepting: writable, total: masters.len() });
         }
-        let mut positions = seen.positions.values();
+        let mut positions = observed.positions.values();
         let first = positions.next().cloned().unwrap_or_default();
-        if seen.positions.len() != masters.len() || positions.any(|position| *position != first) {
-            let indexes: Vec<u64> = seen.positions.values().map(|position| position.index).collect();
+        if observed.positions.len() != masters.len() || positions.any(|position| *position != first) {
+            let indexes: Vec<u64> = observed.positions.values().map(|position| position.index).collect();
             return Err(NotConverged::Replicas(indexes));
         }
         if let Some(unmet) = first.unmet {

@@ -1,4 +1,4 @@
-//! What holds of the state after each entry, whatever went wrong before it.
+//! State invariants that must hold after every entry, regardless of faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,47 +10,49 @@ use barque_model::{
 };
 use barque_state::State;
 
-/// The state is looked through as a whole each so many entries: that costs a scan.
-const SCAN_EVERY: u64 = 64;
-/// Between two looks at a master there may be so many entries if one is to tell what did it.
+/// Number of entries between full state checks, which are expensive.
+const SCAN_INTERVAL_ENTRIES: u64 = 64;
+/// Maximum number of entries between two samples for a change to be attributable to one cause.
 const ENTRIES_MAX: u64 = 3;
 
-type Broken = (&'static str, String);
+type RuleViolation = (&'static str, String);
 
-/// The services as they were at the last look.
+/// The services as of the previous sample.
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     index: u64,
-    before: BTreeMap<ServiceKey, Before>,
+    before: BTreeMap<ServiceKey, ServiceSample>,
 }
 
 #[derive(Debug)]
-struct Before {
-    /// So many healthy tasks must stay.
+struct ServiceSample {
+    /// Minimum number of healthy tasks.
     floor: u64,
     healthy: BTreeSet<TaskId>,
 }
 
 impl Services {
-    /// The first rule that does not hold, with what there is instead.
-    pub(crate) fn broken_rule(&mut self, state: &State) -> Option<Broken> {
+    /// Returns the first violated invariant and what was observed.
+    pub(crate) fn find_violation(&mut self, state: &State) -> Option<RuleViolation> {
         let index = state.last_applied();
         let is_near = index <= self.index + ENTRIES_MAX;
-        let now: BTreeMap<_, _> =
-            state.services().map(|it| (it.key.clone(), Before::of(state, it))).collect();
+        let now: BTreeMap<_, _> = state
+            .services()
+            .map(|service| (service.key.clone(), ServiceSample::of(state, service)))
+            .collect();
         let before = std::mem::replace(self, Self { index, before: now }).before;
         let stops =
             || self.before.iter().find_map(|(key, now)| now.stopped_too_many(state, key, before.get(key)?));
         let too_few = if is_near { stops() } else { None };
         let scan = || {
-            let wrong = if index.is_multiple_of(SCAN_EVERY) { state.check() } else { Vec::new() };
-            (!wrong.is_empty()).then(|| ("the state is sound", wrong.join("; ")))
+            let errors = if index.is_multiple_of(SCAN_INTERVAL_ENTRIES) { state.check() } else { Vec::new() };
+            (!errors.is_empty()).then(|| ("the state is consistent", errors.join("; ")))
         };
-        too_few.or_else(|| oversold(state)).or_else(|| together(state)).or_else(scan)
+        too_few.or_else(|| find_overcommit(state)).or_else(|| find_conflict(state)).or_else(scan)
     }
 }
 
-impl Before {
+impl ServiceSample {
     fn of(state: &State, service: &Service) -> Self {
         let percent = service.deployment_configuration.minimum_healthy_percent;
         let floor = (u64::from(service.desired_count) * u64::from(percent)).div_ceil(100);
@@ -58,9 +60,9 @@ impl Before {
         Self { floor, healthy: tasks.map(|task| task.id).collect() }
     }
 
-    /// Whether we ourselves have stopped tasks that the service needs.
-    fn stopped_too_many(&self, state: &State, key: &ServiceKey, before: &Self) -> Option<Broken> {
-        let is_ours = |id: &&TaskId| {
+    /// Checks whether the scheduler stopped tasks that the service needs to stay healthy.
+    fn stopped_too_many(&self, state: &State, key: &ServiceKey, before: &Self) -> Option<RuleViolation> {
+        let is_scheduler_stop = |id: &&TaskId| {
             let task = state.task(**id);
             // An agent uses the same code for a task whose containers a fault has already ended.
             task.is_some_and(|task| {
@@ -68,31 +70,40 @@ impl Before {
                     && task.stopped_reason != barque_agent::CONTAINERS_GONE_REASON
             })
         };
-        let stopped = before.healthy.iter().filter(is_ours).count();
-        let left = before.healthy.union(&self.healthy).count() - stopped;
-        let is_broken = stopped > 0 && before.floor == self.floor && (left as u64) < self.floor;
-        let found = || format!("{key}: {left} are left of {}, we stopped {stopped}", self.floor);
-        is_broken.then(|| ("min healthy is never violated by our own action", found()))
+        let stopped = before.healthy.iter().filter(is_scheduler_stop).count();
+        let remaining = before.healthy.union(&self.healthy).count() - stopped;
+        let is_violated = stopped > 0 && before.floor == self.floor && (remaining as u64) < self.floor;
+        let found = || {
+            format!(
+                "{key}: {remaining} healthy tasks remain of a minimum of {}, after the scheduler stopped \
+         {stopped}",
+                self.floor
+            )
+        };
+        is_violated.then(|| ("the scheduler respects minimumHealthyPercent", found()))
     }
 }
 
 fn is_healthy(state: &State, task: &Task) -> bool {
-    let is_heard = state.instance_of(task).is_some_and(|instance| instance.connected);
+    let is_connected = state.instance_of(task).is_some_and(|instance| instance.connected);
     let runs = task.last_status == TaskStatus::Running && task.desired_status == DesiredStatus::Running;
-    is_heard && runs && task.health != HealthStatus::Unhealthy
+    is_connected && runs && task.health != HealthStatus::Unhealthy
 }
 
-fn oversold(state: &State) -> Option<Broken> {
-    let is_oversold = |instance: &&Arc<ContainerInstance>| {
+fn find_overcommit(state: &State) -> Option<RuleViolation> {
+    let is_overcommitted = |instance: &&Arc<ContainerInstance>| {
         let live = state.tasks_on(instance.id).filter(|task| !task.is_stopped());
-        let taken = live.fold(Resources::default(), |sum, task| sum.plus(task.reserved));
-        instance.registered.minus(taken).is_none()
+        let taken = live.fold(Resources::default(), |sum, task| sum.saturating_add(task.reserved));
+        instance.registered.checked_sub(taken).is_none()
     };
-    state.instances().find(is_oversold).map(|instance| ("no instance is oversold", instance.id.to_string()))
+    state
+        .instances()
+        .find(is_overcommitted)
+        .map(|instance| ("no instance is overcommitted", instance.id.to_string()))
 }
 
-/// Two tasks on one instance whose service wants each on another one, or that take one port.
-fn together(state: &State) -> Option<Broken> {
+/// Finds two tasks on one instance that violate `distinctInstance` or use the same port.
+fn find_conflict(state: &State) -> Option<RuleViolation> {
     let distinct = |service: &&Arc<Service>| {
         service.placement_constraints.contains(&PlacementConstraint::DistinctInstance)
     };
@@ -108,6 +119,6 @@ fn together(state: &State) -> Option<Broken> {
     let mut taken = BTreeSet::new();
     let live = state.tasks().filter(|task| !task.is_stopped());
     let mut ports = live.flat_map(|task| task.ports.iter().map(move |port| (task.instance, *port)));
-    let twice = ports.find(|port| !taken.insert(*port));
-    twice.map(|(instance, port)| ("no port is taken twice", format!("port {port} of {instance:?}")))
+    let duplicate = ports.find(|port| !taken.insert(*port));
+    duplicate.map(|(instance, port)| ("no port is allocated twice", format!("port {port} of {instance:?}")))
 }

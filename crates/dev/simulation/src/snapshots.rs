@@ -1,6 +1,8 @@
-//! Snapshots on the disks of simulated machines. Masters write them with the standard library, so this listens to what that asks libc.
+//! Simulates power loss for snapshots. Masters write them with the standard library, so this module
+//! intercepts its libc calls.
 //!
-//! With the power a file loses its end if it was not synced; and the names in the directory may be those of its last sync.
+//! On power loss, an unsynced file is truncated, and the directory may revert to its entries at the last
+//! sync.
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
@@ -14,33 +16,33 @@ use parking_lot::Mutex;
 
 use barque_rng::Random;
 
-/// The length of each file at its last sync, by its inode.
+/// Length of each file at its last sync, by inode.
 static SYNCED: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
-/// Machines whose disk is full: a bit for each.
+/// Bit set of the machines whose disk is full.
 static FULL: AtomicU64 = AtomicU64::new(0);
 
-/// Where snapshots are in the directory of a master, and where this keeps those whose names were synced.
+/// A master's snapshot directory, and the directory in which this module keeps its last synced entries.
 const SNAPSHOTS: &str = "snapshot";
 const SYNCED_NAMES: &str = "synced";
 
-/// The path behind a descriptor, if it has to do with snapshots.
+/// Returns the path of a descriptor if it is in a snapshot directory.
 fn path_of(descriptor: c_int) -> Option<PathBuf> {
     let path = fs::read_link(format!("/proc/self/fd/{descriptor}")).ok()?;
     path.iter().any(|part| part == SNAPSHOTS).then_some(path)
 }
 
-/// Somebody syncs a file or a directory.
-pub(crate) fn synced(descriptor: c_int) {
+/// Records the sync of a file or directory.
+pub(crate) fn record_sync(descriptor: c_int) {
     let Some(path) = path_of(descriptor) else { return };
     if path.ends_with(SNAPSHOTS) {
-        copy_names(&path, &path.with_file_name(SYNCED_NAMES)).expect("the real disk works");
+        copy_names(&path, &path.with_file_name(SYNCED_NAMES)).expect("the real disk should work");
     } else if let Ok(file) = fs::metadata(&path) {
         SYNCED.lock().insert(file.ino(), file.len());
     }
 }
 
-/// Whether somebody may write there.
-pub(crate) fn has_room(descriptor: c_int) -> bool {
+/// Returns whether the descriptor's disk has free space.
+pub(crate) fn has_space(descriptor: c_int) -> bool {
     let full = FULL.load(Ordering::Relaxed);
     let is_full = |path: PathBuf| {
         let machine =
@@ -50,7 +52,7 @@ pub(crate) fn has_room(descriptor: c_int) -> bool {
     full == 0 || !path_of(descriptor).is_some_and(is_full)
 }
 
-/// The disk of a machine is full, or is not any more.
+/// Marks a machine's disk as full or not full.
 pub(crate) fn set_full(machine: u64, is_full: bool) {
     if is_full {
         FULL.fetch_or(bit(machine), Ordering::Relaxed);
@@ -63,16 +65,17 @@ const fn bit(machine: u64) -> u64 {
     1 << (machine % 64)
 }
 
-/// The power is gone.
+/// Applies a power loss to the snapshots under `dir`.
 ///
 /// # Errors
-/// If the real disk fails.
+///
+/// Returns an error if the real disk fails.
 pub(crate) fn lose_power(dir: &Path, random: &mut Random) -> io::Result<()> {
     let (snapshots, synced_names) = (dir.join("raft").join(SNAPSHOTS), dir.join("raft").join(SYNCED_NAMES));
     if !snapshots.exists() {
         return Ok(());
     }
-    // A journal keeps names in their order: all that came after the last sync, or nothing of it.
+    // Journaling keeps directory changes in order, so model all or none of those since the last sync.
     if random.chance(500) {
         copy_names(&synced_names, &snapshots)?;
     }
@@ -86,7 +89,7 @@ pub(crate) fn lose_power(dir: &Path, random: &mut Random) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the second directory hold the files of the first, and no others.
+/// Makes `to` contain exactly the files of `from`, as hard links.
 fn copy_names(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(from)?;
     fs::create_dir_all(to)?;
@@ -99,7 +102,11 @@ fn copy_names(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// In the order of their names.
+/// Lists the files in `dir`, sorted by name.
+///
+/// # Errors
+///
+/// Returns an error if the directory cannot be read.
 pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     files.sort();

@@ -1,4 +1,4 @@
-//! What people ask of the masters, whatever happens to these.
+//! Simulated users, which keep sending requests to the masters during faults.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,72 +19,72 @@ use barque_state::{Command, Output, SCHEDULING_LEVEL, State};
 use crate::oracle::Oracle;
 use crate::system;
 
-/// Where everything runs.
+/// The cluster that all services run in.
 pub(crate) const CLUSTER: &str = "default";
 pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/somebody";
-/// Services, each with the family that it runs, and how many tasks it may want: those of the last ones need a machine for themselves, for
-/// a port or because they want one, and deployments need another one.
+/// Each service's name, family and maximum desired count. Tasks of the last two need an instance of their
+/// own, because of a static port or `distinctInstance`, and their deployments need a spare one.
 const SERVICES: [(&str, &str, u64); 4] =
     [("one", WEB, 5), ("two", WEB, 5), ("port", PORT, 1), ("apart", WEB, 1)];
 const WEB: &str = "web";
 const PORT: &str = "port";
-/// How many write at each master at a time.
+/// Number of concurrent writers per master.
 const WRITERS: u64 = 3;
-/// Among so many of the newest revisions somebody looks for a call that was carried out twice.
-const LOOKED_AT: usize = 10;
+/// Number of recent revisions checked for a call that was applied twice.
+const RECENT_REVISIONS: usize = 10;
 
-/// Begins to ask a master, until it dies. Those who write pause for so long at the most.
-pub(crate) fn begin(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64) {
+/// Spawns the users of a master, which run until it dies. Writers pause for up to `write_pause_ms_max`.
+pub(crate) fn spawn(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64) {
     for writer in 0..WRITERS {
         tokio::spawn(write(replica.clone(), oracle.clone(), writer, write_pause_ms_max));
     }
     tokio::spawn(read(replica.clone(), oracle.clone()));
-    tokio::spawn(wish(replica.clone(), oracle.clone()));
+    tokio::spawn(change_services(replica.clone(), oracle.clone()));
 }
 
 async fn pause(ms_max: u64) {
     tokio::time::sleep(Duration::from_millis(system::below(ms_max))).await;
 }
 
-/// Registers one revision after the other, each with an image of its own: they tell what became of each call.
+/// Registers revisions sequentially. Each has a unique image, which reveals the outcome of its call.
 async fn write(replica: Replica, oracle: Oracle, writer: u64, pause_ms_max: u64) {
     let master = replica.consensus().node_id();
     let Ok(family) = Family::new(&format!("written-{master}-{writer}")) else { return };
-    while !oracle.is_content(master) {
+    while !oracle.has_written_since_repair(master) {
         pause(pause_ms_max).await;
         if oracle.is_idle() {
             continue;
         }
-        let image = format!("web:{}", oracle.asked(&family));
+        let image = format!("web:{}", oracle.record_request(&family));
         let command = register(family.clone(), None, image);
         match replica.propose(USER, command).await.map(|applied| applied.outcome) {
             Ok(Ok(Output::TaskDefinition(definition))) => {
-                oracle.acknowledged(master, &family, definition.id.revision);
+                oracle.record_acknowledgement(master, &family, definition.id.revision);
                 if let Some(image) = replica.with_state(|state| written_twice(state, &family)) {
                     let found = format!("two revisions of {family} have the image {image}");
-                    oracle.violate("a call is carried out once", found);
+                    oracle.violate("a call is applied at most once", found);
                 }
             }
-            Ok(outcome) => oracle.violate("a good call is accepted", format!("{outcome:?}")),
-            // It may have come to something, or not: the next number tells.
+            Ok(outcome) => oracle.violate("a valid call is accepted", format!("{outcome:?}")),
+            // The outcome is unknown. The next revision number reveals it.
             Err(_) => {}
         }
     }
 }
 
-/// The image that two of the newest revisions have from one call.
+/// Returns an image that appears in two recent revisions, if any.
 fn written_twice(state: &State, family: &Family) -> Option<String> {
-    let newest = state.task_definitions(Some(family)).rev().take(LOOKED_AT);
+    let newest = state.task_definitions(Some(family)).rev().take(RECENT_REVISIONS);
     let mut images = newest.filter_map(|definition| Some(&definition.spec.containers.first()?.image));
     let mut seen = BTreeSet::new();
     images.find(|image| !seen.insert(*image)).cloned()
 }
 
-/// Looks whether everything is there of which anybody has been told.
+/// Repeatedly checks that a linearizable read sees all acknowledged writes.
 async fn read(replica: Replica, oracle: Oracle) {
     loop {
         pause(500).await;
-        let known = oracle.known();
+        let known = oracle.acknowledged_revisions();
         if replica.ready(Consistency::Linearizable).await.is_err() {
             continue;
         }
@@ -93,19 +93,19 @@ async fn read(replica: Replica, oracle: Oracle) {
         };
         let seen =
             replica.with_state(|state| known.iter().map(|(family, _)| latest(state, family)).collect());
-        oracle.has_read(replica.consensus().node_id(), &known, seen);
+        oracle.check_read(replica.consensus().node_id(), &known, seen);
     }
 }
 
-/// Wants other services all the time, until nothing goes wrong any more.
-async fn wish(replica: Replica, oracle: Oracle) {
-    while !oracle.is_mended() {
+/// Changes services at random until the faults are repaired, then restores them to working revisions.
+async fn change_services(replica: Replica, oracle: Oracle) {
+    while !oracle.is_repaired() {
         pause(5000).await;
-        let Some(command) = replica.with_state(next_wish) else { continue };
-        // Whatever becomes of it.
+        let Some(command) = replica.with_state(next_command) else { continue };
+        // The outcome does not matter.
         let _ = replica.propose(USER, command).await;
     }
-    // An earlier update may still be on its way, so this never ends.
+    // Loops forever, because an earlier update may still be in flight.
     loop {
         match replica.with_state(repair) {
             Some(command) => drop(replica.propose(USER, command).await),
@@ -115,7 +115,7 @@ async fn wish(replica: Replica, oracle: Oracle) {
     }
 }
 
-/// An update that gives a service a working revision, and lets its tasks count as healthy at once.
+/// Returns an update that gives a service a working revision and removes its health delay.
 fn repair(state: &State) -> Option<Command> {
     SERVICES.iter().find_map(|(name, family, _)| {
         let key = ServiceKey { cluster: ClusterName::new(CLUSTER).ok()?, name: ServiceName::new(name).ok()? };
@@ -136,7 +136,8 @@ fn repair(state: &State) -> Option<Command> {
     })
 }
 
-/// A revision whose image cannot be pulled, that fits nowhere, or whose tasks exit at once.
+/// Returns a revision whose image cannot be pulled, that fits on no instance, or whose tasks exit
+/// immediately.
 fn bad_revision() -> Option<TaskDefinitionSpec> {
     let mut container = container(None, "web:latest".to_owned());
     let family = match system::below(3) {
@@ -174,8 +175,8 @@ fn container(port: Option<u16>, image: String) -> ContainerDefinition {
     }
 }
 
-/// What somebody wants next; first of all what the rest needs.
-fn next_wish(state: &State) -> Option<Command> {
+/// Returns the next random command, creating its prerequisites first.
+fn next_command(state: &State) -> Option<Command> {
     let cluster = ClusterName::new(CLUSTER).ok()?;
     if state.cluster(&cluster).is_none() {
         return Some(Command::CreateCluster(CreateCluster { name: cluster, tags: Vec::new() }));
@@ -195,14 +196,14 @@ fn next_wish(state: &State) -> Option<Command> {
     let desired_count = u32::try_from(system::below(tasks_max + 1)).ok()?;
     let deployment = DeploymentId::from_entropy(system::below(u64::MAX));
     if state.service(&key).is_none() {
-        let apart = (service == "apart").then_some(PlacementConstraint::DistinctInstance);
+        let distinct = (service == "apart").then_some(PlacementConstraint::DistinctInstance);
         return Some(Command::CreateService(CreateService {
             key,
             definition,
             desired_count,
             scheduling_strategy: SchedulingStrategy::Replica,
             deployment_configuration: DeploymentConfiguration::REPLICA,
-            placement_constraints: apart.into_iter().collect(),
+            placement_constraints: distinct.into_iter().collect(),
             placement_strategy: Vec::new(),
             launch_type: LaunchType::Ec2,
             capacity_provider_strategy: Vec::new(),
@@ -217,7 +218,7 @@ fn next_wish(state: &State) -> Option<Command> {
     change(state, key, definition, desired_count)
 }
 
-/// A change of a service that exists. `definition` is a revision that works.
+/// Returns a random change to an existing service. `definition` is a working revision.
 fn change(
     state: &State,
     key: ServiceKey,

@@ -1,8 +1,9 @@
-//! The threads of a simulated machine: each has its own, as in the real world, and runs only while the world waits for it.
+//! Runs the worker threads of simulated machines in lockstep: each is a real thread that runs only while the
+//! simulation waits for it.
 //!
-//! So there is one order of events. And it takes a moment until a thread that is woken gets its turn, as if the disk were busy or
-//! the processor: what comes meanwhile gathers, and the machine may die before. A thread may also pause in the middle of its work
-//! ([`pause`]), for a disk that is slow or full: everybody else goes on.
+//! This yields a single order of events. A woken thread may wait briefly for its turn, as on a busy disk or
+//! CPU, so work accumulates and the machine may die first. A thread can also [`pause`] mid-work, for a slow
+//! or full disk, while the rest of the simulation continues.
 
 use std::cell::RefCell;
 use std::io;
@@ -21,41 +22,43 @@ use tokio::time::Sleep;
 use crate::system;
 
 thread_local! {
-    /// How a thread of a machine talks with the world.
-    static LINE: RefCell<Option<Rc<Line>>> = const { RefCell::new(None) };
+    /// The current worker thread's channels to the simulation.
+    static CHANNELS: RefCell<Option<Rc<Channels>>> = const { RefCell::new(None) };
 }
 
-/// What a thread hears, and what it says.
-struct Line {
+/// Channels on which a worker receives turns and reports their end.
+struct Channels {
     turns: Receiver<Waker>,
-    ends: Sender<End>,
+    ends: Sender<TurnEnd>,
 }
 
 /// How a turn ends.
-enum End {
-    /// With what came of the work.
+enum TurnEnd {
+    /// The work was polled with this result.
     Polled(Poll<()>),
-    /// In the middle of the work, which goes on after this time.
+    /// The work paused and continues after this duration.
     Paused(Duration),
 }
 
-/// Lets this thread wait while the world goes on. Says whether it could: the world itself cannot wait, and a machine that has died in
-/// the meantime does not.
+/// Suspends the current worker while the simulation continues. Returns `false` if the caller is not a worker
+/// or its machine has died.
 pub(crate) fn pause(span: Duration) -> bool {
-    let line = LINE.with_borrow(Clone::clone);
-    line.is_some_and(|line| line.ends.send(End::Paused(span)).is_ok() && line.turns.recv().is_ok())
+    let channels = CHANNELS.with_borrow(Clone::clone);
+    channels.is_some_and(|channels| {
+        channels.ends.send(TurnEnd::Paused(span)).is_ok() && channels.turns.recv().is_ok()
+    })
 }
 
-/// Threads in lockstep with the world.
+/// Workers that run in lockstep with the simulation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lockstep {
-    /// The longest that one waits for its turn.
+    /// Maximum delay before a turn.
     pub(crate) delay_ms_max: u64,
 }
 
 impl Lockstep {
     fn delay(self) -> Pin<Box<Sleep>> {
-        // Most turns come at once.
+        // Most turns start immediately.
         let delay_ms = if system::below(4) == 0 { system::below(self.delay_ms_max + 1) } else { 0 };
         Box::pin(tokio::time::sleep(Duration::from_millis(delay_ms)))
     }
@@ -63,18 +66,18 @@ impl Lockstep {
 
 impl Workers for Lockstep {
     fn start(&self, name: &str, work: BoxFuture<'static, ()>) -> io::Result<Option<JoinHandle<()>>> {
-        let (turns, hears) = channel();
-        let (says, ends) = channel();
+        let (turns, turn_receiver) = channel();
+        let (end_sender, ends) = channel();
         let runtime = Handle::current();
         let thread = Builder::new().name(name.to_owned()).spawn({
             let runtime = runtime.clone();
-            move || run(&runtime, work, Line { turns: hears, ends: says })
+            move || run(&runtime, work, Channels { turns: turn_receiver, ends: end_sender })
         })?;
         let thread = Some(thread);
         let turns =
             Turns { workers: *self, turns: Some(turns), ends, thread, delay: None, has_paused: false };
         runtime.spawn(turns);
-        // The runtime of the machine waits for it.
+        // The machine's runtime joins the thread.
         Ok(None)
     }
 
@@ -91,32 +94,32 @@ impl Workers for Lockstep {
     }
 }
 
-/// What a thread does in its turns.
-fn run(runtime: &Handle, mut work: BoxFuture<'static, ()>, line: Line) {
+/// Main loop of a worker thread.
+fn run(runtime: &Handle, mut work: BoxFuture<'static, ()>, channels: Channels) {
     system::enter();
-    let line = Rc::new(line);
-    LINE.set(Some(Rc::clone(&line)));
-    while let Ok(waker) = line.turns.recv() {
+    let channels = Rc::new(channels);
+    CHANNELS.set(Some(Rc::clone(&channels)));
+    while let Ok(waker) = channels.turns.recv() {
         let _runtime = runtime.enter();
         let polled = work.as_mut().poll(&mut Context::from_waker(&waker));
         if polled.is_ready() {
-            // What it held ends within its last turn.
+            // Drop the work's resources within its last turn.
             work = Box::pin(std::future::ready(()));
         }
-        if line.ends.send(End::Polled(polled)).is_err() || polled.is_ready() {
+        if channels.ends.send(TurnEnd::Polled(polled)).is_err() || polled.is_ready() {
             return;
         }
     }
 }
 
-/// Gives a thread its turns.
+/// Future that schedules the turns of one worker.
 struct Turns {
     workers: Lockstep,
     turns: Option<Sender<Waker>>,
-    ends: Receiver<End>,
+    ends: Receiver<TurnEnd>,
     thread: Option<JoinHandle<()>>,
     delay: Option<Pin<Box<Sleep>>>,
-    /// The present turn was interrupted: whoever woke the thread then woke nobody.
+    /// Whether the current turn was paused. Wake-ups during the pause were lost, so another poll is needed.
     has_paused: bool,
 }
 
@@ -131,18 +134,18 @@ impl Future for Turns {
                 return Poll::Pending;
             }
             self.delay = None;
-            let is_there =
+            let is_alive =
                 self.turns.as_ref().is_some_and(|turns| turns.send(context.waker().clone()).is_ok());
-            // One that panicked has said so.
-            let end = if is_there { self.ends.recv().ok() } else { None };
-            match end.unwrap_or(End::Polled(Poll::Ready(()))) {
-                End::Polled(polled) => {
+            // A panic has already been reported by the panic hook.
+            let end = if is_alive { self.ends.recv().ok() } else { None };
+            match end.unwrap_or(TurnEnd::Polled(Poll::Ready(()))) {
+                TurnEnd::Polled(polled) => {
                     if std::mem::take(&mut self.has_paused) {
                         context.waker().wake_by_ref();
                     }
                     return polled;
                 }
-                End::Paused(span) => {
+                TurnEnd::Paused(span) => {
                     self.delay = Some(Box::pin(tokio::time::sleep(span)));
                     self.has_paused = true;
                 }
@@ -155,7 +158,7 @@ impl Drop for Turns {
     fn drop(&mut self) {
         self.turns = None;
         if let Some(thread) = self.thread.take() {
-            // One that panicked has said so.
+            // A panic has already been reported by the panic hook.
             let _ = thread.join();
         }
     }

@@ -1,18 +1,22 @@
-//! Whole worlds, each in a process of its own.
+//! Runs the full-stack simulation, one process per seed.
 
 use std::process::Command;
 
-/// Lives through worlds of 10 seconds. Says whether nothing was found, and what was said.
-fn live(arguments: &str) -> (bool, String) {
+/// Runs the simulator with 10 simulated seconds per seed. Returns whether it succeeded, and its output.
+fn simulate(arguments: &str) -> (bool, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_barque-simulation"));
-    let ended = program.args(arguments.split(' ')).args(["--seconds", "10"]).output().expect("it runs");
-    (ended.status.success(), String::from_utf8_lossy(&ended.stdout).into_owned())
+    let output = program
+        .args(arguments.split(' '))
+        .args(["--seconds", "10"])
+        .output()
+        .expect("the simulator should start");
+    (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The first one is lived through twice, and must be the same.
+/// The first seed runs twice to check determinism.
 #[test]
-fn whatever_happens_nothing_is_lost() {
-    let (is_well, said) = live("run --seeds 6");
-    assert!(is_well, "{said}");
-    println!("{said}");
+fn invariants_hold_under_faults() {
+    let (is_success, stdout) = simulate("run --seeds 6");
+    assert!(is_success, "{stdout}");
+    println!("{stdout}");
 }

@@ -1,5 +1,5 @@
-//! What the leader does: plans services, proposes what the plans say, judges who is alive. The plans and the judgement are
-//! the real ones.
+//! The simulated leader, which reconciles services, proposes the planned commands and expires silent agents.
+//! Planning and liveness evaluation use the real code.
 
 use crate::master::Purpose;
 use crate::world::{Event, World};
@@ -11,65 +11,66 @@ use barque_state::{Applied, Command};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// How often the leader looks at what is due.
-const LOOK_MS: u64 = 50;
-/// Before a plan that was refused is made again.
-const PAUSE_MS: u64 = 200;
-const LOST_AFTER: Duration = Duration::from_secs(8);
-/// How long a master remembers a session of which nothing is heard.
-const SILENCE_MS: u64 = 6000;
+/// Interval between checks for due jobs.
+const POLL_INTERVAL_MS: u64 = 50;
+/// Retry backoff after a plan was rejected.
+const RETRY_BACKOFF_MS: u64 = 200;
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(8);
+/// Time without a message after which a master drops a session.
+const SESSION_TIMEOUT_MS: u64 = 6000;
 
-/// What can be due.
+/// A schedulable unit of work.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Job {
     Service(ServiceKey),
     Cleanup,
 }
 
-/// The leader's memory; nothing of it is handed over.
+/// The leader's in-memory state, which is not transferred on failover.
 pub(crate) struct Driver {
-    /// Until it has applied what earlier leaders committed, it plans nothing.
+    /// Log index that must be applied before planning starts, so that entries of earlier leaders are
+    /// included.
     caught_up_at: u64,
-    has_begun: bool,
+    has_started: bool,
     due: BTreeMap<Job, u64>,
-    busy: BTreeMap<Job, Carry>,
-    /// Since when it leads.
+    busy: BTreeMap<Job, ActivePlan>,
+    /// Time at which it became leader.
     since: u64,
 }
 
-/// A plan that is being carried out.
-struct Carry {
+/// A plan in progress.
+struct ActivePlan {
     commands: VecDeque<Command>,
     wake_at: Option<Timestamp>,
 }
 
 impl World {
-    pub(crate) fn lead(&mut self, at: usize) {
-        self.masters[at].judge.lead(true);
-        self.masters[at].driver = Some(Driver {
+    pub(crate) fn become_leader(&mut self, master_index: usize) {
+        self.masters[master_index].liveness.set_leader(true);
+        self.masters[master_index].driver = Some(Driver {
             caught_up_at: self.log_begin + self.log.len() as u64,
-            has_begun: false,
+            has_started: false,
             due: BTreeMap::new(),
             busy: BTreeMap::new(),
             since: self.now,
         });
-        self.after(1, Event::Apply(at));
-        self.after(2, Event::Drive { master: at, term: self.term });
+        self.schedule(1, Event::Apply(master_index));
+        self.schedule(2, Event::Drive { master: master_index, term: self.term });
     }
 
-    pub(crate) fn drive(&mut self, at: usize, term: u64) {
-        if self.leader != Some(at) || self.term != term {
+    pub(crate) fn drive(&mut self, master_index: usize, term: u64) {
+        if self.leader != Some(master_index) || self.term != term {
             return;
         }
-        self.after(LOOK_MS, Event::Drive { master: at, term });
+        self.schedule(POLL_INTERVAL_MS, Event::Drive { master: master_index, term });
         let now = self.now;
-        let master = &mut self.masters[at];
+        let master = &mut self.masters[master_index];
         let Some(driver) = &mut master.driver else { return };
-        if !driver.has_begun {
+        if !driver.has_started {
             if master.state.last_applied() < driver.caught_up_at {
                 return;
             }
-            driver.has_begun = true;
+            driver.has_started = true;
             driver.due.insert(Job::Cleanup, now);
             for service in master.state.services() {
                 driver.due.insert(Job::Service(service.key.clone()), now);
@@ -79,14 +80,14 @@ impl World {
         let due = driver.due.iter().filter(|(job, due_at)| **due_at <= now && is_free(job));
         let due: Vec<Job> = due.map(|(job, _)| job.clone()).collect();
         for job in due {
-            self.plan(at, job);
+            self.plan(master_index, job);
         }
     }
 
-    fn plan(&mut self, at: usize, job: Job) {
-        let now = Timestamp(self.clock_of(at));
+    fn plan(&mut self, master_index: usize, job: Job) {
+        let now = Timestamp(self.clock_of(master_index));
         let seed = self.random.next_u64();
-        let master = &mut self.masters[at];
+        let master = &mut self.masters[master_index];
         let plan = match &job {
             Job::Service(key) => plan(&master.state, key, now, seed),
             Job::Cleanup => plan_cleanup(&master.state, now, Retention::default()),
@@ -99,45 +100,45 @@ impl World {
             return;
         }
         let mut commands = VecDeque::from(plan.commands);
-        // No service has a load balancer here: traffic goes as it should as soon as somebody wants it to.
-        commands.extend(plan.traffic.map(|shift| shift.done()));
-        let carry = Carry { commands, wake_at: plan.wake_at };
-        driver.busy.insert(job.clone(), carry);
-        self.say(|_| format!("master {at} plans {job:?}: {}", plan.report));
-        self.propose_next(at, job);
+        // Simulated services have no load balancer, so traffic shifts complete immediately.
+        commands.extend(plan.traffic.map(|shift| shift.completion_command()));
+        let active = ActivePlan { commands, wake_at: plan.wake_at };
+        driver.busy.insert(job.clone(), active);
+        self.log_trace(|_| format!("master {master_index} plans {job:?}: {}", plan.report));
+        self.propose_next(master_index, job);
     }
 
-    fn propose_next(&mut self, at: usize, job: Job) {
-        let Some(driver) = &mut self.masters[at].driver else { return };
-        let Some(carry) = driver.busy.get_mut(&job) else { return };
-        if let Some(command) = carry.commands.pop_front() {
-            return self.propose(at, "barque:controller", command, Purpose::Plan(job));
+    fn propose_next(&mut self, master_index: usize, job: Job) {
+        let Some(driver) = &mut self.masters[master_index].driver else { return };
+        let Some(active) = driver.busy.get_mut(&job) else { return };
+        if let Some(command) = active.commands.pop_front() {
+            return self.propose(master_index, "barque:controller", command, Purpose::Plan(job));
         }
-        let wake_at = carry.wake_at;
+        let wake_at = active.wake_at;
         driver.busy.remove(&job);
-        let wait = wake_at.map(|wake_at| wake_at.0.saturating_sub(self.clock_of(at)).max(1));
-        if let (Some(driver), Some(wait)) = (&mut self.masters[at].driver, wait) {
+        let wait = wake_at.map(|wake_at| wake_at.0.saturating_sub(self.clock_of(master_index)).max(1));
+        if let (Some(driver), Some(wait)) = (&mut self.masters[master_index].driver, wait) {
             let due_at = driver.due.entry(job).or_insert(u64::MAX);
             *due_at = (*due_at).min(self.now + wait);
         }
     }
 
-    /// A command of a plan has its outcome.
-    pub(crate) fn go_on(&mut self, at: usize, job: Job, is_accepted: bool) {
+    /// Continues a plan after one of its commands was accepted or rejected.
+    pub(crate) fn continue_plan(&mut self, master_index: usize, job: Job, is_accepted: bool) {
         if is_accepted {
-            return self.propose_next(at, job);
+            return self.propose_next(master_index, job);
         }
         let now = self.now;
-        if let Some(driver) = &mut self.masters[at].driver {
+        if let Some(driver) = &mut self.masters[master_index].driver {
             driver.busy.remove(&job);
-            driver.due.insert(job, now + PAUSE_MS);
+            driver.due.insert(job, now + RETRY_BACKOFF_MS);
         }
     }
 
-    /// Services that an entry concerns are due.
-    pub(crate) fn wake_services(&mut self, at: usize, applied: &Applied) {
+    /// Schedules the services that an applied entry affects.
+    pub(crate) fn wake_services(&mut self, master_index: usize, applied: &Applied) {
         let now = self.now;
-        let master = &mut self.masters[at];
+        let master = &mut self.masters[master_index];
         let Some(driver) = &mut master.driver else { return };
         for event in &applied.events {
             for service in affected(event, &master.state) {
@@ -146,42 +147,55 @@ impl World {
         }
     }
 
-    /// Each master vouches for its agents, and the leader judges.
-    pub(crate) fn beat(&mut self) {
-        self.after(1000, Event::Beat);
+    /// Each master sends a liveness report for its agents, and the leader evaluates the heartbeat timeout.
+    pub(crate) fn report_liveness(&mut self) {
+        self.schedule(1000, Event::ReportLiveness);
         let Some(leader) = self.leader else { return };
         let now = self.now;
-        let mut heard = Vec::new();
-        for (at, master) in self.masters.iter_mut().enumerate().filter(|(_, master)| master.is_linked()) {
-            master.heard_at = now;
-            master.sessions.retain(|_, session| now - session.heard_at < SILENCE_MS);
+        let mut reports = Vec::new();
+        for (master_index, master) in
+            self.masters.iter_mut().enumerate().filter(|(_, master)| master.is_linked())
+        {
+            master.last_seen_at = now;
+            master.sessions.retain(|_, session| now - session.last_seen_at < SESSION_TIMEOUT_MS);
             let sessions = master.sessions.iter();
-            heard.extend(
-                sessions.map(|(instance, session)| (at, *instance, session.heard_at, session.number)),
+            reports.extend(
+                sessions.map(|(instance, session)| {
+                    (master_index, *instance, session.last_seen_at, session.number)
+                }),
             );
         }
-        for (at, instance, heard_at, number) in heard {
-            let heard_at = self.instant(heard_at);
-            if !self.masters[leader].judge.hear(instance, heard_at, number, at as u64) {
-                self.masters[at].sessions.remove(&instance);
+        for (master_index, instance, last_seen_at, number) in reports {
+            let last_seen_at = self.instant(last_seen_at);
+            if !self.masters[leader].liveness.record_heartbeat(
+                instance,
+                last_seen_at,
+                number,
+                master_index as u64,
+            ) {
+                self.masters[master_index].sessions.remove(&instance);
             }
         }
         let instant = self.instant(now);
         let master = &mut self.masters[leader];
-        let changes = master.judge.judge(&master.state, instant, LOST_AFTER);
+        let changes = master.liveness.evaluate(&master.state, instant, HEARTBEAT_TIMEOUT);
         let since = master.driver.as_ref().map_or(now, |driver| driver.since);
         if !changes.is_empty() {
-            self.say(|_| format!("agents came or went: {changes:?}"));
-            let lost: Vec<InstanceId> = changes.iter().filter(|(_, is)| !is).map(|(id, _)| *id).collect();
-            if !lost.is_empty() && instant.duration_since(self.instant(since)) < LOST_AFTER {
-                self.violate("a new leader waits before it calls anybody lost", format!("{lost:?}"));
+            self.log_trace(|_| format!("agent connectivity changed: {changes:?}"));
+            let lost: Vec<InstanceId> =
+                changes.iter().filter(|(_, is_connected)| !is_connected).map(|(id, _)| *id).collect();
+            if !lost.is_empty() && instant.duration_since(self.instant(since)) < HEARTBEAT_TIMEOUT {
+                self.violate(
+                    "a new leader waits a full heartbeat timeout before expiring agents",
+                    format!("{lost:?}"),
+                );
             }
             let command = Command::SetInstancesConnected(SetInstancesConnected { changes });
             self.propose(leader, "barque:dispatcher", command, Purpose::Lost(lost));
         }
     }
 
-    /// Services that should have tasks.
+    /// Returns the active services.
     pub(crate) fn live_services(&self) -> Vec<ServiceKey> {
         let live = self.state().services().filter(|service| service.status == ServiceStatus::Active);
         live.map(|service| service.key.clone()).collect()

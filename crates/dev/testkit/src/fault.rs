@@ -1,34 +1,35 @@
-//! What may go wrong. Each world draws its own subset with its own rates, so that quiet corners get their turn too.
+//! Fault kinds and their schedule. Each run enables a random subset at random rates (swarm testing), so that
+//! rare combinations are also covered.
 
 use crate::world::{Event, World};
 use barque_rng::Random;
 
-/// Rates of what goes wrong with single messages and actions, in a thousand.
+/// Fault parameters of one run. Rates are per thousand messages or actions.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Faults {
-    /// A message is lost, and its connection with it.
+    /// Rate of lost messages, each of which breaks its connection.
     pub(crate) lost: u64,
-    /// A message arrives twice.
+    /// Rate of duplicated messages.
     pub(crate) repeated: u64,
-    /// Messages overtake each other.
+    /// Whether messages can be reordered.
     pub(crate) reordered: bool,
-    /// A message takes up to so long.
+    /// Maximum message delay.
     pub(crate) delay_ms_max: u64,
-    /// A master is up to so much late with applying.
+    /// Maximum apply lag of a master.
     pub(crate) lag_ms_max: u64,
-    /// A runtime takes up to so long for anything but images.
+    /// Maximum duration of a runtime action other than a pull.
     pub(crate) action_ms_max: u64,
-    /// A runtime fails to do something, or does it and fails to say so.
+    /// Rate of runtime actions that fail, or that succeed but report a failure.
     pub(crate) runtime_failures: u64,
-    /// A runtime does not tell that a container has ended.
+    /// Rate of container exit events that the runtime drops.
     pub(crate) events_lost: u64,
-    /// An agent that crashes loses what it had not synced.
+    /// Rate of agent crashes that lose unsynced records.
     pub(crate) records_lost: u64,
-    /// What happens now and then, with the mean time between.
+    /// Enabled incidents, each with its mean interval in milliseconds.
     incidents: Vec<(Incident, u64)>,
 }
 
-/// Something that happens to a machine or a master.
+/// A fault that affects a machine or a master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Incident {
     MasterCrash,
@@ -39,7 +40,7 @@ pub(crate) enum Incident {
     AgentCrash,
     AgentCut,
     AgentFlaps,
-    AgentForgets,
+    AgentDiskRollback,
     AgentCloned,
     Reboot,
     Blackout,
@@ -56,7 +57,7 @@ const INCIDENTS: [Incident; 14] = [
     Incident::AgentCrash,
     Incident::AgentCut,
     Incident::AgentFlaps,
-    Incident::AgentForgets,
+    Incident::AgentDiskRollback,
     Incident::AgentCloned,
     Incident::Reboot,
     Incident::Blackout,
@@ -67,45 +68,45 @@ const INCIDENTS: [Incident; 14] = [
 const TEN_YEARS_MS: i64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 impl Incident {
-    /// Whether so much comes of it that it should be rare.
-    const fn is_grave(self) -> bool {
-        matches!(self, Self::MasterReplaced | Self::AgentForgets | Self::AgentCloned | Self::Blackout)
+    /// Returns whether the incident is disruptive enough that it should be rare.
+    const fn is_severe(self) -> bool {
+        matches!(self, Self::MasterReplaced | Self::AgentDiskRollback | Self::AgentCloned | Self::Blackout)
     }
 
     const fn name(self) -> &'static str {
         match self {
             Self::MasterCrash => "master crashed",
-            Self::MasterCut => "master cut off",
+            Self::MasterCut => "master partitioned",
             Self::MasterReplaced => "master replaced",
             Self::LeaderChange => "leader changed",
             Self::ClockJump => "clock jumped",
             Self::AgentCrash => "agent crashed",
-            Self::AgentCut => "agent cut off",
+            Self::AgentCut => "agent partitioned",
             Self::AgentFlaps => "agent flapped",
-            Self::AgentForgets => "agent got an older disk",
+            Self::AgentDiskRollback => "agent restored from an older disk",
             Self::AgentCloned => "agent cloned",
             Self::Reboot => "machine rebooted",
             Self::Blackout => "everything crashed at once",
-            Self::ContainerExit => "container ended",
+            Self::ContainerExit => "container exited",
             Self::MachineBreaks => "machine cannot pull",
         }
     }
 }
 
 impl Faults {
-    /// Half of the kinds, at rates that differ by orders of magnitude.
-    pub(crate) fn draw(random: &mut Random) -> Self {
-        let mut rate = |most: u64| if random.chance(500) { random.below(most) } else { 0 };
+    /// Enables about half of the fault kinds, at rates that differ by orders of magnitude.
+    pub(crate) fn generate(random: &mut Random) -> Self {
+        let mut rate = |max: u64| if random.chance(500) { random.below(max) } else { 0 };
         let (lost, repeated, runtime_failures) = (rate(20), rate(100), rate(100));
         let (events_lost, records_lost) = (rate(300), rate(1000));
         let (delay_ms_max, lag_ms_max) = (5 + rate(1500), 10 + rate(3000));
         let action_ms_max = 90 + rate(2400);
         let mut incidents = Vec::new();
         for incident in INCIDENTS {
-            let is_drawn = random.chance(if incident.is_grave() { 250 } else { 500 });
-            if is_drawn {
+            let is_enabled = random.chance(if incident.is_severe() { 250 } else { 500 });
+            if is_enabled {
                 let mean_ms = 1000 << random.below(6);
-                incidents.push((incident, if incident.is_grave() { 16_000 + mean_ms } else { mean_ms }));
+                incidents.push((incident, if incident.is_severe() { 16_000 + mean_ms } else { mean_ms }));
             }
         }
         let reordered = random.chance(500);
@@ -123,27 +124,27 @@ impl Faults {
         }
     }
 
-    /// A network as it should be.
+    /// Returns parameters that inject no faults.
     pub(crate) fn none() -> Self {
         Self { delay_ms_max: 5, lag_ms_max: 10, action_ms_max: 90, ..Self::default() }
     }
 }
 
 impl World {
-    /// Lets all kinds of incidents begin.
+    /// Schedules the first occurrence of each enabled incident.
     pub(crate) fn schedule_incidents(&mut self) {
         for (incident, mean_ms) in self.faults.incidents.clone() {
             let wait = self.random.within(mean_ms / 2..mean_ms * 3 / 2);
-            self.after(wait, Event::Incident(incident, mean_ms));
+            self.schedule(wait, Event::Incident(incident, mean_ms));
         }
     }
 
     pub(crate) fn incident(&mut self, incident: Incident, mean_ms: u64) {
         let wait = self.random.within(mean_ms / 2..mean_ms * 3 / 2);
-        self.after(wait, Event::Incident(incident, mean_ms));
+        self.schedule(wait, Event::Incident(incident, mean_ms));
         let master = self.any_master();
         let machine = self.any_machine();
-        // From a blink to longer than anybody waits before he calls an agent lost.
+        // From 50 ms to longer than the heartbeat timeout.
         let outage_ms = 50 << self.random.below(10);
         self.count(incident.name());
         match incident {
@@ -151,32 +152,35 @@ impl World {
             Incident::MasterCut => self.cut_master(master, outage_ms),
             Incident::MasterReplaced => self.replace_master(master, outage_ms),
             Incident::LeaderChange => self.elect(),
-            Incident::ClockJump => self.masters[master].skew_ms = self.draw_skew_ms(),
+            Incident::ClockJump => self.masters[master].skew_ms = self.random_skew_ms(),
             Incident::AgentCrash => self.crash_agent(machine, outage_ms),
             Incident::AgentCut => self.cut_agent(machine, outage_ms),
             Incident::AgentFlaps => {
                 for second in 0..self.random.within(5..30) {
-                    self.after(second * 1000, Event::CutLink { machine, outage_ms: 500 });
+                    self.schedule(second * 1000, Event::CutLink { machine, outage_ms: 500 });
                 }
             }
-            Incident::AgentForgets => self.bring_back_disk(machine, outage_ms),
+            Incident::AgentDiskRollback => self.roll_back_disk(machine, outage_ms),
             Incident::AgentCloned => self.clone_machine(machine),
             Incident::Reboot => self.reboot(machine, outage_ms),
             Incident::Blackout => self.black_out(),
-            Incident::ContainerExit => self.end_some_container(machine),
+            Incident::ContainerExit => self.kill_random_container(machine),
             Incident::MachineBreaks => {
-                self.machines.iter_mut().enumerate().for_each(|(at, it)| it.is_broken = at == machine);
+                self.machines
+                    .iter_mut()
+                    .enumerate()
+                    .for_each(|(index, candidate)| candidate.is_broken = index == machine);
             }
         }
     }
 
-    /// Up to a minute as a rule, and now and then ten years, both ways.
-    fn draw_skew_ms(&mut self) -> i64 {
+    /// Returns a skew in either direction, usually up to a minute and occasionally ten years.
+    fn random_skew_ms(&mut self) -> i64 {
         let skew_ms = i64::try_from(self.random.below(120_000)).unwrap_or_default() - 60_000;
         if self.random.chance(200) { skew_ms.signum() * TEN_YEARS_MS } else { skew_ms }
     }
 
-    /// The power is gone everywhere, and comes back here and there.
+    /// Cuts the power of all machines, which restart at different times.
     fn black_out(&mut self) {
         for master in 0..self.masters.len() {
             let outage_ms = self.random.within(100..5000);

@@ -1,5 +1,6 @@
-//! What users of a service rely on. Once a world has healed, a new service goes through one trial, with a kind, bounds and
-//! deployment strategy that the seed chooses. The lower bound is checked after every entry, in `ledger`.
+//! Checks the guarantees that service users rely on. After a run has converged, a new probe service goes
+//! through one scenario, with a scheduling strategy, bounds and deployment strategy chosen by the seed.
+//! `ledger` checks the lower bound after every entry.
 
 use crate::oracle::is_healthy;
 use crate::user::CONFIGURATIONS;
@@ -13,21 +14,21 @@ use barque_state::command::{CreateService, ServiceChanges, StopTasks};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long a trial waits for anything.
+/// Timeout of each wait in a scenario.
 const TIMEOUT_S: u64 = 120;
 
-/// Tasks count as healthy after this long.
+/// Time after which a task counts as healthy.
 const HEALTHY_AFTER_S: u32 = 3;
 
 impl World {
     pub(crate) fn check_guarantees(&mut self) {
-        let trial = self.random.below(8);
-        let is_daemon = trial < 2 && self.random.chance(500);
+        let scenario = self.random.below(8);
+        let is_daemon = scenario < 2 && self.random.chance(500);
         self.create_probe(is_daemon);
         if !self.await_deployment("a new service becomes steady", None) {
             return;
         }
-        match trial {
+        match scenario {
             0..=2 => self.deploy_bad_revision(),
             3 | 4 => self.deploy_with_broken_machine(),
             5 | 6 => self.deploy_evenly(),
@@ -36,7 +37,7 @@ impl World {
     }
 
     fn create_probe(&mut self, is_daemon: bool) {
-        let (least, most) = self.random.pick(&CONFIGURATIONS).unwrap_or((100, 200));
+        let (min_percent, max_percent) = self.random.pick(&CONFIGURATIONS).unwrap_or((100, 200));
         let mut new = CreateService {
             deployment: DeploymentId::from_entropy(self.random.next_u64()),
             ..self.catalogue.template.clone()
@@ -46,44 +47,45 @@ impl World {
             new.deployment_configuration = DeploymentConfiguration::between(50, 100);
         } else {
             new.desired_count = u32::try_from(self.random.within(4..8)).unwrap_or(4);
-            new.deployment_configuration = DeploymentConfiguration::between(least, most);
-            let steps = Some(Steps { share: Share::percent(50), bake_min: 0 });
+            new.deployment_configuration = DeploymentConfiguration::between(min_percent, max_percent);
+            let steps = Some(Steps { share: Share::percent(50), bake_minutes: 0 });
             let strategy = self.random.pick(DeploymentStrategy::ALL).filter(|_| self.random.chance(400));
             let rollout = RolloutChange {
                 strategy,
                 linear: steps,
                 canary: steps,
-                bake_min: Some(0),
+                bake_minutes: Some(0),
                 ..Default::default()
             };
             new.deployment_configuration.rollout = rollout.applied_to(new.deployment_configuration.rollout);
         }
         new.deployment_configuration.healthy_after_s = Some(HEALTHY_AFTER_S);
-        self.ask(Command::CreateService(new));
+        self.submit(Command::CreateService(new));
     }
 
-    /// Deploys a revision that cannot work, stops every task of the working one, and drains an instance.
+    /// Deploys a broken revision, stops every task of the working one and drains an instance.
     fn deploy_bad_revision(&mut self) {
-        const HEALED: &str = "a working revision is healed and drained until a new one has taken over";
+        const HEALED: &str = "a working revision keeps being repaired and drained until a new one takes over";
         let (good, before) = (self.catalogue.small.clone(), self.running_probes());
-        let bad = self.random.pick(&[0, 1, 2]).and_then(|at: usize| self.catalogue.bad.get(at)).cloned();
+        let bad =
+            self.random.pick(&[0, 1, 2]).and_then(|index: usize| self.catalogue.bad.get(index)).cloned();
         self.update_probe(ServiceChanges { definition: bad, ..ServiceChanges::default() });
-        self.await_probe("a service that makes no progress says why", |_, service| {
+        self.await_probe("a service that makes no progress reports why", |_, service| {
             service.events.iter().any(|event| event.message.contains("unable to"))
         });
         for task in before {
             let (cluster, reason) = (task.cluster.clone(), "Task stopped by user".to_owned());
             let stop =
                 StopTasks { cluster, tasks: vec![task.id], stop_code: StopCode::UserInitiated, reason };
-            self.ask(Command::StopTasks(stop));
-            self.pass_until(self.now + 1000);
+            self.submit(Command::StopTasks(stop));
+            self.run_until(self.now + 1000);
         }
         self.set_status(0, InstanceStatus::Draining);
-        self.pass_until(self.now + 1000);
+        self.run_until(self.now + 1000);
         self.await_probe(HEALED, |world, service| {
             let floor = service.deployment_configuration.healthy_min(service.desired_count) as usize;
             let is_drained =
-                world.running_probes().iter().all(|it| it.instance != Some(world.machines[0].id));
+                world.running_probes().iter().all(|item| item.instance != Some(world.machines[0].id));
             is_drained && world.count_running(&good) >= floor
         });
     }
@@ -95,7 +97,7 @@ impl World {
         changes.deployment_configuration.circuit_breaker = Some(breaker);
         let former = self.update_probe(changes);
         self.await_deployment(
-            "one broken instance never keeps a service short or fails a good deployment",
+            "one broken instance never leaves a service short or fails a good deployment",
             former,
         );
     }
@@ -112,7 +114,7 @@ impl World {
     fn scale_out_with_largest_tags(&mut self) {
         const COUNT: u32 = 24;
         self.propagate_largest_tags(self.catalogue.template.key.clone());
-        self.pass_until(self.now + 1000);
+        self.run_until(self.now + 1000);
         self.update_probe(ServiceChanges { desired_count: Some(COUNT), ..ServiceChanges::default() });
         self.await_probe("no valid input wedges a service", |world, _| {
             world.running_probes().len() == COUNT as usize
@@ -126,28 +128,28 @@ impl World {
         former
     }
 
-    /// Waits until a deployment other than `former` is completed.
+    /// Waits until a deployment other than `former` has completed.
     fn await_deployment(&mut self, invariant: &'static str, former: Option<DeploymentId>) -> bool {
         self.await_probe(invariant, |_, service| {
             service
                 .primary()
-                .is_some_and(|it| Some(it.id) != former && it.rollout_state == RolloutState::Completed)
+                .is_some_and(|item| Some(item.id) != former && item.rollout_state == RolloutState::Completed)
         })
     }
 
-    /// Waits for a condition, and reports a violation of `invariant` if it does not come true in time.
-    fn await_probe(&mut self, invariant: &'static str, holds: impl Fn(&Self, &Service) -> bool) -> bool {
+    /// Waits for a condition and reports a violation of `invariant` on timeout.
+    fn await_probe(&mut self, invariant: &'static str, condition: impl Fn(&Self, &Service) -> bool) -> bool {
         for _ in 0..TIMEOUT_S {
-            if self.probe().is_some_and(|service| holds(self, service)) {
+            if self.probe().is_some_and(|service| condition(self, service)) {
                 return true;
             }
-            self.pass_until(self.now + 1000);
+            self.run_until(self.now + 1000);
         }
         let event =
             self.probe().and_then(|service| service.events.first()).map(|event| event.message.clone());
         self.violate(
             invariant,
-            format!("{} tasks run; {}", self.running_probes().len(), event.unwrap_or_default()),
+            format!("{} tasks are running; {}", self.running_probes().len(), event.unwrap_or_default()),
         );
         false
     }
@@ -165,7 +167,7 @@ impl World {
         self.running_probes().iter().filter(|task| task.definition == *definition).count()
     }
 
-    /// In ascending order.
+    /// Returns the probe's task counts per zone, in ascending order.
     fn probes_per_zone(&self) -> Vec<usize> {
         let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
         for instance in self.running_probes().iter().filter_map(|task| self.state().instance_of(task)) {

@@ -41,13 +41,13 @@ use barque_seed_runner::Outcome;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-/// Lives through the world of a seed, in which things go wrong for `span`, or for as long as the seed says. With `trace` it tells on
-/// standard output what happens.
+/// Runs the simulation for `seed`, injecting faults for `span` or for a duration derived from the seed. If
+/// `trace` is set, prints events to standard output.
 #[must_use]
 pub fn run(seed: u64, span: Option<Duration>, trace: bool) -> Outcome {
     let mut world = world::World::new(seed, trace);
-    let lived = catch_unwind(AssertUnwindSafe(|| world.live(span)));
-    if let Err(panic) = lived {
+    let result = catch_unwind(AssertUnwindSafe(|| world.run_to_end(span)));
+    if let Err(panic) = result {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
         world.violate("nothing panics", text.to_owned());

@@ -1,4 +1,4 @@
-//! Runs logic worlds from a terminal: many seeds, or one again and aloud. `cargo xtask chaos` calls it.
+//! Runs the logic simulation for many seeds, or replays one verbosely. Invoked by `cargo xtask chaos`.
 
 use barque_seed_runner::{Outcome, RunOptions, exit_code, run_all};
 use barque_testkit::run;
@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Logic worlds of Barque.
+/// Deterministic logic simulation of Barque.
 #[derive(Parser)]
 #[command(args_override_self = true)]
 struct Arguments {
@@ -16,43 +16,43 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Live through the worlds of many seeds.
+    /// Run many seeds.
     Run {
-        /// How many.
+        /// Number of seeds.
         #[arg(long, default_value_t = 200)]
         seeds: u64,
         #[command(flatten)]
         options: RunOptions,
         #[command(flatten)]
-        kind: Kind,
+        kind: Parameters,
     },
-    /// Live through one world again, and tell what happens.
+    /// Replay one seed and print its events.
     Replay {
-        /// Its seed.
+        /// Seed to replay.
         seed: u64,
         #[command(flatten)]
-        kind: Kind,
+        kind: Parameters,
     },
 }
 
-/// What each world is like, besides its seed.
+/// Simulation parameters other than the seed.
 #[derive(Clone, Copy, Args)]
-struct Kind {
-    /// For how many seconds things go wrong, in the time of the world: 20 to 120 as a rule, as its seed says.
+struct Parameters {
+    /// Duration of fault injection in simulated seconds; by default 20 to 120, depending on the seed.
     #[arg(long)]
     seconds: Option<u64>,
 }
 
 fn main() -> ExitCode {
     let outcomes = match Arguments::parse().command {
-        Task::Run { seeds, options, kind } => run_all(seeds, options, 1, |seed| kind.world(seed, false)),
-        Task::Replay { seed, kind } => vec![kind.world(seed, true)],
+        Task::Run { seeds, options, kind } => run_all(seeds, options, 1, |seed| kind.simulate(seed, false)),
+        Task::Replay { seed, kind } => vec![kind.simulate(seed, true)],
     };
     exit_code(&outcomes)
 }
 
-impl Kind {
-    fn world(self, seed: u64, trace: bool) -> Outcome {
+impl Parameters {
+    fn simulate(self, seed: u64, trace: bool) -> Outcome {
         run(seed, self.seconds.map(Duration::from_secs), trace)
     }
 }

@@ -1,46 +1,46 @@
-//! A master: its replica of the state, and its sessions with agents.
+//! A simulated master: its replica of the state and its agent sessions.
 
 use crate::driver::{Driver, Job};
 use crate::log::Proposal;
 use crate::watch::CHANGES_KEPT;
 use crate::world::{Event, World};
 use barque_codec::{decode_snapshot, encode_snapshot};
-use barque_dispatcher::simulation::{Judge, Teller};
+use barque_dispatcher::simulation::{AssignmentTracker, FailureDetector};
 use barque_model::{InstanceId, TaskReport, Timestamp};
 use barque_proto::agent::v1::AssignmentSet;
-use barque_replica::simulation::Memory;
+use barque_replica::simulation::ChangeHistory;
 use barque_state::clock::MasterClock;
 use barque_state::command::ReportTasks;
 use barque_state::{Applied, Command, Entry, Event as Change, Output, RequestId, State, StateParts};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A snapshot is taken each so many entries.
-const SNAPSHOT_EVERY: u64 = 100;
-/// How long a master may not have been heard by the leader and still tell its agents that they are heard.
-const HEARD_WITHIN_MS: u64 = 3000;
+/// Number of entries between snapshots.
+const SNAPSHOT_INTERVAL_ENTRIES: u64 = 100;
+/// Maximum time since the last contact with the leader for which a master still acknowledges heartbeats.
+const LEADER_CONTACT_MAX_MS: u64 = 3000;
 
 pub(crate) struct Master {
     pub(crate) state: State,
-    /// What a restart begins with.
+    /// The snapshot that a restart loads.
     saved: StateParts,
     is_up: bool,
-    /// The other masters cannot reach it; its agents can.
+    /// Whether the master is partitioned from the other masters. Its agents can still reach it.
     is_cut: bool,
-    /// Counts its starts.
-    pub(crate) life: u64,
-    /// What its clock shows too much.
+    /// Number of restarts.
+    pub(crate) incarnation: u64,
+    /// Clock skew.
     pub(crate) skew_ms: i64,
     clock: MasterClock,
     pub(crate) sessions: BTreeMap<InstanceId, Session>,
-    pub(crate) waiting: BTreeMap<RequestId, Waiting>,
-    /// While it leads.
+    pub(crate) pending: BTreeMap<RequestId, PendingProposal>,
+    /// Set while the master is leader.
     pub(crate) driver: Option<Driver>,
-    /// When the leader heard it last.
-    pub(crate) heard_at: u64,
-    /// What it thinks of who is alive, while it leads.
-    pub(crate) judge: Judge,
-    /// What it can tell watchers.
-    pub(crate) memory: Memory,
+    /// Time of the last contact with the leader.
+    pub(crate) last_seen_at: u64,
+    /// Agent liveness tracking, active while the master is leader.
+    pub(crate) liveness: FailureDetector,
+    /// Recent changes, for watchers.
+    pub(crate) changes: ChangeHistory,
 }
 
 /// A session with an agent.
@@ -48,33 +48,33 @@ pub(crate) struct Session {
     pub(crate) link: u64,
     pub(crate) machine: usize,
     pub(crate) number: u64,
-    pub(crate) heard_at: u64,
-    teller: Teller,
+    pub(crate) last_seen_at: u64,
+    assignments: AssignmentTracker,
 }
 
-/// A proposal whose outcome is not known yet.
-pub(crate) struct Waiting {
+/// A proposal whose outcome is pending.
+pub(crate) struct PendingProposal {
     pub(crate) proposal: Proposal,
     pub(crate) purpose: Purpose,
     pub(crate) tries: u32,
 }
 
-/// What an outcome is for.
+/// What to do with a proposal's outcome.
 #[derive(Debug, Clone)]
 pub(crate) enum Purpose {
-    /// The next command of a plan follows.
+    /// Propose the plan's next command.
     Plan(Job),
-    /// An agent is welcomed.
+    /// Welcome the agent.
     Hello { link: u64, machine: usize, number: u64 },
-    /// Its reports are acknowledged.
+    /// Acknowledge the agent's reports.
     Reports { link: u64, machine: usize, batch: u64 },
-    /// These were called lost.
+    /// Record that these instances were marked lost.
     Lost(Vec<InstanceId>),
-    /// Nobody waits.
+    /// Ignore the outcome.
     Nothing,
 }
 
-/// From an agent.
+/// A message from an agent.
 #[derive(Debug, Clone)]
 pub(crate) enum Up {
     Hello { number: u64, generation: u64 },
@@ -83,7 +83,7 @@ pub(crate) enum Up {
     Resync,
 }
 
-/// To an agent.
+/// A message to an agent.
 #[derive(Debug, Clone)]
 pub(crate) enum Down {
     Welcome,
@@ -96,18 +96,18 @@ impl Master {
     pub(crate) fn new(state: State) -> Self {
         Self {
             saved: state.to_parts(),
-            memory: Memory::after_snapshot(state.last_applied(), CHANGES_KEPT),
-            judge: Judge::default(),
+            changes: ChangeHistory::after_snapshot(state.last_applied(), CHANGES_KEPT),
+            liveness: FailureDetector::default(),
             state,
             is_up: true,
             is_cut: false,
-            life: 0,
+            incarnation: 0,
             skew_ms: 0,
             clock: MasterClock::default(),
             sessions: BTreeMap::new(),
-            waiting: BTreeMap::new(),
+            pending: BTreeMap::new(),
             driver: None,
-            heard_at: 0,
+            last_seen_at: 0,
         }
     }
 
@@ -117,66 +117,67 @@ impl Master {
 
     pub(crate) fn stop_leading(&mut self) {
         self.driver = None;
-        self.judge.lead(false);
+        self.liveness.set_leader(false);
     }
 
-    /// Whether it takes part.
+    /// Returns whether the master is running and connected to its peers.
     pub(crate) fn is_linked(&self) -> bool {
         self.is_up && !self.is_cut
     }
 }
 
 impl World {
-    /// The time by which a master proposes and plans.
+    /// Returns the time that a master uses for proposals and plans.
     pub(crate) fn clock_of(&self, master: usize) -> u64 {
         self.masters[master].clock.now(self.wall_of(master), self.now).0
     }
 
-    /// What a master's own clock shows.
+    /// Returns a master's wall clock.
     fn wall_of(&self, master: usize) -> Timestamp {
         Timestamp(self.now.saturating_add_signed(self.masters[master].skew_ms))
     }
 
-    pub(crate) fn crash_master(&mut self, at: usize, outage_ms: u64) {
-        let master = &mut self.masters[at];
+    pub(crate) fn crash_master(&mut self, master_index: usize, outage_ms: u64) {
+        let master = &mut self.masters[master_index];
         master.is_up = false;
-        master.life += 1;
+        master.incarnation += 1;
         master.sessions.clear();
-        master.waiting.clear();
+        master.pending.clear();
         master.driver = None;
-        master.judge = Judge::default();
-        let life = master.life;
-        self.after(outage_ms, Event::MendMaster { master: at, life });
-        self.lose_leader(at);
+        master.liveness = FailureDetector::default();
+        let incarnation = master.incarnation;
+        self.schedule(outage_ms, Event::RepairMaster { master: master_index, incarnation });
+        self.lose_leader(master_index);
     }
 
-    /// A new master takes the place of one that is gone for good, and begins with the snapshot of another.
-    pub(crate) fn replace_master(&mut self, at: usize, outage_ms: u64) {
-        self.crash_master(at, outage_ms);
+    /// Replaces a master with a new one that starts from another master's snapshot.
+    pub(crate) fn replace_master(&mut self, master_index: usize, outage_ms: u64) {
+        self.crash_master(master_index, outage_ms);
         let other = self.any_master();
-        self.masters[at].saved = self.masters[other].saved.clone();
+        self.masters[master_index].saved = self.masters[other].saved.clone();
     }
 
-    pub(crate) fn cut_master(&mut self, at: usize, outage_ms: u64) {
-        self.masters[at].is_cut = true;
-        let life = self.masters[at].life;
-        self.after(outage_ms, Event::MendMaster { master: at, life });
-        self.lose_leader(at);
+    pub(crate) fn cut_master(&mut self, master_index: usize, outage_ms: u64) {
+        self.masters[master_index].is_cut = true;
+        let incarnation = self.masters[master_index].incarnation;
+        self.schedule(outage_ms, Event::RepairMaster { master: master_index, incarnation });
+        self.lose_leader(master_index);
     }
 
-    fn lose_leader(&mut self, at: usize) {
-        if self.leader == Some(at) {
+    fn lose_leader(&mut self, master_index: usize) {
+        if self.leader == Some(master_index) {
             self.leader = None;
-            self.masters[at].stop_leading();
+            self.masters[master_index].stop_leading();
             let wait = self.random.within(150..1000);
-            self.after(wait, Event::Elect);
+            self.schedule(wait, Event::Elect);
         }
     }
 
-    /// A master that was down begins with its last snapshot, as the codec gives it back.
-    pub(crate) fn mend_master(&mut self, at: usize, life: u64) {
-        let master = &mut self.masters[at];
-        if master.life != life {
+    /// Reconnects a master. If it was down, restarts it from its last snapshot, round-tripped through the
+    /// codec.
+    pub(crate) fn repair_master(&mut self, master_index: usize, incarnation: u64) {
+        let master = &mut self.masters[master_index];
+        if master.incarnation != incarnation {
             return;
         }
         master.is_cut = false;
@@ -188,138 +189,140 @@ impl World {
             match read {
                 Ok(parts) => {
                     master.state = State::from_parts(parts);
-                    master.memory = Memory::after_snapshot(master.state.last_applied(), CHANGES_KEPT);
+                    master.changes = ChangeHistory::after_snapshot(master.state.last_applied(), CHANGES_KEPT);
                 }
-                Err(error) => return self.violate("a snapshot can be read again", error.to_string()),
+                Err(error) => return self.violate("snapshots round-trip", error.to_string()),
             }
         }
-        self.after(1, Event::Apply(at));
+        self.schedule(1, Event::Apply(master_index));
     }
 
-    /// Applies everything that is in the log.
-    pub(crate) fn apply(&mut self, at: usize) {
+    /// Applies all pending log entries.
+    pub(crate) fn apply(&mut self, master_index: usize) {
         let mut changed = BTreeSet::new();
-        while self.masters[at].is_linked() {
-            let next = self.masters[at].state.last_applied() - self.log_begin;
+        while self.masters[master_index].is_linked() {
+            let next = self.masters[master_index].state.last_applied() - self.log_begin;
             let Some(entry) = usize::try_from(next).ok().and_then(|next| self.log.get(next)).cloned() else {
                 break;
             };
-            let applied = self.apply_entry(at, &entry);
+            let applied = self.apply_entry(master_index, &entry);
             changed.extend(applied.events.iter().filter_map(instance_of));
-            self.wake_services(at, &applied);
-            if let Some(waiting) = self.masters[at].waiting.remove(&entry.request) {
-                self.answered(at, waiting.purpose, &applied);
+            self.wake_services(master_index, &applied);
+            if let Some(pending) = self.masters[master_index].pending.remove(&entry.request) {
+                self.handle_outcome(master_index, pending.purpose, &applied);
             }
         }
         for instance in changed {
-            let master = &mut self.masters[at];
+            let master = &mut self.masters[master_index];
             let Some(session) = master.sessions.get_mut(&instance) else { continue };
-            if let Some(set) = session.teller.incremental(&master.state, instance) {
+            if let Some(set) = session.assignments.incremental(&master.state, instance) {
                 let (link, machine) = (session.link, session.machine);
-                self.tell_agent(link, machine, Down::Assignments(set));
+                self.send_to_agent(link, machine, Down::Assignments(set));
             }
         }
     }
 
-    fn apply_entry(&mut self, at: usize, entry: &Entry) -> Applied {
-        let before = self.before(at, entry);
-        let (now, wall) = (self.now, self.wall_of(at));
-        let master = &mut self.masters[at];
+    fn apply_entry(&mut self, master_index: usize, entry: &Entry) -> Applied {
+        let before = self.healthy_before(master_index, entry);
+        let (now, wall) = (self.now, self.wall_of(master_index));
+        let master = &mut self.masters[master_index];
         let applied = master.state.apply(entry);
-        master.clock.follow(master.state.now(), wall, now);
-        master.memory.push(entry.index, &applied.events);
-        if entry.index.is_multiple_of(SNAPSHOT_EVERY) {
+        master.clock.observe(master.state.now(), wall, now);
+        master.changes.push(entry.index, &applied.events);
+        if entry.index.is_multiple_of(SNAPSHOT_INTERVAL_ENTRIES) {
             master.saved = master.state.to_parts();
         }
-        self.check_applied(at, entry, &applied, before);
+        self.check_applied(master_index, entry, &applied, before);
         applied
     }
 
-    fn answered(&mut self, at: usize, purpose: Purpose, applied: &Applied) {
+    fn handle_outcome(&mut self, master_index: usize, purpose: Purpose, applied: &Applied) {
         let is_accepted = match &applied.outcome {
-            Ok(Output::Tasks { refused, .. }) => refused.is_empty(),
+            Ok(Output::Tasks { rejected: refused, .. }) => refused.is_empty(),
             outcome => outcome.is_ok(),
         };
         match purpose {
-            Purpose::Plan(job) => self.go_on(at, job, is_accepted),
+            Purpose::Plan(job) => self.continue_plan(master_index, job, is_accepted),
             Purpose::Hello { link, machine, number } if is_accepted => {
-                self.welcome(at, link, machine, number)
+                self.welcome(master_index, link, machine, number)
             }
             Purpose::Reports { link, machine, batch } => {
-                self.tell_agent(link, machine, Down::Committed { batch });
+                self.send_to_agent(link, machine, Down::Committed { batch });
             }
             Purpose::Lost(instances) => {
-                let judge = &mut self.masters[at].judge;
-                instances.into_iter().for_each(|instance| judge.recorded_lost(instance));
+                let liveness = &mut self.masters[master_index].liveness;
+                instances.into_iter().for_each(|instance| liveness.mark_lost(instance));
             }
             Purpose::Hello { .. } | Purpose::Nothing => {}
         }
     }
 
-    /// Nobody said what became of a proposal.
-    pub(crate) fn given_up(&mut self, at: usize, purpose: Purpose) {
+    /// Handles a proposal whose outcome stayed unknown.
+    pub(crate) fn handle_timeout(&mut self, master_index: usize, purpose: Purpose) {
         if let Purpose::Plan(job) = purpose {
-            self.go_on(at, job, false);
+            self.continue_plan(master_index, job, false);
         }
     }
 
-    fn welcome(&mut self, at: usize, link: u64, machine: usize, number: u64) {
+    fn welcome(&mut self, master_index: usize, link: u64, machine: usize, number: u64) {
         let (now, instance) = (self.now, self.machines[machine].id);
-        let master = &mut self.masters[at];
+        let master = &mut self.masters[master_index];
         if master.sessions.get(&instance).is_some_and(|known| known.number > number) {
             return;
         }
-        let mut teller = Teller::default();
-        let complete = teller.complete(&master.state, instance);
-        master.sessions.insert(instance, Session { link, machine, number, heard_at: now, teller });
-        self.tell_agent(link, machine, Down::Welcome);
+        let mut assignments = AssignmentTracker::default();
+        let complete = assignments.complete(&master.state, instance);
+        master.sessions.insert(instance, Session { link, machine, number, last_seen_at: now, assignments });
+        self.send_to_agent(link, machine, Down::Welcome);
         if let Some(complete) = complete {
-            self.tell_agent(link, machine, Down::Assignments(complete));
+            self.send_to_agent(link, machine, Down::Assignments(complete));
         }
     }
 
-    pub(crate) fn hear_agent(&mut self, link: u64, machine: usize, at: usize, message: Up) {
-        if !self.masters[at].is_up || self.is_broken(link, machine) {
+    pub(crate) fn receive_from_agent(&mut self, link: u64, machine: usize, master_index: usize, message: Up) {
+        if !self.masters[master_index].is_up || self.is_broken(link, machine) {
             return;
         }
         let instance = self.machines[machine].id;
-        let who = format!("barque:agent/{instance}");
-        let is_heard = self.leader == Some(at) || self.now - self.masters[at].heard_at <= HEARD_WITHIN_MS;
+        let principal = format!("barque:agent/{instance}");
+        let has_leader_contact = self.leader == Some(master_index)
+            || self.now - self.masters[master_index].last_seen_at <= LEADER_CONTACT_MAX_MS;
         if let Up::Hello { number, generation } = message {
             let description = self.machines[machine].description();
-            let state = &self.masters[at].state;
-            if is_heard && state.last_applied() >= generation && state.has_registered(&description) {
-                return self.welcome(at, link, machine, number);
+            let state = &self.masters[master_index].state;
+            if has_leader_contact && state.last_applied() >= generation && state.has_registered(&description)
+            {
+                return self.welcome(master_index, link, machine, number);
             }
             let command = Command::RegisterInstance(description);
-            return self.propose(at, &who, command, Purpose::Hello { link, machine, number });
+            return self.propose(master_index, &principal, command, Purpose::Hello { link, machine, number });
         }
         let now = self.now;
-        let master = &mut self.masters[at];
+        let master = &mut self.masters[master_index];
         let Some(session) = master.sessions.get_mut(&instance).filter(|session| session.link == link) else {
             return;
         };
-        session.heard_at = now;
+        session.last_seen_at = now;
         match message {
-            Up::Heartbeat if is_heard => self.tell_agent(link, machine, Down::HeartbeatAck),
+            Up::Heartbeat if has_leader_contact => self.send_to_agent(link, machine, Down::HeartbeatAck),
             Up::Hello { .. } | Up::Heartbeat => {}
             Up::Resync => {
-                if let Some(set) = session.teller.complete(&master.state, instance) {
-                    self.tell_agent(link, machine, Down::Assignments(set));
+                if let Some(set) = session.assignments.complete(&master.state, instance) {
+                    self.send_to_agent(link, machine, Down::Assignments(set));
                 }
             }
             Up::Reports { batch, reports } => {
                 let command = Command::ReportTasks(ReportTasks { instance, reports });
-                self.propose(at, &who, command, Purpose::Reports { link, machine, batch });
+                self.propose(master_index, &principal, command, Purpose::Reports { link, machine, batch });
             }
         }
     }
 
-    fn tell_agent(&mut self, link: u64, machine: usize, message: Down) {
+    fn send_to_agent(&mut self, link: u64, machine: usize, message: Down) {
         self.send(link, Event::Down { link, machine, message });
     }
 
-    /// Whether nothing arrives over a connection any more. What meets a cut is lost, and breaks it.
+    /// Returns whether a connection is broken. A message that hits a partition is lost and breaks it.
     pub(crate) fn is_broken(&mut self, link: u64, machine: usize) -> bool {
         if self.machines[machine].is_cut {
             self.broken.insert(link);
@@ -327,7 +330,7 @@ impl World {
         self.broken.contains(&link)
     }
 
-    /// Sends over a connection. What is lost breaks it, as it breaks a stream.
+    /// Sends a message over a connection. A lost message breaks the connection, as on a real stream.
     pub(crate) fn send(&mut self, link: u64, event: Event) {
         if self.random.chance(self.faults.lost) {
             self.broken.insert(link);
@@ -336,14 +339,14 @@ impl World {
         let longest = if self.faults.reordered { self.faults.delay_ms_max } else { 1 };
         if self.random.chance(self.faults.repeated) {
             let delay = self.random.below(longest);
-            self.after(delay, event.clone());
+            self.schedule(delay, event.clone());
         }
         let delay = self.random.below(longest);
-        self.after(delay, event);
+        self.schedule(delay, event);
     }
 }
 
-/// The instance whose agent may have something to do or to leave.
+/// Returns the instance whose assignments a change may affect.
 fn instance_of(change: &Change) -> Option<InstanceId> {
     if let Change::TaskStarted(task) | Change::TaskStopRequested(task) | Change::TaskStopped(task) = change {
         return task.instance;

@@ -1,4 +1,4 @@
-//! What people ask for meanwhile.
+//! Simulated users, which send random requests during faults.
 
 use crate::machine::{BROKEN_IMAGE, MISSING_IMAGE};
 use crate::master::Purpose;
@@ -7,7 +7,7 @@ use barque_model::id::{ServiceKey, TaskDefinitionId};
 use barque_model::{
     CircuitBreaker, ClusterName, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
     DeploymentStrategy, EarlySuccess, InstanceStatus, PlacementConstraint, PropagateTags, RolloutChange,
-    ServiceSettingsChange, Share, Steps, StopCode, Tag, Tagged, TaskId, limits,
+    ServiceSettingsChange, Share, Steps, StopCode, Tag, TaggedResource, TaskId, limits,
 };
 use barque_placement::{Placed, Request, place};
 use barque_rng::Random;
@@ -20,44 +20,44 @@ use barque_state::{Command, State};
 
 pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/somebody";
 
-/// Minimum and maximum percent of deployments that people choose.
+/// Pairs of minimum healthy percent and maximum percent that users choose from.
 pub(crate) const CONFIGURATIONS: [(u32, u32); 6] =
     [(100, 200), (50, 100), (50, 200), (100, 150), (0, 100), (75, 150)];
 
-/// What there is to run.
+/// The task definitions and services that users operate on.
 pub(crate) struct Catalogue {
     pub(crate) cluster: ClusterName,
-    /// Tasks of these run until they are stopped.
+    /// Definitions whose tasks run until they are stopped.
     good: Vec<TaskDefinitionId>,
-    /// Takes a port of its machine for itself.
+    /// A definition with a static host port.
     with_port: TaskDefinitionId,
-    /// Fits everywhere.
+    /// A definition that fits on every instance.
     pub(crate) small: TaskDefinitionId,
-    /// One ends at once, one has an image that cannot be pulled, and one fits nowhere.
+    /// Definitions that exit immediately, cannot be pulled, and fit on no instance.
     pub(crate) bad: [TaskDefinitionId; 3],
-    /// A service that is yet to be created.
+    /// Template for the probe service, which is created later.
     pub(crate) template: CreateService,
     daemon: ServiceKey,
-    /// Takes much of a machine.
+    /// A definition that uses a large part of an instance.
     large: TaskDefinitionId,
-    /// The service whose tasks take a port.
+    /// The service whose tasks use a static port.
     port_service: ServiceKey,
-    /// Calls that started tasks, or tried to.
+    /// Earlier `RunTask` calls, which may be repeated.
     calls: Vec<Call>,
 }
 
-/// `RunTask` with a client token: it may come again.
+/// A `RunTask` call with a client token.
 #[derive(Debug, Clone, Copy)]
 struct Call {
     token: u64,
-    /// Which of the definitions that people run.
+    /// Selects the task definition.
     definition: u64,
     count: u32,
     is_distinct: bool,
 }
 
-/// A cluster with definitions and services, and no instance yet.
-pub(crate) fn first_state(random: &mut Random) -> (State, Catalogue) {
+/// Builds the initial state: a cluster with definitions and services but no instances.
+pub(crate) fn initial_state(random: &mut Random) -> (State, Catalogue) {
     let mut builder = Builder::new("default");
     builder.wait_ms(1_800_000_000_000);
     let good = vec![builder.definition("web", 256, 128, &[]), builder.definition("big", 700, 300, &[])];
@@ -70,7 +70,7 @@ pub(crate) fn first_state(random: &mut Random) -> (State, Catalogue) {
     let daemon = builder.daemon("daemon", &small);
     let template = builder.new_service("probe", &small, 0);
     for name in ["one", "two"] {
-        let definition = random.pick(&[0, 1]).and_then(|at: usize| good.get(at)).unwrap_or(&with_port);
+        let definition = random.pick(&[0, 1]).and_then(|index: usize| good.get(index)).unwrap_or(&with_port);
         let desired = u32::try_from(random.below(6)).unwrap_or_default();
         builder.service(name, definition, desired);
     }
@@ -99,7 +99,7 @@ pub(crate) fn first_state(random: &mut Random) -> (State, Catalogue) {
 }
 
 impl World {
-    pub(crate) fn ask(&mut self, command: Command) {
+    pub(crate) fn submit(&mut self, command: Command) {
         let master = self.any_master();
         if self.masters[master].is_linked() {
             self.propose(master, USER, command, Purpose::Nothing);
@@ -108,21 +108,21 @@ impl World {
 
     pub(crate) fn update(&mut self, key: ServiceKey, changes: ServiceChanges) {
         let deployment = DeploymentId::from_entropy(self.random.next_u64());
-        self.ask(Command::UpdateService(UpdateService { key, changes, deployment }));
+        self.submit(Command::UpdateService(UpdateService { key, changes, deployment }));
     }
 
-    /// Somebody wants something, and somebody else will soon.
-    pub(crate) fn wish(&mut self) {
+    /// Sends one random request and schedules the next.
+    pub(crate) fn random_request(&mut self) {
         let wait = self.random.within(200..8000);
-        self.after(wait, Event::User);
+        self.schedule(wait, Event::User);
         let services = self.live_services();
         let chosen = usize::try_from(self.random.below(services.len() as u64)).unwrap_or_default();
         let Some(key) = services.get(chosen).cloned() else { return };
         let takes_port = key == self.catalogue.port_service;
         match self.random.below(10) {
             0 | 1 => {
-                let most = if takes_port { 3 } else { 7 };
-                let desired_count = u32::try_from(self.random.below(most)).ok();
+                let upper = if takes_port { 3 } else { 7 };
+                let desired_count = u32::try_from(self.random.below(upper)).ok();
                 self.update(key, ServiceChanges { desired_count, ..ServiceChanges::default() });
             }
             2 | 3 => {
@@ -133,13 +133,17 @@ impl World {
                 self.update(key, changes);
             }
             4 => {
-                let (least, most) = self.random.pick(&CONFIGURATIONS).unwrap_or((100, 200));
-                let bounds = if key == self.catalogue.daemon { (least.min(75), 100) } else { (least, most) };
+                let (min_percent, upper) = self.random.pick(&CONFIGURATIONS).unwrap_or((100, 200));
+                let bounds = if key == self.catalogue.daemon {
+                    (min_percent.min(75), 100)
+                } else {
+                    (min_percent, upper)
+                };
                 let mut deployment_configuration = configuration(bounds);
-                let steps = Some(Steps { share: Share::percent(50), bake_min: 0 });
+                let steps = Some(Steps { share: Share::percent(50), bake_minutes: 0 });
                 let strategy = self.random.pick(DeploymentStrategy::ALL);
                 let early =
-                    EarlySuccess { enable: true, healthy_percent: least.max(50), ..EarlySuccess::OFF };
+                    EarlySuccess { enable: true, healthy_percent: min_percent.max(50), ..EarlySuccess::OFF };
                 let early_success = (strategy == Some(DeploymentStrategy::Rolling)).then_some(early);
                 let (linear, canary) = (steps, steps);
                 deployment_configuration.rollout =
@@ -163,7 +167,7 @@ impl World {
                 self.update(key, ServiceChanges { deployment_configuration, ..ServiceChanges::default() });
             }
             8 if self.random.chance(200) => self.propagate_largest_tags(key),
-            // They come together, and each asks a master that does not know of the others yet.
+            // A burst of calls, each to a master that has not applied the others yet.
             _ => (0..self.random.within(1..5)).for_each(|_| self.run_tasks()),
         }
     }
@@ -179,15 +183,16 @@ impl World {
         choices.get(usize::try_from(self.random.below(choices.len() as u64)).ok()?).cloned()
     }
 
-    /// Gives a service as many bytes of tags as are valid, and lets its tasks inherit them.
+    /// Gives a service the largest valid set of tags and propagates them to its tasks.
     pub(crate) fn propagate_largest_tags(&mut self, key: ServiceKey) {
         let wide = |length: usize| "\u{20000}".repeat(length);
         let tag = |number: usize| Tag {
             key: format!("{number:02}{}", wide(limits::TAG_KEY_LENGTH_MAX - 2)),
             value: wide(limits::TAG_VALUE_LENGTH_MAX),
         };
-        let (resource, set) = (Tagged::Service(key.clone()), (0..limits::TAGS_MAX).map(tag).collect());
-        self.ask(Command::ChangeTags(ChangeTags { resource, set, removed: Vec::new() }));
+        let (resource, set) =
+            (TaggedResource::Service(key.clone()), (0..limits::TAGS_MAX).map(tag).collect());
+        self.submit(Command::ChangeTags(ChangeTags { resource, set, removed: Vec::new() }));
         let settings =
             ServiceSettingsChange { propagate_tags: Some(PropagateTags::Service), ..Default::default() };
         self.update(key, ServiceChanges { settings, ..ServiceChanges::default() });
@@ -195,7 +200,7 @@ impl World {
 
     pub(crate) fn set_status(&mut self, machine: usize, status: InstanceStatus) {
         let (cluster, instance) = (self.catalogue.cluster.clone(), self.machines[machine].id);
-        self.ask(Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status }));
+        self.submit(Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status }));
     }
 
     fn stop_some_task(&mut self) {
@@ -207,7 +212,7 @@ impl World {
 
     fn stop_tasks(&mut self, tasks: Vec<TaskId>) {
         if !tasks.is_empty() {
-            self.ask(Command::StopTasks(StopTasks {
+            self.submit(Command::StopTasks(StopTasks {
                 cluster: self.catalogue.cluster.clone(),
                 tasks,
                 stop_code: StopCode::UserInitiated,
@@ -216,7 +221,8 @@ impl World {
         }
     }
 
-    /// Any master may place tasks, by what it has applied so far; and who heard nothing asks again, maybe another one.
+    /// Runs tasks through a random master, which places them from its own applied state. Some calls repeat an
+    /// earlier one, as a client retry would.
     fn run_tasks(&mut self) {
         let new = Call {
             token: self.random.next_u64(),
@@ -244,7 +250,7 @@ impl World {
         let group = format!("family:{}", id.family);
         let mut request = Request::new(&state.task_definition(id)?.spec, group, call.count).ok()?;
         request.distinct_instance = call.is_distinct;
-        let mut view = barque_reconcile::view::of_cluster(state, cluster, &request);
+        let mut view = barque_reconcile::view::for_cluster(state, cluster, &request);
         let placed = place(&request, &mut view, seed).placed;
         let new = |placed: &Placed| NewTask {
             distinct_instance: call.is_distinct,
@@ -258,15 +264,15 @@ impl World {
         })
     }
 
-    /// When all is well, one machine is to be emptied.
+    /// Drains one instance, after the system has converged.
     pub(crate) fn drain_one(&mut self) {
         self.set_status(1, InstanceStatus::Draining);
     }
 
-    /// From now on everything that is wanted is possible.
-    pub(crate) fn wish_for_the_best(&mut self) {
+    /// Replaces all desired state with a satisfiable one.
+    pub(crate) fn request_satisfiable_state(&mut self) {
         for machine in 0..self.fleet {
-            // One of many may stay empty.
+            // In a large fleet, one instance stays drained.
             let is_spare = machine == 4;
             let status = if is_spare { InstanceStatus::Draining } else { InstanceStatus::Active };
             self.set_status(machine, status);
@@ -276,11 +282,11 @@ impl World {
         self.stop_tasks(tasks);
         for key in self.live_services() {
             let takes_port = key == self.catalogue.port_service;
-            let most = if takes_port { 2 } else { 6 };
+            let upper = if takes_port { 2 } else { 6 };
             let is_daemon = key == self.catalogue.daemon;
             let bounds = if is_daemon { (0, 100) } else { (50, 200) };
             let changes = ServiceChanges {
-                desired_count: u32::try_from(self.random.below(most)).ok().filter(|_| !is_daemon),
+                desired_count: u32::try_from(self.random.below(upper)).ok().filter(|_| !is_daemon),
                 definition: self.definition(&key, false),
                 deployment_configuration: DeploymentConfigurationChange {
                     healthy_after_s: Some(0),
@@ -294,6 +300,6 @@ impl World {
     }
 }
 
-fn configuration((least, most): (u32, u32)) -> DeploymentConfigurationChange {
-    DeploymentConfiguration::between(least, most).into()
+fn configuration((min_percent, upper): (u32, u32)) -> DeploymentConfigurationChange {
+    DeploymentConfiguration::between(min_percent, upper).into()
 }

@@ -1,30 +1,30 @@
-//! People who follow what happens: each with a cursor, at whichever master answers.
+//! Simulated watchers, each of which polls random masters with its own cursor.
 
 use crate::world::{Event, World};
 
-/// How many there are.
+/// Number of watchers.
 pub(crate) const WATCHERS: usize = 2;
-/// So few changes are kept by masters here that some watchers come too late.
+/// Number of changes that masters retain. Small, so that some cursors expire.
 pub(crate) const CHANGES_KEPT: usize = 40;
 
 impl World {
-    /// A watcher asks what is new, and will ask again.
+    /// Polls for new changes and schedules the next poll.
     pub(crate) fn watch(&mut self, watcher: usize) {
         let wait = self.random.within(50..3000);
-        self.after(wait, Event::Watch(watcher));
+        self.schedule(wait, Event::Watch(watcher));
         let (master, count_max) = (self.any_master(), 1 + watcher * 20);
         let Some(mut cursor) = self.cursors.get(watcher).copied().filter(|_| self.masters[master].is_up())
         else {
             return;
         };
-        match self.masters[master].memory.after(cursor, count_max) {
+        match self.masters[master].changes.after(cursor, count_max) {
             Ok(changes) => {
                 for change in changes {
-                    self.check_told(cursor, change.index, change.events.len());
+                    self.check_watch(cursor, change.index, change.events.len());
                     cursor = change.index;
                 }
             }
-            // Whoever comes too late looks at everything, and goes on from there.
+            // The cursor has expired, so the watcher relists and resumes from the current index.
             Err(_) => cursor = self.masters[master].state.last_applied(),
         }
         self.cursors[watcher] = cursor;

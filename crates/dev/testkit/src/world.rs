@@ -1,4 +1,4 @@
-//! Time and events.
+//! Virtual time and the event loop.
 
 use crate::fault::{Faults, Incident};
 use crate::ledger::Ledger;
@@ -9,7 +9,7 @@ use crate::oracle::Oracle;
 use crate::user;
 use crate::user::{Catalogue, USER};
 use crate::watch::WATCHERS;
-use barque_buggify::Chance;
+use barque_buggify::Injector;
 use barque_model::TaskId;
 use barque_rng::{Random, mix};
 use barque_seed_runner::{Outcome, Violation};
@@ -19,78 +19,78 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long things go wrong, where nobody says for how long.
+/// Range of the default fault injection duration.
 const SAFETY_MS: Range = (20_000, 120_000);
-/// How long everything may take to be well after that.
+/// Deadline for convergence after all faults are repaired.
 const LIVENESS_MS: u64 = 60_000;
 
 type Range = (u64, u64);
 
-/// Something that happens at its time.
+/// A scheduled event.
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
     /// A proposal reaches the leader.
     Append(Box<Proposal>),
-    /// A master looks whether a proposal of its own was applied.
-    Retry { master: usize, life: u64, request: RequestId },
-    /// A master applies what it lacks.
+    /// A master checks whether its proposal was applied.
+    Retry { master: usize, incarnation: u64, request: RequestId },
+    /// A master applies pending entries.
     Apply(usize),
-    /// Somebody is elected if nobody leads.
+    /// A leader is elected if there is none.
     Elect,
-    /// The leader looks at what is due.
+    /// The leader runs its due jobs.
     Drive { master: usize, term: u64 },
-    /// Masters vouch for their agents, the leader judges.
-    Beat,
-    /// From an agent to a master.
+    /// Masters send liveness reports and the leader evaluates them.
+    ReportLiveness,
+    /// A message from an agent arrives at a master.
     Up { link: u64, machine: usize, master: usize, message: Up },
-    /// From a master to an agent.
+    /// A message from a master arrives at an agent.
     Down { link: u64, machine: usize, message: Down },
-    /// An agent's second is over.
-    Pulse { machine: usize, life: u64 },
-    /// A task has something to do.
-    Step { machine: usize, life: u64, task: TaskId },
-    /// A runtime does what it was asked to.
-    Effect { machine: usize, boot: u64, life: u64, task: TaskId, action: Action },
-    /// An agent learns of it.
-    Learn { machine: usize, life: u64, task: TaskId, fact: Fact },
-    /// A container ends.
+    /// An agent's once-per-second tick.
+    Tick { machine: usize, incarnation: u64 },
+    /// A task's timer fires.
+    Step { machine: usize, incarnation: u64, task: TaskId },
+    /// A runtime executes an action.
+    Effect { machine: usize, boot: u64, incarnation: u64, task: TaskId, action: Action },
+    /// An agent observes the result of an action.
+    Observe { machine: usize, incarnation: u64, task: TaskId, fact: Fact },
+    /// A container exits.
     Exit { machine: usize, boot: u64, task: TaskId, container: String, exit_code: i32 },
-    /// Something goes wrong.
+    /// A fault is injected.
     Incident(Incident, u64),
-    /// A master starts again, or reaches the others again.
-    MendMaster { master: usize, life: u64 },
-    /// An agent starts again.
-    MendAgent { machine: usize, life: u64 },
-    /// An agent reaches no master for a while.
+    /// A master restarts or reconnects.
+    RepairMaster { master: usize, incarnation: u64 },
+    /// An agent restarts.
+    RestartAgent { machine: usize, incarnation: u64 },
+    /// An agent is partitioned from all masters.
     CutLink { machine: usize, outage_ms: u64 },
-    /// An agent reaches the masters again.
-    MendLink { machine: usize },
-    /// Somebody wants something.
+    /// An agent's partition heals.
+    RepairLink { machine: usize },
+    /// A user sends a request.
     User,
-    /// A watcher asks what is new.
+    /// A watcher polls.
     Watch(usize),
 }
 
-/// Everything there is.
+/// The state of one simulation.
 pub(crate) struct World {
-    /// Milliseconds, as nobody's clock shows them.
+    /// True virtual time in milliseconds, without clock skew.
     pub(crate) now: u64,
     pub(crate) random: Random,
     pub(crate) faults: Faults,
-    /// What the code does seldom, and here often.
-    rare: Arc<Chance>,
+    /// The buggify source, which makes rare code paths frequent.
+    buggify: Arc<Injector>,
     pub(crate) catalogue: Catalogue,
-    /// Entries after those that made the first state.
+    /// Log entries after the initial state.
     pub(crate) log: Vec<Entry>,
-    /// The last index before them.
+    /// Last index of the initial state.
     pub(crate) log_begin: u64,
     pub(crate) term: u64,
     pub(crate) leader: Option<usize>,
     pub(crate) masters: Vec<Master>,
     pub(crate) machines: Vec<Machine>,
-    /// How many of them are no copies.
+    /// Number of machines, excluding clones.
     pub(crate) fleet: usize,
-    /// Index up to which each watcher knows everything.
+    /// Each watcher's cursor.
     pub(crate) cursors: [u64; WATCHERS],
     /// Connections on which a message was lost.
     pub(crate) broken: BTreeSet<u64>,
@@ -99,7 +99,7 @@ pub(crate) struct World {
     pub(crate) ledger: Ledger,
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
-    begin: (u64, Instant),
+    start: (u64, Instant),
     healed_after_ms: u64,
     counts: BTreeMap<&'static str, u64>,
     digest: u64,
@@ -109,11 +109,11 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(seed: u64, trace: bool) -> Self {
-        let rare = Chance::of(seed);
-        rare.enter();
+        let buggify = Injector::from_seed(seed);
+        buggify.enter();
         let mut random = Random::new(seed);
-        let (state, catalogue) = user::first_state(&mut random);
-        let faults = Faults::draw(&mut random);
+        let (state, catalogue) = user::initial_state(&mut random);
+        let faults = Faults::generate(&mut random);
         let masters = if random.chance(800) { 3 } else { 5 };
         let machines: Vec<Machine> =
             (0..random.within(3..8)).map(|number| Machine::new(number, &mut random)).collect();
@@ -121,7 +121,7 @@ impl World {
         let mut world = Self {
             now,
             faults,
-            rare,
+            buggify,
             catalogue,
             log: Vec::new(),
             log_begin: state.last_applied(),
@@ -137,7 +137,7 @@ impl World {
             ledger: Ledger::default(),
             events: BTreeMap::new(),
             sequence: 0,
-            begin: (now, Instant::now()),
+            start: (now, Instant::now()),
             healed_after_ms: 0,
             counts: BTreeMap::new(),
             digest: seed,
@@ -145,26 +145,27 @@ impl World {
             trace,
             random,
         };
-        world.say(|world| format!("{:?}", world.faults));
+        world.log_trace(|world| format!("{:?}", world.faults));
         world
     }
 
-    /// From the first fault to the last wish fulfilled. Things go wrong for `span`, or for as long as the seed says.
-    pub(crate) fn live(&mut self, span: Option<Duration>) {
+    /// Injects faults for `span`, or for a duration derived from the seed, then repairs them and checks
+    /// convergence.
+    pub(crate) fn run_to_end(&mut self, span: Option<Duration>) {
         self.elect();
-        self.after(1000, Event::Beat);
-        self.after(100, Event::User);
+        self.schedule(1000, Event::ReportLiveness);
+        self.schedule(100, Event::User);
         for watcher in 0..WATCHERS {
-            self.after(200, Event::Watch(watcher));
+            self.schedule(200, Event::Watch(watcher));
         }
         for machine in 0..self.machines.len() {
             self.start_agent(machine);
         }
         self.schedule_incidents();
-        let drawn_ms = self.random.within(SAFETY_MS.0..SAFETY_MS.1);
-        let wanted_ms = span.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
-        let heal_at = self.now + wanted_ms.unwrap_or(drawn_ms);
-        self.pass_until(heal_at);
+        let default_ms = self.random.within(SAFETY_MS.0..SAFETY_MS.1);
+        let requested_ms = span.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+        let heal_at = self.now + requested_ms.unwrap_or(default_ms);
+        self.run_until(heal_at);
         if self.violation.is_some() {
             return;
         }
@@ -178,82 +179,88 @@ impl World {
                     return self.check_guarantees();
                 }
                 self.drain_one();
-                self.pass_until(self.now + 1000);
+                self.run_until(self.now + 1000);
                 continue;
             };
             if self.healed_after_ms >= LIVENESS_MS {
-                return self.violate("all that is desired is so within a minute", unmet);
+                return self.violate("the desired state is reached within a minute", unmet);
             }
-            self.pass_until(self.now + 1000);
+            self.run_until(self.now + 1000);
         }
     }
 
-    pub(crate) fn pass_until(&mut self, end: u64) {
+    pub(crate) fn run_until(&mut self, end: u64) {
         while self.violation.is_none()
-            && let Some(((at, sequence), event)) = self.events.pop_first()
+            && let Some(((time, sequence), event)) = self.events.pop_first()
         {
-            if at > end {
-                self.events.insert((at, sequence), event);
+            if time > end {
+                self.events.insert((time, sequence), event);
                 break;
             }
-            self.now = at;
-            self.happen(event);
+            self.now = time;
+            self.handle(event);
         }
         self.now = self.now.max(end);
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         match event {
             Event::Append(proposal) => self.append(*proposal),
-            Event::Retry { master, life, request } => self.retry(master, life, request),
+            Event::Retry { master, incarnation, request } => self.retry(master, incarnation, request),
             Event::Apply(master) => self.apply(master),
             Event::Elect if self.leader.is_none() => self.elect(),
             Event::Elect => {}
             Event::Drive { master, term } => self.drive(master, term),
-            Event::Beat => self.beat(),
-            Event::Up { link, machine, master, message } => self.hear_agent(link, machine, master, message),
-            Event::Down { link, machine, message } => self.hear_master(link, machine, message),
-            Event::Pulse { machine, life } => self.pulse(machine, life),
-            Event::Step { machine, life, task } => self.wake_task(machine, life, task),
-            Event::Effect { machine, boot, life, task, action } => {
-                self.effect(machine, boot, life, task, action);
+            Event::ReportLiveness => self.report_liveness(),
+            Event::Up { link, machine, master, message } => {
+                self.receive_from_agent(link, machine, master, message)
             }
-            Event::Learn { machine, life, task, fact } => self.learn(machine, life, task, fact),
+            Event::Down { link, machine, message } => self.receive_from_master(link, machine, message),
+            Event::Tick { machine, incarnation } => self.tick(machine, incarnation),
+            Event::Step { machine, incarnation, task } => self.wake_task(machine, incarnation, task),
+            Event::Effect { machine, boot, incarnation, task, action } => {
+                self.execute_action(machine, boot, incarnation, task, action);
+            }
+            Event::Observe { machine, incarnation, task, fact } => {
+                self.observe_fact(machine, incarnation, task, fact)
+            }
             Event::Exit { machine, boot, task, container, exit_code } => {
                 self.exit(machine, boot, task, container, exit_code);
             }
             Event::Incident(incident, mean_ms) => self.incident(incident, mean_ms),
-            Event::MendMaster { master, life } => self.mend_master(master, life),
-            Event::MendAgent { machine, life } if self.machines[machine].life == life => {
+            Event::RepairMaster { master, incarnation } => self.repair_master(master, incarnation),
+            Event::RestartAgent { machine, incarnation }
+                if self.machines[machine].incarnation == incarnation =>
+            {
                 self.start_agent(machine);
             }
-            Event::MendAgent { .. } => {}
-            Event::MendLink { machine } => self.machines[machine].is_cut = false,
+            Event::RestartAgent { .. } => {}
+            Event::RepairLink { machine } => self.machines[machine].is_cut = false,
             Event::CutLink { machine, outage_ms } => self.cut_agent(machine, outage_ms),
-            Event::User => self.wish(),
+            Event::User => self.random_request(),
             Event::Watch(watcher) => self.watch(watcher),
         }
     }
 
     fn heal(&mut self) {
-        self.say(|_| "everything is mended".to_owned());
+        self.log_trace(|_| "all faults are repaired".to_owned());
         self.faults = Faults::none();
-        self.rare.end();
-        // What users wished before must not be heard after their last wish.
-        let is_wish = |proposal: &Proposal| proposal.entry.principal == USER;
+        self.buggify.end();
+        // Drop in-flight user requests, so that none overrides the final desired state.
+        let is_user_request = |proposal: &Proposal| proposal.entry.principal == USER;
         self.events.retain(|_, event| {
-            let is_late = matches!(event, Event::Append(proposal) if is_wish(proposal));
+            let is_late = matches!(event, Event::Append(proposal) if is_user_request(proposal));
             !is_late && !matches!(event, Event::Incident(..) | Event::CutLink { .. } | Event::User)
         });
         for master in 0..self.masters.len() {
-            self.masters[master].waiting.retain(|_, waiting| !is_wish(&waiting.proposal));
+            self.masters[master].pending.retain(|_, waiting| !is_user_request(&waiting.proposal));
             self.masters[master].skew_ms = 0;
-            self.mend_master(master, self.masters[master].life);
+            self.repair_master(master, self.masters[master].incarnation);
         }
         if self.leader.is_none() {
             self.elect();
         }
-        self.end_clones();
+        self.stop_clones();
         for machine in 0..self.fleet {
             self.machines[machine].is_cut = false;
             self.machines[machine].is_broken = false;
@@ -262,17 +269,17 @@ impl World {
             }
         }
         (0..self.masters.len()).for_each(|master| self.apply(master));
-        self.wish_for_the_best();
+        self.request_satisfiable_state();
     }
 
-    pub(crate) fn after(&mut self, wait_ms: u64, event: Event) {
+    pub(crate) fn schedule(&mut self, wait_ms: u64, event: Event) {
         self.sequence += 1;
         self.events.insert((self.now + wait_ms, self.sequence), event);
     }
 
-    /// This moment for code that wants an `Instant`: only distances matter to it.
-    pub(crate) fn instant(&self, at: u64) -> Instant {
-        self.begin.1 + Duration::from_millis(at.saturating_sub(self.begin.0))
+    /// Converts a virtual time to an `Instant`. Only differences between instants are meaningful.
+    pub(crate) fn instant(&self, time: u64) -> Instant {
+        self.start.1 + Duration::from_millis(time.saturating_sub(self.start.0))
     }
 
     pub(crate) fn any_master(&mut self) -> usize {
@@ -287,38 +294,38 @@ impl World {
         &self.masters[self.leader.unwrap_or_default()].state
     }
 
-    /// Counts what went wrong on purpose.
+    /// Counts an injected fault.
     pub(crate) fn count(&mut self, fault: &'static str) {
         *self.counts.entry(fault).or_default() += 1;
-        self.note(fault.len() as u64);
-        self.say(|_| fault.to_owned());
+        self.record_in_digest(fault.len() as u64);
+        self.log_trace(|_| fault.to_owned());
     }
 
-    /// Makes something part of what two runs of a seed must agree on.
-    pub(crate) fn note(&mut self, what: u64) {
-        self.digest = mix(self.digest ^ mix(what ^ self.now.rotate_left(32)));
+    /// Mixes a value into the digest, on which two runs of a seed must agree.
+    pub(crate) fn record_in_digest(&mut self, value: u64) {
+        self.digest = mix(self.digest ^ mix(value ^ self.now.rotate_left(32)));
     }
 
-    pub(crate) fn say(&mut self, what: impl FnOnce(&Self) -> String) {
+    pub(crate) fn log_trace(&mut self, message: impl FnOnce(&Self) -> String) {
         if self.trace {
-            println!("{:>9} {}", self.now - self.begin.0, what(self));
+            println!("{:>9} {}", self.now - self.start.0, message(self));
         }
     }
 
-    /// The first thing that should never have happened ends the world.
+    /// Records a violation. The first one ends the run.
     pub(crate) fn violate(&mut self, invariant: &'static str, found: String) {
-        self.say(|_| format!("VIOLATION {invariant}: {found}"));
-        let at_ms = self.now - self.begin.0;
+        self.log_trace(|_| format!("VIOLATION {invariant}: {found}"));
+        let at_ms = self.now - self.start.0;
         self.violation.get_or_insert(Violation { invariant: invariant.to_owned(), found, at_ms });
     }
 
     pub(crate) fn outcome(mut self, seed: u64) -> Outcome {
-        self.rare.end();
-        self.counts.extend(self.rare.counts());
+        self.buggify.end();
+        self.counts.extend(self.buggify.counts());
         Outcome {
             seed,
             digest: self.digest,
-            simulated_ms: self.now - self.begin.0,
+            simulated_ms: self.now - self.start.0,
             healed_after_ms: self.healed_after_ms,
             faults: self.counts.into_iter().map(|(fault, count)| (fault.to_owned(), count)).collect(),
             violation: self.violation,

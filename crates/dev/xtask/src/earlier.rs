@@ -13,7 +13,8 @@ pub const PINNED: &str = "c701160c0271b3c1072eadabbd191f2e6c4b5932";
 /// The version given to a commit that declares the current version: `barque upgrade` selects agents by their version.
 const RELABELED_VERSION: &str = "0.0.9";
 
-/// Unifies dependency features. The earlier commit borrows it in order to reuse the compiled dependencies.
+/// The crate that unifies dependency features. It is copied into the earlier commit so that compiled
+/// dependencies are reused.
 const HACK: &str = "workspace-hack";
 
 /// Builds `barque` from `revision` in the dev profile and returns its path. The binary is cached below `target/`.
@@ -85,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_earlier_manifest_gets_the_current_profiles_and_a_distinct_version() {
+    fn adapted_manifest_has_current_profiles_and_distinct_version() {
         let package = |version: &str| format!("[workspace.package]\nversion = \"{version}\"\n");
         let earlier = package(env!("CARGO_PKG_VERSION")) + "[profile.dev]\nopt-level = 1\n[patch.a]\nb = 1\n";
         let current = "[profile.dev]\ndebug = false\n[patch.c]\nd = 2\n";

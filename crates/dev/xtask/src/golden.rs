@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_can_be_added_but_neither_modified_nor_deleted() {
+    fn allows_additions_but_rejects_changes_and_deletions() {
         let dir = tempfile::tempdir().unwrap();
         let (root, file) = (dir.path(), dir.path().join("proto/golden/entry.bin"));
         fs::create_dir_all(root.join("proto/golden")).unwrap();

@@ -1,4 +1,5 @@
-//! Who may import whom: the layers of `crates/README.md`, and the crates that alone may know a foreign library.
+//! Checks crate dependencies against the layers in `crates/README.md`, and confines certain third-party
+//! libraries to the crates that wrap them.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use crate::Finding;
 /// The crate that unifies features. The tests of any crate may depend on it.
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
-/// Every crate of the workspace with its layer. An import goes downwards.
+/// Every workspace crate with its layer. A crate must not depend on a higher layer.
 pub const LAYERS: [(&str, u8); 47] = [
     ("barque-model", 0),
     ("barque-query", 0),
@@ -70,53 +71,58 @@ const FORBIDDEN_DEPENDENCIES: [(&str, &str); 2] =
 /// The highest layer that is pure: `no_std`, no clock, no I/O.
 pub const PURE_LAYER_MAX: u8 = 2;
 
-/// Layers whose crates must not import each other.
-const NOTHING_SIDEWAYS: [u8; 2] = [6, 7];
+/// Layers whose crates must not depend on each other.
+const ISOLATED_LAYERS: [u8; 2] = [6, 7];
 
-/// Foreign crates that a pure crate may use: they bring no clock, no randomness and no I/O.
-const PURE_MAY_USE: [&str; 3] = ["thiserror", "regex-lite", "sha2"];
+/// Third-party crates that pure crates may use because they involve no clock, randomness or I/O.
+const PURE_DEPENDENCIES: [&str; 3] = ["thiserror", "regex-lite", "sha2"];
 
-/// A foreign crate, the crates that may use it, and what the others use instead.
-const OWNED: [(&str, &[&str], &str); 7] = [
+/// Restricted third-party crates, each with the crates allowed to use it and the alternative for all others.
+const RESTRICTED_DEPENDENCIES: [(&str, &[&str], &str); 7] = [
     ("openraft", &["barque-storage", "barque-consensus"], "propose and read through barque-consensus"),
     ("raft-engine", &["barque-storage"], "use the log of barque-storage"),
     (
         "sled",
         &["barque-records"],
-        "keep records in barque-records, state in memory or in the log through barque-replica",
+        "store records in barque-records, and state in memory or in the log through barque-replica",
     ),
-    ("iam-rs", &["barque-policy"], "ask barque-policy"),
+    ("iam-rs", &["barque-policy"], "evaluate policies through barque-policy"),
     ("bollard", &["barque-runtime-docker"], "use the trait of barque-runtime"),
     ("libcontainer", &["barque-runtime-oci"], "use the trait of barque-runtime"),
     ("oci-client", &["barque-image"], "use the image store of barque-image"),
 ];
 
-/// A crate of the workspace and what it imports.
+/// A workspace crate and its dependencies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Crate {
-    /// The package's name.
+    /// Package name.
     pub name: String,
     /// The directory of `crates/` that contains it. A crate outside `crates/` belongs to `dev`.
     pub group: String,
-    /// Its direct imports, of ours and foreign ones.
+    /// Direct dependencies, both workspace and third-party.
     pub imports: Vec<Import>,
 }
 
 /// A direct dependency.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Import {
-    /// The package's name.
+    /// Package name.
     pub name: String,
-    /// Whether only tests see it.
-    pub is_for_tests: bool,
+    /// Whether this is a dev-dependency.
+    pub is_dev_dependency: bool,
 }
 
-/// The crates of this workspace, as cargo sees them. Reads manifests only: it needs neither network nor lock file.
+/// Returns the workspace crates as reported by Cargo. Reads only manifests, so it needs neither the network
+/// nor the lock file.
+///
+/// # Errors
+///
+/// Returns an error if `cargo metadata` fails.
 pub fn workspace_crates() -> Result<Vec<Crate>, cargo_metadata::Error> {
     let metadata = MetadataCommand::new().manifest_path(crate::root().join("Cargo.toml")).no_deps().exec()?;
     let import = |dependency: &cargo_metadata::Dependency| Import {
         name: dependency.name.clone(),
-        is_for_tests: dependency.kind == DependencyKind::Development,
+        is_dev_dependency: dependency.kind == DependencyKind::Development,
     };
     let crates_dir = metadata.workspace_root.join("crates");
     let group = |package: &cargo_metadata::Package| {
@@ -134,39 +140,41 @@ pub fn workspace_crates() -> Result<Vec<Crate>, cargo_metadata::Error> {
         .collect())
 }
 
-/// The layer of a crate of ours.
+/// Returns the layer of a workspace crate.
 #[must_use]
 pub fn layer_of(name: &str) -> Option<u8> {
-    LAYERS.iter().find(|(each, _)| *each == name).map(|(_, layer)| *layer)
+    LAYERS.iter().find(|(entry, _)| *entry == name).map(|(_, layer)| *layer)
 }
 
-/// All imports that break a rule.
+/// Reports every dependency that violates a rule.
 #[must_use]
 pub fn check(crates: &[Crate]) -> Vec<Finding> {
-    let is_ours = |name: &str| crates.iter().any(|each| each.name == name);
-    let gone = LAYERS.iter().filter(|(name, _)| !is_ours(name));
-    let mut findings: Vec<Finding> = gone
-        .map(|(name, _)| Finding::new(name, 0, "has a layer but is no crate: remove it from the table"))
+    let is_workspace_crate = |name: &str| crates.iter().any(|member| member.name == name);
+    let stale_entries = LAYERS.iter().filter(|(name, _)| !is_workspace_crate(name));
+    let mut findings: Vec<Finding> = stale_entries
+        .map(|(name, _)| {
+            Finding::new(name, 0, "is in the layer table but not in the workspace: remove it from the table")
+        })
         .collect();
-    for each in crates {
-        let Some(layer) = layer_of(&each.name) else {
+    for member in crates {
+        let Some(layer) = layer_of(&member.name) else {
             let message =
-                "has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md";
-            findings.push(Finding::new(&each.name, 0, message));
+                "has no layer: assign one in crates/dev/xtask/src/layers.rs and in crates/README.md";
+            findings.push(Finding::new(&member.name, 0, message));
             continue;
         };
-        if !GROUPS.contains(&each.group.as_str()) {
+        if !GROUPS.contains(&member.group.as_str()) {
             let message =
-                format!("is in the unknown group {}: move it to one of {}", each.group, GROUPS.join(", "));
-            findings.push(Finding::new(&each.name, 0, message));
+                format!("is in the unknown group {}: move it to one of {}", member.group, GROUPS.join(", "));
+            findings.push(Finding::new(&member.name, 0, message));
         }
-        for import in &each.imports {
-            let fault = if let Some(imported) = crates.iter().find(|other| other.name == import.name) {
-                check_ours(layer, import).or_else(|| check_groups(each, imported))
+        for import in &member.imports {
+            let violation = if let Some(imported) = crates.iter().find(|other| other.name == import.name) {
+                check_workspace_dependency(layer, import).or_else(|| check_groups(member, imported))
             } else {
-                check_foreign(&each.name, layer, import)
+                check_third_party_dependency(&member.name, layer, import)
             };
-            findings.extend(fault.map(|message| Finding::new(&each.name, 0, message)));
+            findings.extend(violation.map(|message| Finding::new(&member.name, 0, message)));
         }
     }
     for (from, to) in FORBIDDEN_DEPENDENCIES {
@@ -194,14 +202,14 @@ fn dependency_path<'a>(
     let imports = &crates.iter().find(|each| each.name == from)?.imports;
     let rest = imports
         .iter()
-        .filter(|import| !import.is_for_tests)
+        .filter(|import| !import.is_dev_dependency)
         .find_map(|import| dependency_path(crates, &import.name, to, visited))?;
     Some(format!("{from} -> {rest}"))
 }
 
 fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
     let position = |each: &Crate| GROUPS.iter().position(|group| *group == each.group);
-    // `check_ours` has already restricted the workspace hack to tests and to the top layer.
+    // `check_workspace_dependency` has already restricted the workspace hack to tests and to the top layer.
     (imported.name != WORKSPACE_HACK && position(imported)? > position(importer)?).then(|| {
         format!(
             "group {} imports {} of the later group {}: move the shared code to an earlier group",
@@ -210,35 +218,42 @@ fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
     })
 }
 
-fn check_ours(layer: u8, import: &Import) -> Option<String> {
+fn check_workspace_dependency(layer: u8, import: &Import) -> Option<String> {
     let name = &import.name;
-    if name == WORKSPACE_HACK && import.is_for_tests {
+    if name == WORKSPACE_HACK && import.is_dev_dependency {
         return None;
     }
-    let below = layer_of(name)?;
-    if below > layer {
+    let dependency_layer = layer_of(name)?;
+    if dependency_layer > layer {
         return Some(format!(
-            "layer {layer} imports {name} of layer {below}: imports go only downwards; move the type down, or invert \
-             the call with a trait"
+            "layer {layer} depends on {name} in higher layer {dependency_layer}: move the type to a \
+             lower layer, or invert the dependency with a trait"
         ));
     }
-    let is_sideways = below == layer && NOTHING_SIDEWAYS.contains(&layer) && !import.is_for_tests;
-    is_sideways.then(|| {
-        format!("imports {name} beside it in layer {layer}: what both need belongs below; what joins them, in barque")
+    let is_forbidden_sibling =
+        dependency_layer == layer && ISOLATED_LAYERS.contains(&layer) && !import.is_dev_dependency;
+    is_forbidden_sibling.then(|| {
+        format!(
+            "depends on {name}, which is also in layer {layer}: move shared code to a lower layer and \
+         wiring code to barque"
+        )
     })
 }
 
-fn check_foreign(name: &str, layer: u8, import: &Import) -> Option<String> {
-    if import.is_for_tests {
+fn check_third_party_dependency(name: &str, layer: u8, import: &Import) -> Option<String> {
+    if import.is_dev_dependency {
         return None;
     }
-    let foreign = &import.name;
-    if layer <= PURE_LAYER_MAX && !PURE_MAY_USE.contains(&foreign.as_str()) {
+    let dependency = &import.name;
+    if layer <= PURE_LAYER_MAX && !PURE_DEPENDENCIES.contains(&dependency.as_str()) {
         return Some(format!(
-            "is pure and imports {foreign}: take what it computes as an argument, or do it in a crate of layer 3 or above"
+            "is pure but depends on {dependency}: pass the result in as an argument, or move the code \
+             to a crate in layer 3 or above"
         ));
     }
-    let (_, owners, instead) = OWNED.iter().find(|(owned, _, _)| owned == foreign)?;
-    (!owners.contains(&name))
-        .then(|| format!("imports {foreign}, which only {} may: {instead}", owners.join(" and ")))
+    let (_, owners, alternative) =
+        RESTRICTED_DEPENDENCIES.iter().find(|(restricted, _, _)| restricted == dependency)?;
+    (!owners.contains(&name)).then(|| {
+        format!("depends on {dependency}, which only {} may use: {alternative}", owners.join(" and "))
+    })
 }

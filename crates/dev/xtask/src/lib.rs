@@ -1,29 +1,34 @@
-//! Developer commands, and the rules of the repository as code.
+//! Developer commands, and the repository's rules as automated checks.
 //!
 //! ```text
-//! cargo xtask verify      read-only: format, clippy, the README's test command, a share of the slow tests; `--full` runs all
-//! cargo xtask fix         its mutating twin: format, clippy --fix, generated files
-//! cargo xtask tidy        the rules alone, with figures about file sizes
-//! cargo xtask bench       measures how fast Barque is, alone and beside others
-//! cargo xtask counts      instructions of their hot paths, beside those recorded
-//! cargo xtask fuzz        hostile input for everything that reads any
+//! cargo xtask verify      read-only: format, clippy, the README's test command, a subset of the slow tests; `--full` runs all
+//! cargo xtask fix         applies fixes: format, clippy --fix, generated files
+//! cargo xtask tidy        only the repository rules, with file size statistics
+//! cargo xtask bench       benchmarks, alone and compared with other systems
+//! cargo xtask counts      instruction counts of hot paths, compared with the recorded ones
+//! cargo xtask fuzz        fuzzes the input parsers
 //! cargo xtask proto-lock  freezes the protocol after an addition
 //! ```
 //!
 //! # Invariants
-//! - A rule is a function over paths and text, so that each one is tested with a fixture that breaks it: a rule that
+//! - Each rule is a function of paths and text, and is tested with a fixture that violates it. A rule that
 //!   cannot fail is a defect.
-//! - Each finding says what to do instead.
-//! - `verify` changes no file that git knows, and stops at the first failure.
-//! - What CI runs is what the README tells people to run: the test command is read from the README.
+//! - Each finding states the remedy.
+//! - `verify` modifies no tracked file and stops at the first failure.
+//! - CI runs what the README documents: the test command is read from the README.
 //!
 //! # Not here
-//! Tests of behaviour (each crate's own, `chaos-tests`); the generator of AWS shapes (`barque-shapegen`).
+//! Behavioural tests (in each crate and in `chaos-tests`); the generator of AWS shapes (`barque-shapegen`).
 //!
 //! # Map
-//! [`counts`] instructions under callgrind, [`earlier`] builds the program of another commit, [`fuzz`] builds and starts fuzzers, [`layers`] who may import whom, [`tidy`] rules over files, [`panics`] why tests failed, [`proto`] the frozen protocol, [`steps`] running commands
-//! with a summary, [`worlds`] simulations, [`readme`] what the README says.
-//! [`golden`] freezes golden files, [`mutants`] checks that the simulators detect defects, [`scratch`] builds copies of the sources.
+//! - [`tidy`] checks files, [`layers`] checks dependencies between crates, and [`readme`] reads commands from
+//!   the README.
+//! - [`proto`] freezes the protocol and [`golden`] freezes golden files.
+//! - [`steps`] runs commands with a summary, and [`panics`] extracts why tests failed.
+//! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
+//!   runs fuzzers.
+//! - [`counts`] counts instructions under callgrind.
+//! - [`earlier`] builds the binary of another commit, and [`scratch`] builds copies of the sources.
 
 pub mod counts;
 pub mod earlier;
@@ -43,19 +48,19 @@ pub mod worlds;
 
 use std::path::PathBuf;
 
-/// Something in the repository that breaks a rule.
+/// A violation of a repository rule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
-    /// The file, from the workspace's root; or the crate.
+    /// Path relative to the workspace root, or a crate name.
     pub path: String,
-    /// The line, from 1; 0 where the whole file is meant.
+    /// One-based line number, or 0 for the whole file.
     pub line: usize,
-    /// What is wrong and what to do instead.
+    /// The problem and its remedy.
     pub message: String,
 }
 
 impl Finding {
-    /// About a line, counted from 1.
+    /// Creates a finding for a one-based line number.
     #[must_use]
     pub fn new(path: &str, line: usize, message: impl Into<String>) -> Self {
         Self { path: path.into(), line, message: message.into() }
@@ -71,9 +76,9 @@ impl std::fmt::Display for Finding {
     }
 }
 
-/// The workspace's root on the machine that built this program.
+/// Returns the workspace root on the host that built this binary.
 #[must_use]
 pub fn root() -> PathBuf {
-    let here = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors().nth(3).map_or(here.clone(), Into::into)
+    let manifest_dir = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.ancestors().nth(3).map_or(manifest_dir.clone(), Into::into)
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask`: the commands of `xtask`'s library, for a terminal and for CI.
+//! Command-line entry point of `cargo xtask`, for developers and CI.
 
 use std::ffi::OsStr;
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
 use xtask::{counts, earlier, fuzz, golden, mutants, proto, tidy, verify, worlds};
 
-/// Developer commands of Barque.
+/// Development commands for Barque.
 #[derive(Parser)]
 struct Arguments {
     #[command(subcommand)]
@@ -23,60 +23,63 @@ enum Task {
         /// The round; `verify` prints the one that it uses.
         round: usize,
     },
-    /// Repair what can be repaired: format, lints, generated files.
+    /// Apply automatic fixes for formatting and lints, and update generated files.
     Fix,
-    /// Check the repository's rules and show the sizes of its files.
+    /// Check the repository rules and print file size statistics.
     Tidy,
-    /// Generate the AWS shapes again from the committed service models.
+    /// Regenerate the AWS shapes from the committed service models.
     Shapes,
-    /// Measure how fast Barque is, built for release: alone, and beside others.
+    /// Run benchmarks on a release build of Barque, alone or in comparison with other systems.
     Bench {
-        /// What to measure, and how: `placement --quick`; `--help` tells more.
+        /// Benchmark name and options, such as `placement --quick`; see `--help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Count the instructions of the pure crates' hot paths under callgrind, and show how they differ from those recorded.
+    /// Count the instructions of the pure crates' hot paths with callgrind and compare them with the
+    /// baseline.
     Counts {
-        /// Record them as what the next ones are compared with.
+        /// Save the counts as the new baseline.
         #[arg(long)]
         record: bool,
     },
-    /// Give what reads input such as nobody should send: `fuzz query --seconds 60`. Without a target they are listed.
+    /// Fuzz a parser, for example `fuzz query --seconds 60`. Lists the targets if none is given.
     Fuzz {
-        /// What reads.
+        /// Name of the fuzz target.
         target: Option<String>,
-        /// How long to go on.
+        /// Duration of the run, in seconds.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Freeze the protocol as it is now, and new golden files.
+    /// Update the protocol lock file and freeze new golden files.
     ProtoLock {
-        /// Also freeze changes that break what was frozen before; only for what no release has ever sent or stored.
+        /// Accept breaking changes. Use only for definitions that no release has ever sent or stored.
         #[arg(long)]
         accept_breaking: bool,
     },
-    /// Try on real containers what task definitions promise: `conformance --runtime oci`, `conformance --runtime docker volumes`.
+    /// Test task definition features on real containers: `conformance --runtime oci`,
+    /// `conformance --runtime docker volumes`.
     Conformance {
-        /// What the suite is told; `/chaos-tests/conformance` has its cases.
+        /// Arguments for the suite, whose cases are in `/chaos-tests/conformance`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
-    /// Live through simulated worlds in which everything goes wrong: `chaos run --seeds 1000 --from 1`, `chaos replay 7`. With
-    /// `--full-stack` masters and agents are whole: `chaos run --full-stack --seeds 20 --seconds 120`, `chaos replay --full-stack 7 --seconds 120`.
-    /// `chaos soak --hours 8` lives through new ones of both kinds until something is wrong.
-    /// `chaos mutants [NAME]...` checks that they detect the defects in `chaos-tests/mutants`.
-    /// `chaos scenarios` breaks real processes, the long way. `chaos upgrade-from [REVISION]` tests a rolling upgrade from an
-    /// earlier commit, by default the pinned one.
+    /// Run fault-injection simulations: `chaos run --seeds 1000 --from 1`, `chaos replay 7`. `--full-stack`
+    /// simulates complete masters and agents: `chaos run --full-stack --seeds 20 --seconds 120`, `chaos
+    /// replay --full-stack 7 --seconds 120`. `chaos soak --hours 8` runs both simulators with new seeds until
+    /// an invariant is violated. `chaos mutants [NAME]...` checks that the simulators detect the defects in
+    /// `chaos-tests/mutants`. `chaos scenarios` runs the long fault scenarios against real processes.
+    /// `chaos upgrade-from [REVISION]` tests a rolling upgrade from an earlier commit, by default the pinned
+    /// one.
     Chaos {
-        /// What `barque-testkit` is told, or `barque-simulation`; or `scenarios` and a part of the names of some.
+        /// Arguments for `barque-testkit` or `barque-simulation`, or `scenarios` followed by a name filter.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
 }
 
 fn main() -> ExitCode {
-    if let Some(compiled) = fuzz::as_compiler() {
-        return compiled;
+    if let Some(exit_code) = fuzz::run_as_rustc_wrapper() {
+        return exit_code;
     }
     let succeeded = match Arguments::parse().command {
         Task::Verify(options) => verify::run(&options),
@@ -87,7 +90,7 @@ fn main() -> ExitCode {
         Task::Bench { arguments } => bench(&arguments),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
-        Task::Conformance { arguments } => real_processes("conformance", &arguments, &[]),
+        Task::Conformance { arguments } => run_suite("conformance", &arguments, &[]),
         Task::Chaos { arguments } if arguments.first().is_some_and(|first| first == "mutants") => {
             mutants::run(&mutants::Selection::parse_from(&arguments))
         }
@@ -113,12 +116,13 @@ fn shapes() -> Step {
     Step::new("shapes", "cargo run --quiet --package barque-shapegen")
 }
 
-/// Its output is the answer, so it goes straight to the terminal.
+/// Builds and runs the benchmarks, whose output goes directly to the terminal.
 fn bench(arguments: &[String]) -> bool {
     let run = || -> Result<bool, Box<dyn std::error::Error>> {
-        // Figures are those of the program for installations; a first look does not wait for that.
+        // Benchmarks measure the distributed binary, but `--quick` avoids its long build.
         let profile = if arguments.iter().any(|argument| argument == "--quick") { "release" } else { "dist" };
-        // Both at once: what is measured is never older than the sources, and what they share is built once.
+        // Build both together so that the measured binary is never stale and shared dependencies are built
+        // once.
         let build = ["build", "--profile", profile, "--package", "barque", "--package", "barque-bench"];
         if !std::process::Command::new("cargo").args(build).status()?.success() {
             return Ok(false);
@@ -148,13 +152,14 @@ fn count(record: bool) -> bool {
     }
 }
 
-/// Builds the program under test with one that tries it, and runs that: its output is the answer.
-fn real_processes(program: &str, arguments: &[String], env: &[(&str, &OsStr)]) -> bool {
+/// Builds the workspace binaries and runs the test suite binary `program`, whose output goes directly to the
+/// terminal.
+fn run_suite(suite_name: &str, arguments: &[String], env: &[(&str, &OsStr)]) -> bool {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built =
+    let build_status =
         std::process::Command::new(cargo).args(["build", "--quiet", "--workspace", "--bins"]).status();
-    let suite = std::env::current_exe().map(|own| own.with_file_name(program));
-    built.is_ok_and(|status| status.success())
+    let suite = std::env::current_exe().map(|current_exe| current_exe.with_file_name(suite_name));
+    build_status.is_ok_and(|status| status.success())
         && suite.is_ok_and(|suite| {
             let mut suite = std::process::Command::new(suite);
             suite.args(arguments).envs(env.iter().copied());
@@ -163,11 +168,11 @@ fn real_processes(program: &str, arguments: &[String], env: &[(&str, &OsStr)]) -
 }
 
 fn chaos(arguments: &[String]) -> bool {
-    if let Some((_, filter)) = arguments.split_first().filter(|(what, _)| *what == "scenarios") {
-        return real_processes("scenarios", filter, &[]);
+    if let Some((_, filter)) = arguments.split_first().filter(|(subcommand, _)| *subcommand == "scenarios") {
+        return run_suite("scenarios", filter, &[]);
     }
-    if let [what, revision @ ..] = arguments
-        && what == "upgrade-from"
+    if let [subcommand, revision @ ..] = arguments
+        && subcommand == "upgrade-from"
     {
         return upgrade_from(revision.first().map_or(earlier::PINNED, String::as_str));
     }
@@ -176,9 +181,9 @@ fn chaos(arguments: &[String]) -> bool {
 
 fn upgrade_from(revision: &str) -> bool {
     match earlier::build(&xtask::root(), revision) {
-        Ok(program) => {
-            let earlier = [("BARQUE_TEST_EARLIER_BINARY", program.as_os_str())];
-            real_processes("scenarios", &["upgrade::from_an_earlier_commit".to_owned()], &earlier)
+        Ok(binary) => {
+            let earlier = [("BARQUE_TEST_EARLIER_BINARY", binary.as_os_str())];
+            run_suite("scenarios", &["upgrade::from_an_earlier_commit".to_owned()], &earlier)
         }
         Err(error) => {
             println!("upgrade-from {revision}: {error}");

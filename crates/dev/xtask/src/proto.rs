@@ -1,7 +1,7 @@
-//! The frozen protocol: `proto/lock.txt` lists every message, field, enumeration and call, one a line, sorted.
+//! Maintains `proto/lock.txt`, a sorted list of every message, field, enum and RPC, one per line.
 //!
-//! The log, the snapshots and the wire live longer than a release: what a number once meant, it means for ever. An
-//! addition changes the lock by `cargo xtask proto-lock`; a removal, a renumbering or a change of type is refused.
+//! The log, snapshots and wire format outlive a release, so the meaning of a number must never change.
+//! `cargo xtask proto-lock` records additions and rejects removals, renumbering and type changes.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -14,10 +14,10 @@ use thiserror::Error;
 
 use crate::Finding;
 
-/// Where the lock lies, from the workspace's root.
+/// Path of the lock file, relative to the workspace root.
 pub const LOCK_PATH: &str = "proto/lock.txt";
 
-/// Why the protocol could not be read or frozen.
+/// An error compiling the protocol or updating its lock file.
 #[derive(Debug, Error)]
 pub enum ProtoError {
     /// A `.proto` file does not compile.
@@ -26,9 +26,10 @@ pub enum ProtoError {
     /// A file could not be read or written.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
-    /// The change would break what is stored or sent already.
+    /// The change is incompatible with data that has already been stored or sent.
     #[error(
-        "not frozen, this breaks what is stored or sent already:\n{0}\nadd a new field or message instead"
+        "lock file not updated, because these changes break compatibility with stored or sent \
+         data:\n{0}\nadd a new field or message instead"
     )]
     Breaking(String),
 }
@@ -36,38 +37,42 @@ pub enum ProtoError {
 /// A difference between the lock and the `.proto` files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Something frozen is gone or means something else.
+    /// A locked definition was removed or changed.
     Breaking(String),
-    /// Something is new.
+    /// A definition was added.
     Addition(String),
 }
 
 impl std::fmt::Display for Change {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Breaking(what) => write!(f, "breaking: {what}"),
-            Self::Addition(what) => write!(f, "new: {what}; run `cargo xtask proto-lock`"),
+            Self::Breaking(definition) => write!(f, "breaking: {definition}"),
+            Self::Addition(definition) => write!(f, "new: {definition}; run `cargo xtask proto-lock`"),
         }
     }
 }
 
-/// Compiles every `.proto` file below `proto/`, with comments, sorted by name.
+/// Compiles every `.proto` file below `proto/` and returns the descriptors, with comments, sorted by name.
+///
+/// # Errors
+///
+/// Returns an error if a directory cannot be read or a file does not compile.
 pub fn compile(root: &Path) -> Result<Vec<FileDescriptorProto>, ProtoError> {
-    let folder = root.join("proto");
+    let dir = root.join("proto");
     let mut paths = Vec::new();
-    collect(&folder, &mut paths)?;
+    collect(&dir, &mut paths)?;
     paths.sort();
-    let mut compiler = protox::Compiler::new([&folder])?;
+    let mut compiler = protox::Compiler::new([&dir])?;
     compiler.include_source_info(true).include_imports(false).open_files(&paths)?;
     let mut files = compiler.file_descriptor_set().file;
     files.sort_by(|left, right| left.name().cmp(right.name()));
     Ok(files)
 }
 
-fn collect(folder: &Path, paths: &mut Vec<PathBuf>) -> Result<(), ProtoError> {
-    let failed = |source| ProtoError::Io { path: folder.into(), source };
-    for entry in std::fs::read_dir(folder).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
+fn collect(dir: &Path, paths: &mut Vec<PathBuf>) -> Result<(), ProtoError> {
+    let io_error = |source| ProtoError::Io { path: dir.into(), source };
+    for entry in std::fs::read_dir(dir).map_err(io_error)? {
+        let path = entry.map_err(io_error)?.path();
         if path.is_dir() {
             collect(&path, paths)?;
         } else if path.extension().is_some_and(|extension| extension == "proto") {
@@ -77,12 +82,18 @@ fn collect(folder: &Path, paths: &mut Vec<PathBuf>) -> Result<(), ProtoError> {
     Ok(())
 }
 
-/// Writes the lock; returns what changed. Refuses a breaking change unless told otherwise.
+/// Updates the lock file and returns a summary of the changes.
+///
+/// # Errors
+///
+/// Returns [`ProtoError::Breaking`] for a breaking change unless `accept_breaking` is set, and another error
+/// if compilation or a file operation fails.
 pub fn lock(root: &Path, accept_breaking: bool) -> Result<String, ProtoError> {
     let path = root.join(LOCK_PATH);
-    let failed = |source| ProtoError::Io { path: path.clone(), source };
+    let io_error = |source| ProtoError::Io { path: path.clone(), source };
     let current = dump(&compile(root)?);
-    let locked = if path.exists() { std::fs::read_to_string(&path).map_err(failed)? } else { String::new() };
+    let locked =
+        if path.exists() { std::fs::read_to_string(&path).map_err(io_error)? } else { String::new() };
     let changes = compare(&locked, &current);
     let breaking: Vec<String> = changes
         .iter()
@@ -93,7 +104,7 @@ pub fn lock(root: &Path, accept_breaking: bool) -> Result<String, ProtoError> {
         return Err(ProtoError::Breaking(breaking.join("\n")));
     }
     if locked != current {
-        std::fs::write(&path, &current).map_err(failed)?;
+        std::fs::write(&path, &current).map_err(io_error)?;
     }
     Ok(format!(
         "{} lines, {} changes, {} of them breaking",
@@ -103,7 +114,8 @@ pub fn lock(root: &Path, accept_breaking: bool) -> Result<String, ProtoError> {
     ))
 }
 
-/// What the `.proto` files define, one thing a line, sorted. A line's key is what stands before ` = `.
+/// Returns the definitions of the `.proto` files, sorted, one per line. The text before ` = ` is the line's
+/// key.
 #[must_use]
 pub fn dump(files: &[FileDescriptorProto]) -> String {
     let mut lines = BTreeSet::new();
@@ -123,9 +135,9 @@ pub fn dump(files: &[FileDescriptorProto]) -> String {
                     service.name(),
                     method.name(),
                     stream(method.client_streaming()),
-                    short(method.input_type()),
+                    strip_leading_dot(method.input_type()),
                     stream(method.server_streaming()),
-                    short(method.output_type()),
+                    strip_leading_dot(method.output_type()),
                 ));
             }
         }
@@ -137,7 +149,7 @@ pub fn dump(files: &[FileDescriptorProto]) -> String {
     text
 }
 
-fn short(type_name: &str) -> &str {
+fn strip_leading_dot(type_name: &str) -> &str {
     type_name.trim_start_matches('.')
 }
 
@@ -173,12 +185,12 @@ fn dump_enum(scope: &str, enumeration: &EnumDescriptorProto, lines: &mut BTreeSe
     }
 }
 
-/// `name: label type`, with the `oneof` it belongs to.
+/// Formats a field as `name: label type`, followed by its `oneof`, if any.
 fn describe(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     // Scalars have no type name.
     let kind = match field.type_name() {
         "" => field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase(),
-        name => short(name).to_owned(),
+        name => strip_leading_dot(name).to_owned(),
     };
     let label = match field.label() {
         Label::Repeated => "repeated ",
@@ -186,7 +198,7 @@ fn describe(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
         Label::Optional if field.proto3_optional() => "optional ",
         Label::Optional => "",
     };
-    // An `optional` field has a synthetic `oneof` that nobody wrote.
+    // Ignore the synthetic `oneof` that the compiler generates for an `optional` field.
     let oneof = field
         .oneof_index
         .filter(|_| !field.proto3_optional())
@@ -195,7 +207,7 @@ fn describe(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     format!("{}: {label}{kind}{oneof}", field.name())
 }
 
-/// The differences between two dumps.
+/// Returns the differences between two dumps.
 #[must_use]
 pub fn compare(locked: &str, current: &str) -> Vec<Change> {
     let (locked, current) = (statements(locked), statements(current));
@@ -204,7 +216,7 @@ pub fn compare(locked: &str, current: &str) -> Vec<Change> {
         let successor = current.iter().find(|other| key(other) == key(line));
         changes.push(Change::Breaking(match successor {
             Some(other) => format!("`{line}` became `{other}`"),
-            None => format!("`{line}` is gone"),
+            None => format!("`{line}` was removed"),
         }));
     }
     for line in current.difference(&locked) {
@@ -223,12 +235,12 @@ fn key(line: &str) -> &str {
     line.split_once(" = ").map_or(line, |(key, _)| key)
 }
 
-/// Everything that has no comment above it: the comments are the manual of the API.
+/// Reports every definition without a leading comment. The comments are the API reference.
 #[must_use]
 pub fn check_comments(file: &FileDescriptorProto) -> Vec<Finding> {
     let locations = file.source_code_info.as_ref().map_or(&[][..], |info| &info.location);
     let mut checker = CommentChecker { file: file.name(), locations, findings: Vec::new() };
-    // The numbers are those of `descriptor.proto`: a location is addressed by field numbers and indexes.
+    // A location is a path of `descriptor.proto` field numbers and indexes.
     for (index, message) in (0..).zip(&file.message_type) {
         checker.message(&[4, index], message);
     }
@@ -236,10 +248,12 @@ pub fn check_comments(file: &FileDescriptorProto) -> Vec<Finding> {
         checker.enumeration(&[5, index], enumeration);
     }
     for (index, service) in (0..).zip(&file.service) {
-        checker.expect(&[6, index], &format!("service {}", service.name()));
+        checker.require_comment(&[6, index], &format!("service {}", service.name()));
         for (method_index, method) in (0..).zip(&service.method) {
-            checker
-                .expect(&[6, index, 2, method_index], &format!("rpc {}/{}", service.name(), method.name()));
+            checker.require_comment(
+                &[6, index, 2, method_index],
+                &format!("rpc {}/{}", service.name(), method.name()),
+            );
         }
     }
     checker.findings
@@ -252,14 +266,13 @@ struct CommentChecker<'a> {
 }
 
 impl CommentChecker<'_> {
-    fn expect(&mut self, path: &[i32], what: &str) {
+    fn require_comment(&mut self, path: &[i32], definition: &str) {
         let location = self.locations.iter().find(|location| location.path == path);
         if location.is_some_and(|location| !location.leading_comments().trim().is_empty()) {
             return;
         }
         let line = location.and_then(|location| location.span.first()).map_or(0, |line| line + 1);
-        let message =
-            format!("{what} has no comment: say above it what it means, with its unit and its limits");
+        let message = format!("{definition} has no comment: document its meaning, unit and limits");
         let path = format!("proto/{}", self.file);
         self.findings.push(Finding::new(&path, usize::try_from(line).unwrap_or_default(), message));
     }
@@ -268,9 +281,12 @@ impl CommentChecker<'_> {
         if is_map_entry(message) {
             return;
         }
-        self.expect(path, &format!("message {}", message.name()));
+        self.require_comment(path, &format!("message {}", message.name()));
         for (index, field) in (0..).zip(&message.field) {
-            self.expect(&extend(path, 2, index), &format!("field {}.{}", message.name(), field.name()));
+            self.require_comment(
+                &extend(path, 2, index),
+                &format!("field {}.{}", message.name(), field.name()),
+            );
         }
         for (index, nested) in (0..).zip(&message.nested_type) {
             self.message(&extend(path, 3, index), nested);
@@ -281,9 +297,12 @@ impl CommentChecker<'_> {
     }
 
     fn enumeration(&mut self, path: &[i32], enumeration: &EnumDescriptorProto) {
-        self.expect(path, &format!("enum {}", enumeration.name()));
+        self.require_comment(path, &format!("enum {}", enumeration.name()));
         for (index, value) in (0..).zip(&enumeration.value) {
-            self.expect(&extend(path, 2, index), &format!("value {}.{}", enumeration.name(), value.name()));
+            self.require_comment(
+                &extend(path, 2, index),
+                &format!("value {}.{}", enumeration.name(), value.name()),
+            );
         }
     }
 }

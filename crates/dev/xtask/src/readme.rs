@@ -1,7 +1,7 @@
-//! What the README promises, read from its text so that CI cannot drift from it.
+//! Reads the test command from the README so that CI runs exactly the documented command.
 
-/// The command that the README gives for running the tests: the first line of a code block, or the first code span,
-/// that begins with `cargo test`. Its words; `None` if there is none.
+/// Returns the words of the README's test command, which is the first code block line or code span that
+/// starts with `cargo test`. Returns `None` if there is none.
 #[must_use]
 pub fn test_command(readme: &str) -> Option<Vec<String>> {
     let mut in_block = false;
@@ -15,7 +15,7 @@ pub fn test_command(readme: &str) -> Option<Vec<String>> {
             if in_block { vec![line] } else { line.split('`').skip(1).step_by(2).collect() };
         for candidate in candidates {
             let command = candidate.strip_prefix("$ ").unwrap_or(candidate);
-            // What follows `#` is said to the reader.
+            // Strip a trailing shell comment.
             let command = command.split('#').next().unwrap_or_default().trim();
             if command == "cargo test" || command.starts_with("cargo test ") {
                 return Some(command.split_whitespace().map(Into::into).collect());

@@ -1,4 +1,4 @@
-//! Runs commands one after the other, keeps their whole output in files, and shows people what matters of it.
+//! Runs commands in sequence, logs their full output to files, and prints progress and a summary.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -12,49 +12,50 @@ use crate::{counts, panics, stuck};
 use parking_lot::Mutex;
 use thiserror::Error;
 
-/// How much of a failed step's output is shown; the rest is in its file.
+/// Number of trailing output lines printed for a failed step. The full output is in its log file.
 const SHOWN_LINES_MAX: usize = 150;
-/// A step that says nothing for so long is stuck. Some are told to say nothing at all while they go well, at the lowest priority.
+/// Default time without output after which a step is considered stuck. It is long because some steps run with
+/// `--quiet` at the lowest priority.
 const SILENCE_MAX: Duration = Duration::from_secs(40 * 60);
 
-/// One command with a name that people know it by.
+/// A named command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The name in the summary, and of the file with its output.
+    /// Name used in the summary and for the log file.
     pub name: &'static str,
-    /// The program and its arguments.
+    /// The executable and its arguments.
     pub command: Vec<String>,
-    /// Variables it gets besides those of this process.
+    /// Environment variables added to those of this process.
     pub env: Vec<(&'static str, &'static str)>,
-    /// After how much silence it counts as stuck.
+    /// Time without output after which the step is considered stuck.
     pub silence_max: Duration,
 }
 
 impl Step {
-    /// A command in words that spaces part.
+    /// Creates a step from a command line, which is split at spaces.
     #[must_use]
     pub fn new(name: &'static str, command: &str) -> Self {
         Self::of(name, command.split(' ').map(Into::into).collect())
     }
 
-    /// A command in words that may have spaces in them.
+    /// Creates a step from separate arguments, which may contain spaces.
     #[must_use]
     pub fn of(name: &'static str, command: Vec<String>) -> Self {
         Self { name, command, env: Vec::new(), silence_max: SILENCE_MAX }
     }
 }
 
-/// Why the steps did not all succeed.
+/// The reason a step failed.
 #[derive(Debug, Error)]
 pub enum StepError {
-    /// A step ended with a failure.
-    #[error("{command} failed; its whole output is in {}", log.display())]
+    /// The command exited with a failure status.
+    #[error("{command} failed; see {} for the full output", log.display())]
     Failed { name: &'static str, command: String, log: PathBuf },
-    /// A step said nothing any more, and was killed.
-    #[error("{command} has said nothing for {} and was killed; its whole output is in {}", readable(*silence), log.display())]
+    /// The command stopped producing output and was killed.
+    #[error("{command} produced no output for {} and was killed; see {} for the full output", format_duration(*silence), log.display())]
     Stuck { name: &'static str, command: String, silence: Duration, log: PathBuf },
-    /// A step could not be run.
-    #[error("{command} could not be run: {source}")]
+    /// The command could not be run.
+    #[error("failed to run {command}: {source}")]
     NotRun { name: &'static str, command: String, source: std::io::Error },
 }
 
@@ -66,28 +67,29 @@ impl StepError {
     }
 }
 
-/// Runs all steps until one fails. The last line says how it went; returns whether it went well.
+/// Runs `steps` in order until one fails, then prints a summary. Returns whether all succeeded.
 #[must_use]
 pub fn run_all(title: &str, steps: &[Step]) -> bool {
-    run_beside(title, steps, &[])
+    run_with_background(title, steps, &[])
 }
 
-/// Runs all steps until one fails, and from the first test on, which leaves much of the processor idle, those of `beside`.
-/// The last line says how it went; returns whether it went well.
+/// Runs `steps` in order until one fails, then prints a summary. The steps in `background_steps` run
+/// concurrently once the first test starts, because tests leave the CPU mostly idle. Returns whether all
+/// steps succeeded.
 #[must_use]
-pub fn run_beside(title: &str, steps: &[Step], beside: &[Step]) -> bool {
-    let begun = Instant::now();
+pub fn run_with_background(title: &str, steps: &[Step], background_steps: &[Step]) -> bool {
+    let start = Instant::now();
     let report = Mutex::new(Report::default());
-    let (tests_run, may_begin) = mpsc::channel();
+    let (tests_started, start_signal) = mpsc::channel();
     thread::scope(|scope| {
         let report = &report;
-        // Without a first test the sender is dropped, and nothing is left to do beside it.
+        // If no test ever starts, the sender is dropped and the background steps are skipped.
         scope.spawn(move || {
-            if may_begin.recv().is_ok() {
-                run_lane(title, beside, report, None);
+            if start_signal.recv().is_ok() {
+                run_sequence(title, background_steps, report, None);
             }
         });
-        run_lane(title, steps, report, Some(tests_run));
+        run_sequence(title, steps, report, Some(tests_started));
     });
     let Report { times, mut skipped, failures, panics } = report.into_inner();
     println!("\n{title}: times: {}", times.join(", "));
@@ -102,7 +104,7 @@ pub fn run_beside(title: &str, steps: &[Step], beside: &[Step]) -> bool {
     for line in &panics {
         println!("{title}: {line}");
     }
-    let total = readable(begun.elapsed());
+    let total = format_duration(start.elapsed());
     for error in &failures {
         println!("{title}: FAILED at {} after {total}: {error}", error.step());
     }
@@ -112,26 +114,26 @@ pub fn run_beside(title: &str, steps: &[Step], beside: &[Step]) -> bool {
     failures.is_empty()
 }
 
-/// What is said at the end.
+/// Results collected for the final summary.
 #[derive(Default)]
 struct Report {
     times: Vec<String>,
     skipped: Vec<String>,
     failures: Vec<StepError>,
-    /// Why tests failed.
+    /// Panic messages of the failed tests.
     panics: Vec<String>,
 }
 
-/// Runs steps one after the other until one fails; tells `tests_run` when tests do.
-fn run_lane(title: &str, steps: &[Step], report: &Mutex<Report>, tests_run: Option<Sender<()>>) {
+/// Runs `steps` in order until one fails. Signals `tests_started` when tests start.
+fn run_sequence(title: &str, steps: &[Step], report: &Mutex<Report>, tests_started: Option<Sender<()>>) {
     for step in steps {
         println!("{title}: {} ({})", step.name, step.command.join(" "));
-        let (begun, mut own) = (Instant::now(), Report::default());
-        let outcome = run(step, &mut own, tests_run.as_ref());
+        let (start, mut step_report) = (Instant::now(), Report::default());
+        let outcome = run(step, &mut step_report, tests_started.as_ref());
         let mut report = report.lock();
-        report.times.push(format!("{} {}", step.name, readable(begun.elapsed())));
-        report.skipped.append(&mut own.skipped);
-        report.panics.append(&mut own.panics);
+        report.times.push(format!("{} {}", step.name, format_duration(start.elapsed())));
+        report.skipped.append(&mut step_report.skipped);
+        report.panics.append(&mut step_report.panics);
         if let Err(error) = outcome {
             report.failures.push(error);
             return;
@@ -139,39 +141,39 @@ fn run_lane(title: &str, steps: &[Step], report: &Mutex<Report>, tests_run: Opti
     }
 }
 
-/// Runs one step. What tests said of themselves is added to `report`.
-fn run(step: &Step, report: &mut Report, tests_run: Option<&Sender<()>>) -> Result<(), StepError> {
+/// Runs one step and adds the skip reasons and panic messages of its tests to `report`.
+fn run(step: &Step, report: &mut Report, tests_started: Option<&Sender<()>>) -> Result<(), StepError> {
     let command = step.command.join(" ");
     let not_run = |source| StepError::NotRun { name: step.name, command: command.clone(), source };
-    let folder = crate::root().join("target").join("verify");
-    let log = folder.join(format!("{}.log", step.name));
+    let log_dir = crate::root().join("target").join("verify");
+    let log = log_dir.join(format!("{}.log", step.name));
     let lines = (|| {
-        std::fs::create_dir_all(&folder)?;
-        capture(step, File::create(&log)?, &mut report.skipped, tests_run)
+        std::fs::create_dir_all(&log_dir)?;
+        capture(step, File::create(&log)?, &mut report.skipped, tests_started)
     })()
     .map_err(not_run)?;
-    let Output { lines, end } = lines;
-    if end == End::Succeeded {
+    let Output { lines, outcome } = lines;
+    if outcome == Outcome::Succeeded {
         return Ok(());
     }
     for line in lines.iter().skip(lines.len().saturating_sub(SHOWN_LINES_MAX)) {
         println!("  | {line}");
     }
-    report.panics = panics::of_failed_tests(&lines);
+    report.panics = panics::summarize_failed_tests(&lines);
     let name = step.name;
-    Err(match end {
-        End::Stuck => StepError::Stuck { name, command, silence: step.silence_max, log },
-        End::Succeeded | End::Failed => StepError::Failed { name, command, log },
+    Err(match outcome {
+        Outcome::Stuck => StepError::Stuck { name, command, silence: step.silence_max, log },
+        Outcome::Succeeded | Outcome::Failed => StepError::Failed { name, command, log },
     })
 }
 
 struct Output {
     lines: Vec<String>,
-    end: End,
+    outcome: Outcome,
 }
 
 #[derive(PartialEq, Eq)]
-enum End {
+enum Outcome {
     Succeeded,
     Failed,
     Stuck,
@@ -181,31 +183,35 @@ fn capture(
     step: &Step,
     mut log: File,
     skipped: &mut Vec<String>,
-    tests_run: Option<&Sender<()>>,
+    tests_started: Option<&Sender<()>>,
 ) -> std::io::Result<Output> {
     let [program, arguments @ ..] = step.command.as_slice() else {
         return Err(std::io::Error::other("the step has no command"));
     };
     let (reader, writer) = std::io::pipe()?;
     let mut child = {
-        // Both ends of the pipe are with the child alone, so that reading ends when it does.
+        // Drop `command` after spawning so that only the child holds the pipe's write ends, and reading ends
+        // when it exits.
         let mut command = Command::new(program);
         command.args(arguments).envs(step.env.iter().copied()).current_dir(crate::root());
         command.stdout(writer.try_clone()?).stderr(writer).spawn()?
     };
-    let (heard, said) = mpsc::channel();
-    // Ends with the pipe, or with this process if something that was stuck keeps it open.
-    thread::spawn(move || BufReader::new(reader).split(b'\n').try_for_each(|line| heard.send(line)));
+    let (line_sender, line_receiver) = mpsc::channel();
+    // The thread exits when the pipe closes, or with this process if a stuck descendant keeps the pipe open.
+    thread::spawn(move || BufReader::new(reader).split(b'\n').try_for_each(|line| line_sender.send(line)));
     let mut lines = Vec::new();
     loop {
-        let line = match said.recv_timeout(step.silence_max) {
+        let line = match line_receiver.recv_timeout(step.silence_max) {
             Ok(line) => String::from_utf8_lossy(&line?).into_owned(),
             Err(RecvTimeoutError::Disconnected) => break,
             Err(RecvTimeoutError::Timeout) => {
-                lines.push(format!("Nothing was said for {}. What ran then:", readable(step.silence_max)));
+                lines.push(format!(
+                    "No output for {}. Processes still running:",
+                    format_duration(step.silence_max)
+                ));
                 lines.extend(stuck::kill(child.id()));
                 child.wait()?;
-                return Ok(Output { lines, end: End::Stuck });
+                return Ok(Output { lines, outcome: Outcome::Stuck });
             }
         };
         writeln!(log, "{line}")?;
@@ -213,23 +219,24 @@ fn capture(
             skipped.push(reason.into());
         }
         if is_progress(&line) {
-            // Nobody may listen any more, or yet.
-            let _ = tests_run.map(|listener| listener.send(()));
+            // The receiver may already have been dropped.
+            let _ = tests_started.map(|sender| sender.send(()));
             println!("  {}", line.trim());
         }
         lines.push(line);
     }
-    let end = if child.wait()?.success() { End::Succeeded } else { End::Failed };
-    Ok(Output { lines, end })
+    let outcome = if child.wait()?.success() { Outcome::Succeeded } else { Outcome::Failed };
+    Ok(Output { lines, outcome })
 }
 
-/// What a test says when it cannot run here: `skipped: no Docker Engine answers`.
+/// Returns the reason from a line such as `skipped: Docker is not running`, which a test prints if it cannot
+/// run on this host.
 #[must_use]
 pub fn skip_reason(line: &str) -> Option<&str> {
     line.split_once("skipped: ").map(|(_, reason)| reason.trim()).filter(|reason| !reason.is_empty())
 }
 
-/// Lines that show that a long step lives and how far it is.
+/// Returns whether `line` shows the progress of a long step.
 fn is_progress(line: &str) -> bool {
     let line = line.trim_start();
     line.starts_with("Running ")
@@ -240,8 +247,8 @@ fn is_progress(line: &str) -> bool {
         || line.contains(counts::MARK)
 }
 
-/// `9m22s`, `3.1s`.
-fn readable(duration: Duration) -> String {
+/// Formats a duration, such as `9m22s` or `3.1s`.
+fn format_duration(duration: Duration) -> String {
     match duration.as_secs() {
         seconds @ 60.. => format!("{}m{:02}s", seconds / 60, seconds % 60),
         _ => format!("{:.1}s", duration.as_secs_f64()),

@@ -9,13 +9,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 
-use crate::steps::{Step, run_beside};
+use crate::steps::{Step, run_with_background};
 use crate::{counts, readme};
 
 /// The default tier runs one in this many slow scenarios.
 const SCENARIO_SHARES: usize = 12;
 
-/// The longest test prints something within two minutes, and so does the longest build.
+/// Maximum time without output. Even the longest test or build prints something within two minutes.
 const TEST_SILENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// Slow scenarios are the ignored tests of `chaos-tests`. The skipped one needs the binary that `chaos upgrade-from` builds.
@@ -38,7 +38,7 @@ pub struct Options {
 pub fn run(options: &Options) -> bool {
     let text = std::fs::read_to_string(crate::root().join("README.md")).unwrap_or_default();
     let Some(mut test_command) = readme::test_command(&text) else {
-        println!("verify: FAILED: README.md gives no command that begins with `cargo test`");
+        println!("verify: FAILED: README.md contains no command that starts with `cargo test`");
         return false;
     };
     test_command.insert(2, "--no-fail-fast".to_owned());
@@ -47,25 +47,26 @@ pub fn run(options: &Options) -> bool {
         test.env.push(("PROPTEST_CASES", "512"));
     }
     let mut steps = vec![Step::new("fmt", "cargo fmt --all --check"), test];
-    // Tests mostly wait, so compiling runs beside them, at the lowest priority to keep their timeouts meaningful.
-    let mut beside =
+    // Tests mostly wait, so builds run concurrently with them, at the lowest priority to keep test timeouts
+    // meaningful.
+    let mut background_steps =
         vec![Step::new("clippy", "nice -n 19 cargo clippy --quiet --workspace --all-targets -- -D warnings")];
     if options.full {
-        add_full_tier(&mut steps, &mut beside);
+        add_full_tier(&mut steps, &mut background_steps);
     } else {
         let round = options.round.unwrap_or_else(today);
         steps.push(xtask("slow-share", &format!("slow-share {round}")));
         // A full-stack mutant can take most of an hour to detect, so only the full tier runs those.
         let mutants = format!("chaos mutants --simulator logic --count 1 --offset {round}");
-        beside.push(niced(xtask("mutants", &mutants)));
+        background_steps.push(niced(xtask("mutants", &mutants)));
     }
-    run_beside("verify", &steps, &beside)
+    run_with_background("verify", &steps, &background_steps)
 }
 
-fn add_full_tier(steps: &mut Vec<Step>, beside: &mut Vec<Step>) {
+fn add_full_tier(steps: &mut Vec<Step>, background_steps: &mut Vec<Step>) {
     let mut doc = Step::new("doc", "nice -n 19 cargo doc --workspace --no-deps --quiet");
     doc.env.push(("RUSTDOCFLAGS", "-D warnings"));
-    beside.push(doc);
+    background_steps.push(doc);
     steps.extend([
         tests(Step::new("slow-scenarios", &format!("{SLOW_SCENARIOS} --test-threads 1"))),
         xtask("upgrade", "chaos upgrade-from"),
@@ -91,7 +92,7 @@ pub fn run_slow_share(round: usize) -> bool {
         // Without a name, libtest would run every test.
         if selected.is_empty() {
             return Err(io::Error::other(format!(
-                "none is selected; {}",
+                "no scenario was selected; {}",
                 String::from_utf8_lossy(&listing.stderr)
             )));
         }

@@ -1,5 +1,5 @@
-//! Simulated worlds: builds the programs that live through them, and starts those. Their crates this one does without: everything else
-//! here is to start at once.
+//! Builds and runs the simulator binaries. xtask does not depend on the simulator crates, so that its other
+//! commands start quickly.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -17,16 +17,16 @@ pub enum World {
     Whole,
 }
 
-/// Live through new worlds of both kinds, until the first violation.
+/// Run both simulators with new seeds until the first invariant violation.
 #[derive(Debug, Parser)]
 #[command(name = "soak")]
 pub struct Soak {
-    /// For how long.
+    /// Duration of the run, in hours.
     #[arg(long, default_value_t = 1.0)]
     hours: f64,
 }
 
-/// Whose worlds these are.
+/// Returns the name of the simulator's package.
 pub(crate) const fn package(world: World) -> &'static str {
     match world {
         World::Logic => "barque-testkit",
@@ -34,61 +34,64 @@ pub(crate) const fn package(world: World) -> &'static str {
     }
 }
 
-/// Builds the programs for these worlds. They are built for release, because each lives through hours. Answers with their directory.
+/// Builds the simulator binaries and returns their directory. Uses the release profile because simulations
+/// cover hours.
 pub(crate) fn build(worlds: &[World]) -> Option<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let packages = worlds.iter().flat_map(|world| ["--package", package(*world)]);
-    let built = Command::new(cargo).args(["build", "--quiet", "--release"]).args(packages).status();
-    let own = std::env::current_exe().ok()?;
-    built
+    let build_status = Command::new(cargo).args(["build", "--quiet", "--release"]).args(packages).status();
+    let current_exe = std::env::current_exe().ok()?;
+    build_status
         .is_ok_and(|status| status.success())
-        .then(|| own.parent()?.parent().map(|all| all.join("release")))?
+        .then(|| current_exe.parent()?.parent().map(|target_dir| target_dir.join("release")))?
 }
 
-/// Has one of the programs do what the arguments say. Says whether all was well.
+/// Runs a simulator with `arguments`. Returns whether it succeeded.
 #[must_use]
 pub fn run(arguments: &[String]) -> bool {
-    let (whole, rest): (Vec<&String>, Vec<&String>) =
+    let (full_stack_flags, rest): (Vec<&String>, Vec<&String>) =
         arguments.iter().partition(|argument| *argument == "--full-stack");
-    let world = if whole.is_empty() { World::Logic } else { World::Whole };
-    let Some(programs) = build(&[world]) else { return false };
-    let ended = Command::new(programs.join(package(world))).args(rest).status();
-    ended.is_ok_and(|status| status.success())
+    let world = if full_stack_flags.is_empty() { World::Logic } else { World::Whole };
+    let Some(binary_dir) = build(&[world]) else { return false };
+    let exit_status = Command::new(binary_dir.join(package(world))).args(rest).status();
+    exit_status.is_ok_and(|status| status.success())
 }
 
-/// Lives through new worlds for hours. Says whether all was well.
+/// Runs both simulators with new seeds for the requested duration. Returns whether every run passed.
 #[must_use]
-pub fn soak(wanted: &Soak) -> bool {
-    let Some(programs) = build(&[World::Logic, World::Whole]) else { return false };
-    let (begin, span) = (Instant::now(), Duration::from_secs_f64(wanted.hours * 3600.0));
+pub fn soak(options: &Soak) -> bool {
+    let Some(binary_dir) = build(&[World::Logic, World::Whole]) else { return false };
+    let (start, duration) = (Instant::now(), Duration::from_secs_f64(options.hours * 3600.0));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // Nobody has seen these before.
-    let mut from = now.as_secs() * 1000;
-    while begin.elapsed() < span {
-        for (world, seeds, more) in
+    // Derive the first seed from the clock so that each soak run uses new seeds.
+    let mut first_seed = now.as_secs() * 1000;
+    while start.elapsed() < duration {
+        for (world, seeds, extra_args) in
             [(World::Logic, 2000, [].as_slice()), (World::Whole, 20, &["--seconds", "120"])]
         {
-            println!("{}: {seeds} seeds from {from} on", package(world));
-            let mut worlds = Command::new(programs.join(package(world)));
-            worlds.args(["run", "--seeds", &seeds.to_string(), "--from", &from.to_string()]).args(more);
-            let Ok(ended) = worlds.stderr(Stdio::inherit()).output() else { return false };
-            let said = String::from_utf8_lossy(&ended.stdout);
-            println!("{said}");
-            if !ended.status.success() {
-                let seed = said.lines().find_map(|line| line.strip_prefix("seed ")?.split(' ').next());
-                println!("again: {}", replay(world, seed.unwrap_or("SEED"), more));
+            println!("{}: {seeds} seeds starting at {first_seed}", package(world));
+            let mut simulator = Command::new(binary_dir.join(package(world)));
+            simulator
+                .args(["run", "--seeds", &seeds.to_string(), "--from", &first_seed.to_string()])
+                .args(extra_args);
+            let Ok(output) = simulator.stderr(Stdio::inherit()).output() else { return false };
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            println!("{stdout}");
+            if !output.status.success() {
+                let seed = stdout.lines().find_map(|line| line.strip_prefix("seed ")?.split(' ').next());
+                println!("to reproduce: {}", replay_command(world, seed.unwrap_or("SEED"), extra_args));
                 return false;
             }
         }
-        from += 2000;
+        first_seed += 2000;
     }
     true
 }
 
-fn replay<S: AsRef<OsStr>>(world: World, seed: &str, more: &[S]) -> String {
+fn replay_command<S: AsRef<OsStr>>(world: World, seed: &str, extra_args: &[S]) -> String {
     let kind = if world == World::Whole { "--full-stack " } else { "" };
-    let more: Vec<_> = more.iter().map(|word| word.as_ref().to_string_lossy()).collect();
-    format!("cargo xtask chaos replay {kind}{seed} {}", more.join(" ")).trim_end().to_owned()
+    let extra_args: Vec<_> = extra_args.iter().map(|word| word.as_ref().to_string_lossy()).collect();
+    format!("cargo xtask chaos replay {kind}{seed} {}", extra_args.join(" ")).trim_end().to_owned()
 }
 
 #[cfg(test)]
@@ -96,10 +99,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_found_can_be_seen_again() {
+    fn formats_replay_command() {
         let none: [&str; 0] = [];
-        assert_eq!(replay(World::Logic, "7", &none), "cargo xtask chaos replay 7");
-        let whole = replay(World::Whole, "7", &["--seconds", "120"]);
+        assert_eq!(replay_command(World::Logic, "7", &none), "cargo xtask chaos replay 7");
+        let whole = replay_command(World::Whole, "7", &["--seconds", "120"]);
         assert_eq!(whole, "cargo xtask chaos replay --full-stack 7 --seconds 120");
     }
 }

@@ -1,11 +1,11 @@
-//! An agent from its start to its end.
+//! Starts the agent's components and runs them until shutdown.
 
 use crate::assignment::Fence;
-use crate::checkpoint::{Checkpoint, Identity, Remembered};
-use crate::cleanup::Cleaner;
-use crate::clock::{Contact, Lease};
+use crate::checkpoint::{Checkpoint, Identity, RestoredState};
+use crate::cleanup::GarbageCollector;
+use crate::clock::{LastContact, Lease};
 use crate::config::AgentConfig;
-use crate::endpoint::{self, Directions, Endpoint, MetadataFiles, OpenDoors};
+use crate::endpoint::{self, ActiveListeners, Endpoint, EndpointLocator, MetadataFiles};
 use crate::engine::{Shared, Supervisor};
 use crate::error::AgentError;
 use crate::introspection::{self, Introspection};
@@ -18,13 +18,13 @@ use crate::security_groups;
 use crate::session::{self, MasterList, Session};
 use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
-use crate::task_network::{self, own_address};
+use crate::task_network::{self, source_address};
 use crate::usage;
-use barque_host::door::MachineDoor;
+use barque_host::metadata_listener::HostMetadataListener;
 use barque_model::ClusterName;
 use barque_model_codec::ToProto;
-use barque_proto::agent::v1::{DoorRecord, Hello};
-use barque_runtime::{Door, Runtime};
+use barque_proto::agent::v1::{Hello, MetadataListenerRecord};
+use barque_runtime::{MetadataListener, Runtime};
 use futures::FutureExt;
 use parking_lot::Mutex;
 use std::future::Future;
@@ -33,47 +33,50 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Orders that may wait for the supervisor.
-const COMMANDS_MAX: usize = 64;
-/// Forgotten tasks that may wait for the session.
-const FORGOTTEN_MAX: usize = 1024;
+/// Capacity of the supervisor's command channel.
+const COMMAND_CHANNEL_CAPACITY: usize = 64;
+/// Capacity of the channel that notifies the session of evicted tasks.
+const EVICTED_CHANNEL_CAPACITY: usize = 1024;
 
-/// The agent of one container instance. It has no globals: thousands may run in one process.
+/// The agent of one container instance. It has no global state, so thousands can run in one process.
 #[derive(Debug)]
 pub struct Agent;
 
 impl Agent {
-    /// Whether the data directory is a copy of another agent's. If so, call [`Agent::refuse_copy`] without opening a runtime: the
-    /// copied records name the original's processes.
+    /// Returns whether the data directory is a copy of another agent's. If so, call [`Agent::reject_copy`]
+    /// without opening a runtime, because the copied records refer to the original's processes.
     #[must_use]
     pub fn is_copy(config: &AgentConfig) -> bool {
-        Origin::of(config).copied_from().is_some()
+        Origin::new(config).copied_from().is_some()
     }
 
     /// Checks that the data directory is not a copy. A copy is reported to a master, which raises an alarm.
     ///
     /// # Errors
-    /// [`AgentError::Duplicate`] for a copy.
-    pub async fn refuse_copy(config: &AgentConfig) -> Result<(), AgentError> {
-        let origin = Origin::of(config);
+    ///
+    /// Returns [`AgentError::Duplicate`] if it is a copy.
+    pub async fn reject_copy(config: &AgentConfig) -> Result<(), AgentError> {
+        let origin = Origin::new(config);
         let Some(instance) = origin.copied_from() else { return Ok(()) };
         Box::pin(session::report_copy(config, instance)).await;
         Err(origin.error(instance))
     }
 
-    /// Runs until `shutdown` is cancelled (`Ok`) or the agent cannot go on. Containers run on in either case, and an agent
-    /// that is started again with the same state finds them.
+    /// Runs the agent until `shutdown` is cancelled or a fatal error occurs. Containers keep running in
+    /// either case, and an agent restarted with the same state adopts them.
     ///
     /// # Errors
-    /// See [`AgentError`].
+    ///
+    /// Returns an [`AgentError`] if the configuration is invalid, the data directory is a copy or unusable,
+    /// or a component fails.
     pub async fn run(
         config: AgentConfig,
         runtime: Arc<dyn Runtime>,
         shutdown: CancellationToken,
     ) -> Result<(), AgentError> {
-        check(&config)?;
-        Self::refuse_copy(&config).await?;
-        // Its own token: a part that breaks stops the others, not those of other agents.
+        validate_config(&config)?;
+        Self::reject_copy(&config).await?;
+        // Use a child token, so that a failing component stops only this agent.
         let stop = shutdown.child_token();
         let _stops_on_drop = stop.clone().drop_guard();
         let listener = match config.introspection {
@@ -81,24 +84,33 @@ impl Agent {
             None => None,
         };
         let checkpoint = Checkpoint::open(&config.state).await?;
-        let Remembered { identity, tasks, heard, delivered, door } = checkpoint.read()?;
-        let known = (naming::scope(&identity), Contact::resume(heard), LogDeliveries::new(delivered));
-        let answering = Answering::prepare(&config, &checkpoint, &door, runtime.doors()).await?;
+        let RestoredState {
+            identity,
+            tasks,
+            last_contact: heard,
+            log_positions: delivered,
+            metadata_endpoint: door,
+        } = checkpoint.read()?;
+        let restored = (naming::scope(&identity), LastContact::resume(heard), LogDeliveries::new(delivered));
+        let endpoint_setup =
+            EndpointSetup::prepare(&config, &checkpoint, &door, runtime.metadata_listeners()).await?;
         let view = Arc::new(Mutex::new(SessionView { identity: identity.clone(), master: None }));
-        let directions = answering.as_ref().map(|answering| Arc::clone(&answering.directions));
+        let directions = endpoint_setup.as_ref().map(|endpoint_setup| Arc::clone(&endpoint_setup.directions));
         let hello = hello(&config, runtime.as_ref(), directions.as_deref());
-        let told = (directions, metadata_files(&config, &view));
-        let shared = Arc::new(Shared::new(&config, runtime, checkpoint.clone(), known, told, stop.clone()));
+        let metadata = (directions, metadata_files(&config, &view));
+        let shared =
+            Arc::new(Shared::new(&config, runtime, checkpoint.clone(), restored, metadata, stop.clone()));
         let (origin, incarnation) = resume(&config, &identity, &shared).await;
         let generations = tasks.iter().map(|(id, memory)| (*id, memory.generation)).collect();
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);
-        let (forgotten, forgotten_rx) = mpsc::channel(FORGOTTEN_MAX);
-        let (commands, commands_rx) = mpsc::channel(COMMANDS_MAX);
+        let (evicted, evicted_rx) = mpsc::channel(EVICTED_CHANNEL_CAPACITY);
+        let (commands, commands_rx) = mpsc::channel(COMMAND_CHANNEL_CAPACITY);
         let supervisor =
-            Supervisor::start(Arc::clone(&shared), tasks, config.stopped_tasks_max, forgotten).await?;
-        fence.containers_tell(supervisor.newest_generation);
+            Supervisor::start(Arc::clone(&shared), tasks, config.stopped_tasks_max, evicted).await?;
+        fence.observe_container_generation(supervisor.newest_generation);
         let (connections, connected) = watch::channel(None);
-        let cleaner = Arc::new(Cleaner::new(Arc::clone(&shared), config.cleanup.clone(), commands.clone()));
+        let cleaner =
+            Arc::new(GarbageCollector::new(Arc::clone(&shared), config.cleanup.clone(), commands.clone()));
         let streams = Streams::new(&shared, &config, &cleaner, &view);
         let session = Session {
             hello,
@@ -114,37 +126,38 @@ impl Agent {
             security: config.security.clone(),
             fence,
             commands,
-            forgotten: forgotten_rx,
+            forgotten: evicted_rx,
             streams: streams.clone(),
             lease: Lease::default(),
-            was_welcome: false,
-            welcomed: config.welcomed.clone(),
+            was_accepted: false,
+            accepted: config.welcomed.clone(),
         };
 
-        let mut parts = Parts::default();
-        parts.start("the supervisor of tasks", supervisor.run(commands_rx, config.timing.list_interval));
-        parts.start("the session", session.run());
-        parts.start("the clean-up", cleaner.run());
-        parts.start_followers(&config, &shared);
-        if let Some(answering) = answering {
-            parts.answer_containers(&config, &shared, &view, connected.clone(), answering);
+        let mut components = Components::default();
+        components.start("task supervisor", supervisor.run(commands_rx, config.timing.list_interval));
+        components.start("session", session.run());
+        components.start("garbage collector", cleaner.run());
+        components.start_background_components(&config, &shared);
+        if let Some(endpoint_setup) = endpoint_setup {
+            components.start_container_services(&config, &shared, &view, connected.clone(), endpoint_setup);
         }
         if let Some(listener) = listener {
             let pages = Introspection::new(&config, shared.views.clone(), view);
-            parts.start("introspection", introspection::serve(listener, pages, connected, stop.clone()));
+            components.start("introspection", introspection::serve(listener, pages, connected, stop.clone()));
         }
-        let outcome = parts.run(&stop).await;
-        streams.wind_up().await;
-        // The last word on every task, for the next start.
+        let outcome = components.run(&stop).await;
+        streams.join().await;
+        // Persist the final task state for the next start.
         shared.checkpoint.sync().await?;
         outcome
     }
 }
 
-/// Lets remembered tasks resume at once if a master has accepted this incarnation before. Returns the origin and the incarnation.
+/// Lets checkpointed tasks resume immediately if a master has already accepted this incarnation. Returns the
+/// origin and the incarnation.
 async fn resume(config: &AgentConfig, identity: &Identity, shared: &Shared) -> (Origin, String) {
-    let (origin, incarnation) = (Origin::of(config), origin::incarnation(config));
-    // Earlier releases recorded neither.
+    let (origin, incarnation) = (Origin::new(config), origin::incarnation(config));
+    // Earlier releases recorded neither the origin nor the incarnation.
     if let Some(instance) = identity.instance {
         origin.record(instance).await;
     }
@@ -154,130 +167,134 @@ async fn resume(config: &AgentConfig, identity: &Identity, shared: &Shared) -> (
     (origin, incarnation)
 }
 
-/// The files in which containers read about themselves, if the operator wants any.
+/// Returns the container metadata file settings, if the operator has enabled them.
 fn metadata_files(config: &AgentConfig, session: &Arc<Mutex<SessionView>>) -> Option<MetadataFiles> {
-    let dir = config.state.mountable()?;
+    let dir = config.state.mountable_dir()?;
     config.metadata_files.then(|| MetadataFiles {
         root: dir.join("metadata"),
         session: Arc::clone(session),
         zone: config.zone.clone(),
-        address: config.address.or_else(|| own_address(&config.masters)),
+        address: config.address.or_else(|| source_address(&config.masters)),
     })
 }
 
-/// What it takes to answer containers.
-struct Answering {
-    directions: Arc<Directions>,
-    machine: Option<MachineDoor>,
-    doors: mpsc::Receiver<Door>,
+/// The resources needed to serve the task metadata endpoint.
+struct EndpointSetup {
+    directions: Arc<EndpointLocator>,
+    host_listener: Option<HostMetadataListener>,
+    listeners: mpsc::Receiver<MetadataListener>,
 }
 
-impl Answering {
+impl EndpointSetup {
     async fn prepare(
         config: &AgentConfig,
         checkpoint: &Checkpoint,
-        before: &DoorRecord,
-        doors: Option<mpsc::Receiver<Door>>,
+        previous: &MetadataListenerRecord,
+        listeners: Option<mpsc::Receiver<MetadataListener>>,
     ) -> Result<Option<Self>, AgentError> {
-        let Some(doors) = doors else { return Ok(None) };
-        let (directions, machine) =
-            Directions::settle(checkpoint, before, config.tasks.allows_host_network()).await?;
-        Ok(Some(Self { directions: Arc::new(directions), machine, doors }))
+        let Some(listeners) = listeners else { return Ok(None) };
+        let (directions, host_listener) =
+            EndpointLocator::restore(checkpoint, previous, config.tasks.allows_host_network()).await?;
+        Ok(Some(Self { directions: Arc::new(directions), host_listener, listeners }))
     }
 }
 
-/// The parts of an agent, each of which ends only when the agent does.
+/// The agent's components, each of which runs until the agent stops.
 #[derive(Default)]
-struct Parts {
+struct Components {
     running: JoinSet<(&'static str, Result<(), AgentError>)>,
 }
 
-impl Parts {
+impl Components {
     fn start(
         &mut self,
         name: &'static str,
-        part: impl Future<Output = Result<(), AgentError>> + Send + 'static,
+        component: impl Future<Output = Result<(), AgentError>> + Send + 'static,
     ) {
-        // An `async` block would hold the part twice.
-        self.running.spawn(part.map(move |ended| (name, ended)));
+        // An `async` block would store the future twice.
+        self.running.spawn(component.map(move |result| (name, result)));
     }
 
-    /// The parts that need nothing but the shared state.
-    fn start_followers(&mut self, config: &AgentConfig, shared: &Arc<Shared>) {
-        self.start("the security groups", security_groups::follow(Arc::clone(shared)));
-        self.start("the delivery of logs", log_delivery::run(Arc::clone(shared)));
-        self.start("the task network", task_network::follow(Arc::clone(shared)));
-        if config.tells_usage {
+    /// Starts the components that need only the shared state.
+    fn start_background_components(&mut self, config: &AgentConfig, shared: &Arc<Shared>) {
+        self.start("security group watcher", security_groups::sync_to_runtime(Arc::clone(shared)));
+        self.start("log delivery", log_delivery::run(Arc::clone(shared)));
+        self.start("task network watcher", task_network::sync_to_runtime(Arc::clone(shared)));
+        if config.reports_usage {
             self.start(
-                "the usage of containers",
-                usage::watch(Arc::clone(shared), config.timing.usage_interval),
+                "usage collector",
+                usage::sample_periodically(Arc::clone(shared), config.timing.usage_interval),
             );
         }
     }
 
-    /// What containers are told at their doors.
-    fn answer_containers(
+    /// Starts the metadata endpoint and the DNS service for containers.
+    fn start_container_services(
         &mut self,
         config: &AgentConfig,
         shared: &Shared,
         session: &Arc<Mutex<SessionView>>,
         connections: watch::Receiver<Option<Connections>>,
-        answering: Answering,
+        endpoint_setup: EndpointSetup,
     ) {
         let names = Arc::new(Names::default());
         let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
-        self.start("the names of services", watch.run(shared.stop.clone()));
+        self.start("service name watcher", watch.run(shared.stop.clone()));
         let endpoint = Endpoint {
-            doors: OpenDoors::default(),
+            listeners: ActiveListeners::default(),
             names,
             tags: config.tags.clone(),
             runtime: Arc::clone(&shared.runtime),
             views: shared.views.clone(),
             session: Arc::clone(session),
             zone: config.zone.clone(),
-            address: config.address.or_else(|| own_address(&config.masters)),
+            address: config.address.or_else(|| source_address(&config.masters)),
             roles: config.roles.clone(),
-            given: endpoint::Given::default(),
+            credential_cache: endpoint::CredentialCache::default(),
             rate: config.metadata_rate,
             log_deliveries: Arc::clone(&shared.log_deliveries),
-            directions: answering.directions,
+            locator: endpoint_setup.directions,
             master: connections,
         };
-        let serve =
-            endpoint::serve(Arc::new(endpoint), answering.machine, answering.doors, shared.stop.clone());
-        self.start("the doors of containers", serve);
+        let serve = endpoint::serve(
+            Arc::new(endpoint),
+            endpoint_setup.host_listener,
+            endpoint_setup.listeners,
+            shared.stop.clone(),
+        );
+        self.start("metadata endpoint", serve);
     }
 
-    /// Waits for all of them; the first that fails or ends too early stops the others.
+    /// Waits for all components. The first that fails or exits early stops the others.
     async fn run(mut self, stop: &CancellationToken) -> Result<(), AgentError> {
         let mut outcome = Ok(());
-        while let Some(ended) = self.running.join_next().await {
-            let ended = match ended {
+        while let Some(result) = self.running.join_next().await {
+            let result = match result {
                 Ok((name, Ok(()))) if !stop.is_cancelled() => {
-                    Err(AgentError::Broken(format!("{name} ended")))
+                    Err(AgentError::Internal(format!("{name} exited unexpectedly")))
                 }
-                Ok((_, ended)) => ended,
-                Err(error) => Err(AgentError::Broken(error.to_string())),
+                Ok((_, result)) => result,
+                Err(error) => Err(AgentError::Internal(error.to_string())),
             };
             stop.cancel();
-            outcome = outcome.and(ended);
+            outcome = outcome.and(result);
         }
         outcome
     }
 }
 
-fn check(config: &AgentConfig) -> Result<(), AgentError> {
+fn validate_config(config: &AgentConfig) -> Result<(), AgentError> {
     ClusterName::new(&config.cluster).map_err(|error| AgentError::Config(error.to_string()))?;
     for attribute in &config.attributes {
         attribute.validate().map_err(|error| AgentError::Config(error.to_string()))?;
     }
     if config.masters.is_empty() {
-        return Err(AgentError::Config("name at least one master, as host:port".to_owned()));
+        return Err(AgentError::Config("specify at least one master, as host:port".to_owned()));
     }
     Ok(())
 }
 
-fn hello(config: &AgentConfig, runtime: &dyn Runtime, directions: Option<&Directions>) -> Hello {
+fn hello(config: &AgentConfig, runtime: &dyn Runtime, directions: Option<&EndpointLocator>) -> Hello {
     Hello {
         cluster: config.cluster.clone(),
         name: config.name.clone(),

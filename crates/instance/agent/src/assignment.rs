@@ -1,4 +1,4 @@
-//! Which sets of assignments the agent follows. Pure.
+//! Decides which assignment sets the agent applies. This module is pure.
 
 use crate::checkpoint::record_assigned;
 use barque_buggify::buggify;
@@ -6,140 +6,153 @@ use barque_model::{Task, TaskDefinition, TaskId};
 use barque_proto::agent::v1::{Assignment, AssignmentSet, assignment_set::Kind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What to do with a set.
+/// The decision about an assignment set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// Follow it.
-    Follow(Orders),
-    /// It does not continue what the agent has, or is older than it: ask for a COMPLETE one.
+pub(crate) enum Decision {
+    /// Apply the set.
+    Apply(AssignmentUpdate),
+    /// The set is stale or does not continue the previous one; request a COMPLETE set.
     Resync(&'static str),
 }
 
-/// What a set says, after stale assignments were left out.
+/// The contents of an assignment set, without stale assignments.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Orders {
-    /// Tasks to have, with what is wanted of them.
-    pub(crate) assigned: Vec<Assigned>,
-    /// Tasks that are none of the agent's business any more.
+pub(crate) struct AssignmentUpdate {
+    /// The assigned tasks with their desired state.
+    pub(crate) assigned: Vec<AssignedTask>,
+    /// Tasks that are no longer assigned to this agent.
     pub(crate) removed: BTreeSet<TaskId>,
-    /// Every task of the agent, if the set was COMPLETE: all others are nobody's.
-    pub(crate) only: Option<BTreeSet<TaskId>>,
-    /// Log index that the agent has caught up with.
+    /// All of the agent's tasks, if the set was COMPLETE. Any other task is an orphan.
+    pub(crate) complete_set: Option<BTreeSet<TaskId>>,
+    /// The Raft log index that the agent has caught up to.
     pub(crate) generation: u64,
 }
 
-/// One task for this agent.
+/// A task assigned to this agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Assigned {
+pub(crate) struct AssignedTask {
     pub(crate) generation: u64,
     pub(crate) task: Task,
     pub(crate) definition: TaskDefinition,
-    /// See [`crate::checkpoint::TaskMemory`].
+    /// See [`crate::checkpoint::TaskState`].
     pub(crate) image_digests: BTreeMap<String, String>,
-    /// The masters have forgotten what came after this: if the agent does not know the task any more, it is over.
-    pub(crate) is_of_before: bool,
+    /// Whether the assignment predates a recovery of the masters from an earlier state. If the agent no
+    /// longer knows such a task, it has already stopped.
+    pub(crate) predates_recovery: bool,
 }
 
-/// Remembers what the agent has followed.
+/// Tracks the applied generations in order to reject stale assignments.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Fence {
-    /// Highest `results_in` that was followed.
+    /// The highest `results_in` applied.
     seen: u64,
-    /// `results_in` of the last set of this session; `None` until a COMPLETE one came.
+    /// `results_in` of the last set in this session, or `None` until a COMPLETE set arrives.
     chain: Option<u64>,
-    /// Highest generation per task.
+    /// The highest generation per task.
     tasks: BTreeMap<TaskId, u64>,
-    /// What `seen` was when the masters were brought back from an earlier state.
+    /// The value of `seen` when the masters were recovered from an earlier state.
     recovered_at: u64,
 }
 
 impl Fence {
-    /// What was followed before the agent started.
+    /// Restores the state from before the agent started.
     pub(crate) fn new(seen: u64, recovered_at: u64, mut tasks: BTreeMap<TaskId, u64>) -> Self {
         tasks.retain(|_, generation| *generation > recovered_at);
         Self { seen, chain: None, tasks, recovered_at }
     }
 
-    /// The masters were brought back from an earlier state, whose indexes go on above all that were seen. Answers with the highest
-    /// of before.
+    /// Records that the masters were recovered from an earlier state, and returns the highest index seen
+    /// before. Their new indexes continue above all earlier ones.
     ///
-    /// What they have forgotten may be that a task was to stop: what they say of it counts again.
-    pub(crate) fn recovered(&mut self) -> u64 {
+    /// The masters may have lost a request to stop a task, so per-task generations are cleared and their
+    /// assignments apply again.
+    pub(crate) fn record_recovery(&mut self) -> u64 {
         self.tasks.clear();
         self.recovered_at = self.seen;
         self.seen
     }
 
-    /// The containers of this machine were made for assignments up to `generation`: what the agent had not written down when the power
-    /// failed, they still know. An agent that remembers nothing at all may have them from other masters.
-    pub(crate) fn containers_tell(&mut self, generation: u64) {
+    /// Advances the fence to the newest generation among this host's containers, which may be ahead of the
+    /// checkpoint after a power loss. This is skipped for an agent without any state, whose containers may
+    /// come from other masters.
+    pub(crate) fn observe_container_generation(&mut self, generation: u64) {
         if self.seen > 0 {
             self.seen = self.seen.max(generation);
         }
     }
 
-    /// A session begins: its first set must be COMPLETE.
-    pub(crate) fn session_began(&mut self) {
+    /// Starts a new session, whose first set must be COMPLETE.
+    pub(crate) fn start_session(&mut self) {
         self.chain = None;
     }
 
-    /// Highest `results_in` that was followed.
+    /// Returns the highest `results_in` applied.
     pub(crate) const fn seen(&self) -> u64 {
         self.seen
     }
 
-    /// The agent has forgotten a task. Its generation stays covered by `seen`.
-    pub(crate) fn forget(&mut self, task: TaskId) {
+    /// Removes an evicted task. Its generation remains covered by `seen`.
+    pub(crate) fn remove_task(&mut self, task: TaskId) {
         self.tasks.remove(&task);
     }
 
-    /// Judges a set.
-    pub(crate) fn judge(&mut self, set: AssignmentSet) -> Verdict {
+    /// Evaluates an assignment set and advances the fence if the set is applied.
+    pub(crate) fn evaluate(&mut self, set: AssignmentSet) -> Decision {
         let is_complete = set.kind == i32::from(Kind::Complete);
-        if !is_complete && (self.chain != Some(set.applies_to) || buggify!(AsksForAll)) {
-            return Verdict::Resync("a set does not continue the one before it");
+        if !is_complete && (self.chain != Some(set.applies_to) || buggify!(RequestsFullSync)) {
+            return Decision::Resync("the assignment set does not continue the previous one");
         }
-        // A master that lags behind would bring back tasks that are over.
+        // A lagging master would resurrect stopped tasks.
         if set.results_in < self.seen {
-            return Verdict::Resync("the master is behind what this agent has already seen");
+            return Decision::Resync("the master is behind what this agent has already seen");
         }
-        let mut orders = Orders { generation: set.results_in, ..Orders::default() };
-        let mut named = BTreeSet::new();
+        let mut update = AssignmentUpdate { generation: set.results_in, ..AssignmentUpdate::default() };
+        let mut listed = BTreeSet::new();
         for assignment in &set.assignments {
-            let assigned = match read(assignment, self.recovered_at) {
+            let assigned = match decode_assignment(assignment, self.recovered_at) {
                 Ok(assigned) => assigned,
                 Err(error) => {
-                    // Without a definition it is a placeholder, and the assignment follows in a later set.
+                    // An assignment without a definition is a placeholder; the full one follows in a later
+                    // set.
                     if assignment.definition.is_some() {
-                        tracing::error!(%error, "an assignment cannot be read: is the master of a later release?");
+                        tracing::error!(%error, "failed to decode an assignment; the master may be running a later release");
                     }
-                    // It is ours even so: what runs must not be taken for an orphan.
-                    named.extend(assignment.task.as_ref().and_then(|task| task.id.parse::<TaskId>().ok()));
+                    // The task is still assigned, so its containers must not be treated as orphans.
+                    listed.extend(assignment.task.as_ref().and_then(|task| task.id.parse::<TaskId>().ok()));
                     continue;
                 }
             };
             let id = assigned.task.id;
-            named.insert(id);
+            listed.insert(id);
             let known = self.tasks.entry(id).or_default();
             if assigned.generation < *known {
-                tracing::warn!(task = %id, generation = assigned.generation, known = *known, "a stale assignment is refused");
+                tracing::warn!(task = %id, generation = assigned.generation, known = *known, "rejected a stale assignment");
                 continue;
             }
             *known = assigned.generation;
-            orders.assigned.push(assigned);
+            update.assigned.push(assigned);
         }
-        orders.removed = set.removed.iter().filter_map(|id| id.parse().ok()).collect();
-        orders.only = is_complete.then_some(named);
+        update.removed = set.removed.iter().filter_map(|id| id.parse().ok()).collect();
+        update.complete_set = is_complete.then_some(listed);
         self.seen = set.results_in;
         self.chain = Some(set.results_in);
-        Verdict::Follow(orders)
+        Decision::Apply(update)
     }
 }
 
-fn read(assignment: &Assignment, recovered_at: u64) -> Result<Assigned, barque_model_codec::DecodeError> {
+fn decode_assignment(
+    assignment: &Assignment,
+    recovered_at: u64,
+) -> Result<AssignedTask, barque_model_codec::DecodeError> {
     let (task, definition) = record_assigned(assignment)?;
     let (generation, image_digests) = (assignment.generation, assignment.image_digests.clone());
-    Ok(Assigned { generation, task, definition, image_digests, is_of_before: generation <= recovered_at })
+    Ok(AssignedTask {
+        generation,
+        task,
+        definition,
+        image_digests,
+        predates_recovery: generation <= recovered_at,
+    })
 }
 
 #[cfg(test)]
@@ -151,30 +164,35 @@ mod tests {
         AssignmentSet { kind: kind.into(), applies_to, results_in, ..AssignmentSet::default() }
     }
 
-    /// Judges sets given as `C5` (COMPLETE up to 5) and `3-7` (INCREMENTAL from 3 to 7); `|` begins a session.
+    /// Evaluates sets given as `C5` (COMPLETE up to 5) or `3-7` (INCREMENTAL from 3 to 7). `|` starts a new
+    /// session.
     fn check(seen: u64, sets: &str, expected: Expect) {
         let mut fence = Fence::new(seen, 0, BTreeMap::new());
-        let mut verdicts = Vec::new();
+        let mut decisions = Vec::new();
         for word in sets.split_whitespace() {
             let set = if word == "|" {
-                fence.session_began();
+                fence.start_session();
                 continue;
             } else if let Some(index) = word.strip_prefix('C') {
-                set(Kind::Complete, 0, index.parse().expect("an index"))
+                set(Kind::Complete, 0, index.parse().expect("the index is a number"))
             } else {
                 let (from, to) = word.split_once('-').expect("FROM-TO");
-                set(Kind::Incremental, from.parse().expect("an index"), to.parse().expect("an index"))
+                set(
+                    Kind::Incremental,
+                    from.parse().expect("the index is a number"),
+                    to.parse().expect("the index is a number"),
+                )
             };
-            verdicts.push(match fence.judge(set) {
-                Verdict::Follow(orders) => format!("{word} {}", orders.generation),
-                Verdict::Resync(why) => format!("{word} {why}"),
+            decisions.push(match fence.evaluate(set) {
+                Decision::Apply(update) => format!("{word} {}", update.generation),
+                Decision::Resync(reason) => format!("{word} {reason}"),
             });
         }
-        expected.assert_eq(&verdicts.join(", "));
+        expected.assert_eq(&decisions.join(", "));
     }
 
     #[test]
-    fn sets_chain_from_a_complete_one() {
+    fn incremental_sets_must_chain_from_complete_set() {
         check(0, "C5 5-7 7-9", expect!["C5 5, 5-7 7, 7-9 9"]);
         check(0, "5-7 C9", expect!["5-7 a set does not continue the one before it, C9 9"]);
         check(0, "C5 6-7 5-8", expect!["C5 5, 6-7 a set does not continue the one before it, 5-8 8"]);
@@ -182,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_is_behind_is_not_followed() {
+    fn rejects_set_from_lagging_master() {
         check(8, "C5 C8", expect!["C5 the master is behind what this agent has already seen, C8 8"]);
         check(
             0,

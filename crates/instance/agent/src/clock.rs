@@ -1,7 +1,8 @@
 //! The agent's clocks.
 //!
-//! Deadlines and leases must neither stop nor jump with the wall clock. The engine's time starts at the wall clock and runs on
-//! with tokio's; the lease is measured on the boot clock, which also runs while the machine sleeps.
+//! Deadlines and leases must not stall or jump with the wall clock. The engine's time starts at the wall
+//! clock and advances with tokio's monotonic clock. The lease uses the boot clock, which also advances while
+//! the host is suspended.
 
 use barque_model::Timestamp;
 use nix::libc::{STA_UNSYNC, TIME_ERROR, adjtimex, timex};
@@ -10,7 +11,7 @@ use parking_lot::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
-/// Milliseconds since the Unix epoch that only move forwards.
+/// A monotonic clock in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {
     origin: Instant,
@@ -18,97 +19,99 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Starts at the wall clock.
+    /// Starts the clock at the current wall clock time.
     pub(crate) fn start() -> Self {
         Self { origin: Instant::now(), origin_ms: wall_ms() }
     }
 
-    /// Now.
+    /// Returns the current time.
     pub(crate) fn now(&self) -> Timestamp {
         let elapsed = u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX);
         Timestamp(self.origin_ms.saturating_add(elapsed))
     }
 
-    /// The same point on tokio's clock.
+    /// Converts a timestamp to tokio's clock.
     pub(crate) fn instant(&self, at: Timestamp) -> Instant {
         self.origin + Duration::from_millis(at.0.saturating_sub(self.origin_ms))
     }
 }
 
-/// The wall clock, in milliseconds since the Unix epoch.
+/// Returns the wall clock time in milliseconds since the Unix epoch.
 pub(crate) fn wall_ms() -> u64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// How sure the machine is of its wall clock, as whoever keeps it has told the kernel.
+/// The accuracy of the wall clock, as the time daemon has reported it to the kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClockState {
-    /// It is off by at most so much.
+    /// Maximum error in microseconds.
     pub(crate) error_max_us: u64,
-    /// Somebody keeps it.
+    /// Whether a time daemon synchronizes the clock.
     pub(crate) is_synchronized: bool,
 }
 
 impl ClockState {
-    /// Now. `None` if the kernel does not say.
-    #[expect(unsafe_code, reason = "no library has a safe word for this question")]
+    /// Reads the current state, or returns `None` if the kernel call fails.
+    #[expect(unsafe_code, reason = "no crate has a safe wrapper for adjtimex")]
     pub(crate) fn read() -> Option<Self> {
-        // SAFETY: it is made of numbers, and zeros ask for no change.
+        // SAFETY: `timex` consists of integers, and all zeros request no change.
         let mut state: timex = unsafe { std::mem::zeroed() };
-        // SAFETY: the kernel fills it in.
-        let answer = unsafe { adjtimex(&raw mut state) };
-        let is_synchronized = answer != TIME_ERROR && state.status & STA_UNSYNC == 0;
-        (answer >= 0)
+        // SAFETY: the pointer is valid for the kernel to write to.
+        let result = unsafe { adjtimex(&raw mut state) };
+        let is_synchronized = result != TIME_ERROR && state.status & STA_UNSYNC == 0;
+        (result >= 0)
             .then(|| Self { error_max_us: u64::try_from(state.maxerror).unwrap_or(0), is_synchronized })
     }
 }
 
-/// Time since the machine booted, sleep included.
+/// Returns the time since boot, including time spent suspended.
 pub(crate) fn since_boot() -> Duration {
-    // Asked through the C library, as the standard library asks: a simulation answers there.
+    // Call through libc, as the standard library does, so that the simulation can intercept it.
     clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default()
 }
 
-/// When a master was heard last, on the boot clock: when the last heartbeat that was acknowledged had been sent.
+/// The time of last contact with a master, on the boot clock: the send time of the last acknowledged
+/// heartbeat.
 #[derive(Debug)]
-pub(crate) struct Contact {
-    heard: Mutex<Duration>,
+pub(crate) struct LastContact {
+    last_seen: Mutex<Duration>,
 }
 
-impl Contact {
-    /// Goes on from what was remembered. After a reboot, or without a memory, silence begins now.
-    pub(crate) fn resume(remembered: Option<Duration>) -> Self {
+impl LastContact {
+    /// Resumes from the checkpointed time. After a reboot or without a checkpoint, the last contact is now.
+    pub(crate) fn resume(checkpointed: Option<Duration>) -> Self {
         let now = since_boot();
-        Self { heard: Mutex::new(remembered.filter(|heard| *heard <= now).unwrap_or(now)) }
+        Self { last_seen: Mutex::new(checkpointed.filter(|last_seen| *last_seen <= now).unwrap_or(now)) }
     }
 
-    /// A heartbeat that was sent at `sent` was acknowledged.
+    /// Records the acknowledgement of a heartbeat that was sent at `sent`.
     pub(crate) fn renew(&self, sent: Duration) {
-        let mut heard = self.heard.lock();
-        *heard = (*heard).max(sent);
+        let mut last_seen = self.last_seen.lock();
+        *last_seen = (*last_seen).max(sent);
     }
 
-    /// For how long no master has been heard.
-    pub(crate) fn silence(&self) -> Duration {
-        since_boot().saturating_sub(*self.heard.lock())
+    /// Returns the time since the last contact with a master.
+    pub(crate) fn elapsed(&self) -> Duration {
+        since_boot().saturating_sub(*self.last_seen.lock())
     }
 }
 
-/// How long the masters vouch for this agent: renewed by each acknowledged heartbeat, counted from when it was sent.
+/// The agent's lease from the masters. Each acknowledged heartbeat renews it, measured from when the
+/// heartbeat was sent.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Lease {
     until: Option<Duration>,
 }
 
 impl Lease {
-    /// A heartbeat that was sent at `sent` (since boot) was acknowledged.
-    pub(crate) fn renew(&mut self, sent: Duration, lasts: Duration) {
-        self.until = self.until.max(Some(sent + lasts));
+    /// Renews the lease for a heartbeat that was sent at `sent` (since boot) and has been acknowledged.
+    pub(crate) fn renew(&mut self, sent: Duration, duration: Duration) {
+        self.until = self.until.max(Some(sent + duration));
     }
 
-    /// Whether it holds at `now` (since boot).
-    pub(crate) fn holds(&self, now: Duration) -> bool {
+    /// Returns whether the lease is valid at `now` (since boot).
+    pub(crate) fn is_valid(&self, now: Duration) -> bool {
         self.until.is_some_and(|until| now < until)
     }
 }
@@ -118,23 +121,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_ends_a_while_after_the_last_acknowledged_heartbeat_was_sent() {
+    fn lease_expires_relative_to_heartbeat_send_time() {
         let at = Duration::from_secs;
         let mut lease = Lease::default();
-        assert!(!lease.holds(at(0)), "nobody has vouched yet");
+        assert!(!lease.is_valid(at(0)), "the lease has not been granted yet");
         lease.renew(at(10), Duration::from_secs(8));
-        assert!(lease.holds(at(17)));
-        assert!(!lease.holds(at(18)));
+        assert!(lease.is_valid(at(17)));
+        assert!(!lease.is_valid(at(18)));
         lease.renew(at(5), Duration::from_secs(8));
-        assert!(lease.holds(at(17)), "a late acknowledgement takes nothing away");
+        assert!(lease.is_valid(at(17)), "a late acknowledgement does not shorten the lease");
     }
 
     #[test]
-    fn silence_outlives_the_agent_but_not_the_machine() {
+    fn last_contact_survives_restart_but_not_reboot() {
         let now = since_boot();
         let before = now.saturating_sub(Duration::from_millis(500));
-        assert!(Contact::resume(Some(before)).silence() >= Duration::from_millis(500));
-        let later = Contact::resume(Some(now + Duration::from_secs(3600)));
-        assert!(later.silence() < Duration::from_secs(60), "from before the machine was started again");
+        assert!(LastContact::resume(Some(before)).elapsed() >= Duration::from_millis(500));
+        let later = LastContact::resume(Some(now + Duration::from_secs(3600)));
+        assert!(later.elapsed() < Duration::from_secs(60), "a time from before a reboot is ignored");
     }
 }

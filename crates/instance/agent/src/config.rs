@@ -1,5 +1,6 @@
-//! What an agent is told when it starts.
+//! Agent configuration.
 
+use crate::binary::AgentBinary;
 use crate::checkpoint::StateLocation;
 use crate::cleanup::Cleanup;
 use crate::error::ProviderError;
@@ -7,8 +8,7 @@ use crate::gpu::Gpu;
 use crate::host::Host;
 use crate::operator::OperatorPolicy;
 use crate::policy::TaskPolicy;
-use crate::program::Program;
-use crate::registry::RegistryUsers;
+use crate::registry::RegistryAuth;
 use crate::role::RoleCredentials;
 use crate::secret::Secrets;
 use barque_identity::Security;
@@ -22,120 +22,124 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Ports of the host that ECS's agent keeps from tasks: SSH, the Docker daemon, the agent's own.
+/// Host ports that the Amazon ECS agent reserves: SSH, the Docker daemon and the agent's own.
 pub const RESERVED_PORTS_DEFAULT: [u16; 5] = [22, 2375, 2376, 51678, 51679];
 
-/// How an agent runs. [`AgentConfig::new`] gives the defaults; every field may be changed.
+/// The configuration of an agent. [`AgentConfig::new`] provides defaults, and every field may be changed.
 #[derive(Debug, Clone)]
 pub struct AgentConfig {
-    /// Cluster to register into (`ECS_CLUSTER`).
+    /// The cluster to register with (`ECS_CLUSTER`).
     pub cluster: String,
-    /// Name of the machine, shown as `ec2InstanceId`.
+    /// Name of the host, shown as `ec2InstanceId`.
     pub name: String,
     /// Availability zone; empty if it has none.
     pub zone: String,
-    /// Masters to begin with, `host:port` of their gRPC port. The others are learnt from any of them.
+    /// Seed masters, as `host:port` of their gRPC port. The others are discovered from any of them.
     pub masters: Vec<String>,
-    /// How it connects to them.
+    /// Transport security for connections to the masters.
     pub security: Security,
-    /// Where other machines reach this one, for tasks with an interface of their own; `None` asks the kernel for the way to
-    /// the masters.
+    /// The address at which other hosts reach this one, for `awsvpc` tasks. `None` uses the source address of
+    /// the route to the masters.
     pub address: Option<Ipv4Addr>,
-    /// What the machine offers to tasks; `None` asks the kernel.
+    /// The resources offered to tasks. `None` detects them from the kernel.
     pub resources: Option<Resources>,
-    /// Memory kept from tasks when the kernel is asked, in MiB (`ECS_RESERVED_MEMORY`).
+    /// Memory in MiB that is withheld from tasks when resources are detected (`ECS_RESERVED_MEMORY`).
     pub reserved_memory_mib: u32,
-    /// GPUs that tasks may have (`ECS_ENABLE_GPU_SUPPORT`).
+    /// GPUs available to tasks (`ECS_ENABLE_GPU_SUPPORT`).
     pub gpus: Vec<Gpu>,
-    /// Ports that tasks may not take (`ECS_RESERVED_PORTS`, `ECS_RESERVED_PORTS_UDP`).
+    /// Ports that tasks may not use (`ECS_RESERVED_PORTS`, `ECS_RESERVED_PORTS_UDP`).
     pub reserved_ports: Vec<Port>,
-    /// Attributes besides those that the agent finds out itself (`ECS_INSTANCE_ATTRIBUTES`).
+    /// Attributes in addition to those that the agent detects (`ECS_INSTANCE_ATTRIBUTES`).
     pub attributes: Vec<Attribute>,
-    /// Tags that the instance gets when it has none (`ECS_CONTAINER_INSTANCE_TAGS`).
+    /// Tags applied to the instance if it has none (`ECS_CONTAINER_INSTANCE_TAGS`).
     pub tags: Vec<Tag>,
-    /// Where the agent remembers its identity and its tasks.
+    /// Where the agent persists its identity and its tasks.
     pub state: StateLocation,
-    /// Distinguishes this machine and this boot from others.
+    /// Identifies this host and this boot.
     pub host: Host,
-    /// Containers get a file in which they read about themselves (`ECS_ENABLE_CONTAINER_METADATA`).
+    /// Whether containers get a container metadata file (`ECS_ENABLE_CONTAINER_METADATA`).
     pub metadata_files: bool,
-    /// How often a container may ask its agent (`ECS_TASK_METADATA_RPS_LIMIT`).
+    /// Rate limit for a container's metadata requests (`ECS_TASK_METADATA_RPS_LIMIT`).
     pub metadata_rate: RequestRate,
-    /// Where introspection is served over HTTP; `None` for nowhere.
+    /// Address of the HTTP introspection server; `None` disables it.
     pub introspection: Option<SocketAddr>,
-    /// What tasks of a role sign with, by the role's ARN; `*` stands for every other role.
+    /// Static credentials by role ARN; `*` matches any other role.
     pub roles: BTreeMap<String, RoleCredentials>,
-    /// How CloudWatch Logs is called, for containers with the log driver `awslogs`.
+    /// CloudWatch Logs settings for containers that use the `awslogs` driver.
     pub aws_logs: AwsLogs,
-    /// What tasks may ask of this machine. The agent's own directory is denied in any case.
+    /// Restrictions on tasks' access to this host. The agent's own directory is always denied.
     pub tasks: TaskPolicy,
-    /// Secrets and files of environment for those task definitions that name them.
+    /// Sources of the secrets and environment files that task definitions refer to.
     pub secrets: Secrets,
-    /// What operators may do on this machine.
+    /// Restrictions on what operators may do on this host.
     pub operators: OperatorPolicy,
-    /// The program that this agent is; without one it cannot be updated from afar.
-    pub program: Option<Arc<dyn Program>>,
-    /// Cancelled when a master has accepted the agent first.
+    /// The agent's own binary. Without it, the agent cannot be updated remotely.
+    pub program: Option<Arc<dyn AgentBinary>>,
+    /// Cancelled when a master first accepts the agent.
     pub welcomed: CancellationToken,
-    /// Whom registries are asked as, where task definitions say nothing (`ECS_ENGINE_AUTH_DATA`).
-    pub registry_users: RegistryUsers,
-    /// Takes images in that come over a stream; without one, `barque image load` is refused here.
+    /// Registry credentials for task definitions that specify none (`ECS_ENGINE_AUTH_DATA`).
+    pub registry_auth: RegistryAuth,
+    /// Loads images that arrive over a stream. Without it, `barque image load` is rejected for this instance.
     pub image_loader: Option<Arc<dyn ImageLoader>>,
-    /// When the registry is asked for an image (`ECS_IMAGE_PULL_BEHAVIOR`).
+    /// When to pull an image from its registry (`ECS_IMAGE_PULL_BEHAVIOR`).
     pub pull_behavior: PullBehavior,
-    /// What is cleared away, and when.
+    /// Garbage collection settings.
     pub cleanup: Cleanup,
-    /// How many stopped tasks are kept at most; beyond it, the service or family with the most loses its oldest. A runtime may hold memory and an
-    /// address for each, so a task that ends all the time must not fill the machine.
+    /// Maximum number of stopped tasks to retain. Beyond it, the service or family with the most stopped
+    /// tasks loses its oldest. A runtime may hold memory and an address for each, so a crash loop must not
+    /// exhaust the host.
     pub stopped_tasks_max: usize,
-    /// Stop time-out of containers that set none (`ECS_CONTAINER_STOP_TIMEOUT`).
+    /// Stop timeout for containers that set none (`ECS_CONTAINER_STOP_TIMEOUT`).
     pub stop_timeout: Duration,
-    /// How long creating a container may take (`ECS_CONTAINER_CREATE_TIMEOUT`).
+    /// Timeout for creating a container (`ECS_CONTAINER_CREATE_TIMEOUT`).
     pub create_timeout: Duration,
-    /// How long starting a container may take (`ECS_CONTAINER_START_TIMEOUT`).
+    /// Timeout for starting a container (`ECS_CONTAINER_START_TIMEOUT`).
     pub start_timeout: Duration,
-    /// How long a pull may take (`ECS_IMAGE_PULL_TIMEOUT`).
+    /// Timeout for an image pull (`ECS_IMAGE_PULL_TIMEOUT`).
     pub pull_timeout: Duration,
-    /// Most processes and threads of a task; 0 sets none (`ECS_TASK_PIDS_LIMIT`).
+    /// Maximum number of processes and threads per task; 0 means unlimited (`ECS_TASK_PIDS_LIMIT`).
     pub task_pids_max: u32,
-    /// Tells the masters what containers use (`ECS_DISABLE_METRICS` is the opposite).
-    pub tells_usage: bool,
-    /// How many images are pulled at a time.
+    /// Whether to report container resource usage to the masters (the inverse of `ECS_DISABLE_METRICS`).
+    pub reports_usage: bool,
+    /// Maximum number of concurrent image pulls.
     pub pulls_max: usize,
-    /// How many containers are created or started at a time.
+    /// Maximum number of concurrent container creations and starts.
     pub starts_max: usize,
-    /// Version told to the masters.
+    /// The version reported to the masters.
     pub agent_version: String,
-    /// Name and version of the container runtime told to the masters, such as `docker 20.10.24`; empty tells its name only.
+    /// The runtime name and version reported to the masters, such as `docker 20.10.24`. If empty, only the
+    /// name is reported.
     pub runtime_version: String,
-    /// Deadlines of the session.
+    /// Session timeouts and intervals.
     pub timing: Timing,
 }
 
-/// Deadlines and pauses of the session with a master.
+/// Timeouts and intervals of the session with a master.
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
-    /// After so long a silence HTTP/2 asks whether the master lives. Longer than heartbeats are apart as a rule: one that acknowledges
-    /// them need not be asked.
+    /// Idle time after which an HTTP/2 keepalive ping is sent. It is longer than the usual heartbeat
+    /// interval, so a master that acknowledges heartbeats is not pinged.
     pub keepalive_interval: Duration,
-    /// How long it may take to answer: twice the longest supported round trip.
+    /// Timeout for a keepalive ping: twice the longest supported round trip.
     pub keepalive_timeout: Duration,
-    /// From hello to welcome. A master answers after it has committed the registration, so an election fits in.
+    /// Timeout from hello to welcome. It allows for an election, because a master responds only after
+    /// committing the registration.
     pub welcome_timeout: Duration,
-    /// Heartbeats in a row without acknowledgement before another master is tried.
+    /// Number of consecutive unacknowledged heartbeats after which another master is tried.
     pub missed_acks_max: u32,
-    /// How long reports are gathered after others were sent. The first ones after a quiet time do not wait for that.
+    /// How long reports are batched after a previous send. The first reports after an idle period are sent
+    /// immediately.
     pub flush_delay: Duration,
-    /// Reports that are not acknowledged within this are sent again. A master gives none up as long as the session lasts, so
-    /// this is for one that does not do as it should.
+    /// Timeout after which unacknowledged reports are resent. A master never drops reports during a session,
+    /// so this only guards against a faulty master.
     pub status_timeout: Duration,
-    /// First pause after no master could be reached; it doubles up to `retry_max`, jittered.
+    /// Initial retry backoff when no master is reachable. It doubles up to `retry_max`, with jitter.
     pub retry_min: Duration,
-    /// Longest pause between two rounds over the masters.
+    /// Maximum retry backoff between rounds over the masters.
     pub retry_max: Duration,
-    /// How often the runtime's list is compared with what its events told.
+    /// Interval for reconciling the runtime's container list with its events.
     pub list_interval: Duration,
-    /// How often the masters are told what containers use.
+    /// Interval for reporting container resource usage to the masters.
     pub usage_interval: Duration,
 }
 
@@ -157,7 +161,7 @@ impl Default for Timing {
 }
 
 impl AgentConfig {
-    /// The defaults for a machine called `name`.
+    /// Returns the default configuration for a host called `name`.
     #[must_use]
     pub fn new(
         cluster: impl Into<String>,
@@ -193,7 +197,7 @@ impl AgentConfig {
             operators: OperatorPolicy::default(),
             program: None,
             welcomed: CancellationToken::new(),
-            registry_users: RegistryUsers::default(),
+            registry_auth: RegistryAuth::default(),
             image_loader: None,
             pull_behavior: PullBehavior::Default,
             cleanup: Cleanup::default(),
@@ -203,7 +207,7 @@ impl AgentConfig {
             start_timeout: Duration::from_secs(3 * 60),
             pull_timeout: Duration::from_secs(2 * 60 * 60),
             task_pids_max: 0,
-            tells_usage: true,
+            reports_usage: true,
             pulls_max: 8,
             starts_max: 8,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -213,50 +217,51 @@ impl AgentConfig {
     }
 }
 
-/// Takes an image archive into the runtime's store.
+/// Loads image archives into the runtime's store.
 #[async_trait::async_trait]
 pub trait ImageLoader: std::fmt::Debug + Send + Sync + 'static {
-    /// Loads every image of an archive (`docker save` or OCI layout, a tar, compressed or not).
+    /// Loads every image in an archive: an optionally compressed tar in `docker save` or OCI layout format.
     ///
     /// # Errors
-    /// What is wrong with the archive or the store, for people.
+    ///
+    /// Returns a human-readable message if the archive is invalid or the store fails.
     async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError>;
 }
 
 /// An image that was loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadedImage {
-    /// Its name.
+    /// The image reference.
     pub reference: String,
-    /// `sha256:...` of its configuration; empty if the runtime does not say.
+    /// The `sha256:` digest of the image configuration, or empty if the runtime does not report it.
     pub image_id: String,
 }
 
-/// How often a container may ask its agent.
+/// The rate limit for a container's requests to its agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestRate {
-    /// So many times a second in the long run.
+    /// The sustained rate, in requests per second.
     pub steady: u32,
-    /// So many times at once.
+    /// The maximum burst, in requests.
     pub burst: u32,
 }
 
 impl Default for RequestRate {
-    /// As with Amazon's agent.
+    /// Returns the defaults of Amazon's agent.
     fn default() -> Self {
         Self { steady: 40, burst: 60 }
     }
 }
 
-/// How this machine calls CloudWatch Logs.
+/// The host's CloudWatch Logs settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AwsLogs {
-    /// Address of what speaks CloudWatch Logs, such as `http://10.0.1.10:4566`; Amazon's own of the region if unset. The option
-    /// `awslogs-endpoint` of a container counts more.
+    /// A CloudWatch Logs compatible endpoint, such as `http://10.0.1.10:4566`. Defaults to the regional AWS
+    /// endpoint. A container's `awslogs-endpoint` option takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// Sign for tasks whose execution role has no credentials here.
+    /// Fallback credentials for tasks whose execution role has no credentials on this host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<RoleCredentials>,
 }

@@ -1,4 +1,4 @@
-//! Why an agent ended.
+//! Fatal agent errors.
 
 use barque_model::InstanceId;
 use std::net::SocketAddr;
@@ -9,44 +9,45 @@ use thiserror::Error;
 /// error type; the agent reports its message to the caller.
 pub type ProviderError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why an agent ended by itself. Its containers run on in every case.
+/// An error that terminates the agent. Its containers keep running in every case.
 #[derive(Debug, Error)]
 pub enum AgentError {
-    /// The configuration makes no sense; the text says what to change.
-    #[error("configuration: {0}")]
+    /// The configuration is invalid. The message explains what to change.
+    #[error("invalid configuration: {0}")]
     Config(String),
-    /// What the agent remembers cannot be read or written.
-    #[error("the agent's state in {location}: {source}")]
+    /// The agent's persistent state cannot be read or written.
+    #[error("failed to access the agent's state in {location}: {source}")]
     State {
-        /// Where it is.
+        /// The location of the state.
         location: String,
-        /// What went wrong.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The runtime does not answer at the start.
-    #[error("the container runtime does not answer: {0}")]
+    /// The container runtime is unavailable at startup.
+    #[error("the container runtime is not responding: {0}")]
     Runtime(#[from] barque_runtime::RuntimeError),
-    /// The address for introspection cannot be had.
-    #[error("introspection cannot listen on {address}: {source}")]
+    /// The introspection address cannot be bound.
+    #[error("failed to bind the introspection endpoint to {address}: {source}")]
     Introspection {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// What went wrong.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The masters belong to another installation than the one this state directory belongs to.
+    /// The masters belong to a different installation than this state directory.
     #[error(
-        "the master at {master} belongs to cluster id {theirs}, this agent to {ours}: give the agent the masters of its \
-         own installation. To move the machine to the other one, drain its instance first, then stop the agent and delete its data \
-         directory; the next start at the same path kills any containers that are left"
+        "the master at {master} belongs to cluster id {master_cluster_id}, this agent to \
+         {agent_cluster_id}: configure the agent with the masters of its own installation. To move \
+         the host to the other installation, drain its instance first, then stop the agent and delete \
+         its data directory; the next start at the same path kills any remaining containers"
     )]
     ForeignCluster {
-        /// The master asked.
+        /// The master that was contacted.
         master: String,
-        /// The cluster id that the agent remembers.
-        ours: String,
-        /// The master's.
-        theirs: String,
+        /// The cluster ID in the agent's checkpoint.
+        agent_cluster_id: String,
+        /// The master's cluster ID.
+        master_cluster_id: String,
     },
     /// The data directory is a copy of another agent's.
     #[error(
@@ -61,10 +62,11 @@ pub enum AgentError {
         /// The file that marks the directory as a copy.
         origin_file: PathBuf,
     },
-    /// A master sent the agent away for good: it was deregistered, or another agent with its identity runs.
-    #[error("the masters sent this agent away: {0}")]
+    /// A master permanently rejected the agent, because it was deregistered or another agent with the same
+    /// identity is running.
+    #[error("the masters permanently rejected this agent: {0}")]
     Dismissed(String),
-    /// A part of the agent broke.
-    #[error("a part of the agent failed: {0}")]
-    Broken(String),
+    /// An agent component failed.
+    #[error("an agent component failed: {0}")]
+    Internal(String),
 }

@@ -1,4 +1,4 @@
-//! The GPUs of the machine, and those of its containers.
+//! GPU discovery and assignment to containers.
 
 use barque_model::Task;
 use barque_model::container_definition::ResourceType;
@@ -8,30 +8,33 @@ use std::path::{Path, PathBuf};
 
 pub use barque_runtime::Gpu;
 
-/// The variable by which NVIDIA's container runtime gives a container its GPUs, and what it says to one without.
+/// The variable through which NVIDIA's container runtime exposes GPUs to a container, and its value for no
+/// GPUs.
 const VISIBLE_DEVICES: &str = "NVIDIA_VISIBLE_DEVICES";
 const NONE: &str = "void";
 
-/// NVIDIA's GPUs of this machine in the order of their device files, `/dev/nvidia0` first. None without its driver.
+/// Returns this host's NVIDIA GPUs in device file order, starting with `/dev/nvidia0`. The list is empty
+/// without the NVIDIA driver.
 #[must_use]
 pub fn find() -> Vec<Gpu> {
     find_in(Path::new("/"))
 }
 
-/// Gives a container its GPUs of those that the machine has. One without any gets none either if its image asks for all.
-pub(crate) fn give(container: &mut ContainerSpec, task: &Task, machine: &[Gpu]) {
+/// Adds a container's assigned GPUs to its spec. A container without assigned GPUs gets none, even if its
+/// image requests all.
+pub(crate) fn assign(container: &mut ContainerSpec, task: &Task, host_gpus: &[Gpu]) {
     let shares = task.devices.iter().filter(|share| share.container == container.id.name);
     let gpus = shares.filter(|share| share.device.kind == ResourceType::Gpu);
     container.gpus = gpus
         .map(|share| {
-            let known = machine.iter().find(|gpu| gpu.id == share.device.id).cloned();
+            let known = host_gpus.iter().find(|gpu| gpu.id == share.device.id).cloned();
             known.unwrap_or_else(|| Gpu { id: share.device.id.clone(), path: PathBuf::new() })
         })
         .collect();
     let ids: Vec<&str> = container.gpus.iter().map(|gpu| gpu.id.as_str()).collect();
     if !ids.is_empty() {
         container.environment.insert(VISIBLE_DEVICES.to_owned(), ids.join(","));
-    } else if !machine.is_empty() {
+    } else if !host_gpus.is_empty() {
         container.environment.entry(VISIBLE_DEVICES.to_owned()).or_insert_with(|| NONE.to_owned());
     }
 }
@@ -51,9 +54,10 @@ fn find_in(root: &Path) -> Vec<Gpu> {
     gpus.into_iter().map(|(number, path)| Gpu { id: id(number), path }).collect()
 }
 
-/// The driver's ids by the numbers of their device files: a folder for each GPU, with what it is in `information`.
-fn ids(folder: &Path) -> Vec<(u32, String)> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// Returns the device minor number and UUID of each GPU, read from the `information` file in its driver
+/// directory.
+fn ids(dir: &Path) -> Vec<(u32, String)> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let texts = entries.filter_map(|entry| fs::read_to_string(entry.path().join("information")).ok());
     let id = |text: String| {
         let value =
@@ -68,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gpus_are_found_by_their_files_and_named_by_their_driver() {
+    fn finds_device_files_and_uses_driver_uuids() {
         let root = tempfile::tempdir().unwrap();
         let put = |path: &str, text: &str| {
             let path = root.path().join(path);

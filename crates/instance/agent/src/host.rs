@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// What identifies the machine that an agent runs on.
+/// Identifiers of the host that an agent runs on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Host {
     /// Changes with every boot; empty if unknown.
@@ -12,7 +12,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Reads the ids of this machine.
+    /// Reads the IDs of this host.
     #[must_use]
     pub fn detect() -> Self {
         let read = |path| fs::read_to_string(path).unwrap_or_default().trim().to_ascii_lowercase();

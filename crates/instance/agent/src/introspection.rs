@@ -1,17 +1,17 @@
-//! What the agent tells people on its own machine, over HTTP, in the shapes of ECS's agent.
+//! The agent's local HTTP introspection API, compatible with the ECS agent.
 //!
-//! | path | answer |
+//! | path | response |
 //! |---|---|
-//! | `/v1/metadata` | cluster, ARN of the container instance, version |
+//! | `/v1/metadata` | cluster, container instance ARN, version |
 //! | `/v1/tasks` | all tasks |
-//! | `/v1/tasks?taskarn=ARN`, `/v1/tasks?dockerid=ID` | one task; 404 if there is none, 400 if both are asked for |
+//! | `/v1/tasks?taskarn=ARN`, `/v1/tasks?dockerid=ID` | one task; 404 if not found, 400 if both parameters are given |
 //! | any other | the available commands |
 
 use crate::config::AgentConfig;
 use crate::endpoint::{Network, Volume, volumes};
 use crate::engine::{ContainerView, TaskView, Views, each_port};
 use crate::error::AgentError;
-use crate::naming::{civil, docker_name, scope};
+use crate::naming::{docker_name, format_rfc3339, scope};
 use crate::session_view::{Connections, SessionView};
 use axum::Json;
 use axum::Router;
@@ -28,15 +28,15 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Shorter ids of containers would mean many.
+/// Length of a short container ID. IDs up to this length are matched as prefixes.
 const SHORT_ID_LENGTH: usize = 12;
 
-/// What the pages are made of.
+/// State shared by the introspection handlers.
 #[derive(Clone)]
 pub(crate) struct Introspection {
     views: Views,
     session: Arc<Mutex<SessionView>>,
-    /// Cluster of the configuration, until a master has told.
+    /// The configured cluster, used until a master provides one.
     cluster: String,
     version: String,
 }
@@ -47,29 +47,30 @@ impl Introspection {
     }
 }
 
-/// Takes the port.
+/// Binds the introspection listener.
 pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, AgentError> {
     TcpListener::bind(address).await.map_err(|source| AgentError::Introspection { address, source })
 }
 
-/// Serves until the agent stops. Who asks before the instance is registered waits for his answer: scripts take the first one.
+/// Serves until the agent stops. Requests wait until the instance is registered, because scripts rely on the
+/// first response.
 pub(crate) async fn serve(
     listener: TcpListener,
-    pages: Introspection,
+    state: Introspection,
     mut master: watch::Receiver<Option<Connections>>,
     stop: CancellationToken,
 ) -> Result<(), AgentError> {
-    let is_new = pages.session.lock().identity.cluster_id.is_empty();
+    let is_new = state.session.lock().identity.cluster_id.is_empty();
     let registered = async { !is_new || master.wait_for(Option::is_some).await.is_ok() };
     stop.run_until_cancelled(registered).await;
-    let serving = axum::serve(listener, router(pages));
+    let serving = axum::serve(listener, router(state));
     tokio::select! {
         () = stop.cancelled() => Ok(()),
-        served = serving => served.map_err(|error| AgentError::Broken(format!("introspection: {error}"))),
+        served = serving => served.map_err(|error| AgentError::Internal(format!("introspection server failed: {error}"))),
     }
 }
 
-pub(crate) fn router(pages: Introspection) -> Router {
+pub(crate) fn router(state: Introspection) -> Router {
     Router::new()
         .route("/v1/metadata", get(metadata))
         .route("/v1/tasks", get(tasks))
@@ -77,7 +78,7 @@ pub(crate) fn router(pages: Introspection) -> Router {
             Json(Commands { available_commands: ["/v1/metadata", "/v1/tasks", "/license"] })
         })
         .route("/license", get(|| async { "Apache License, Version 2.0\n" }))
-        .with_state(pages)
+        .with_state(state)
 }
 
 #[derive(Serialize)]
@@ -143,29 +144,29 @@ struct ContainerPort {
 }
 
 #[derive(Deserialize)]
-struct Wanted {
+struct TaskQuery {
     taskarn: Option<String>,
     dockerid: Option<String>,
 }
 
-async fn metadata(State(pages): State<Introspection>) -> Json<Metadata> {
-    let identity = pages.session.lock().identity.clone();
+async fn metadata(State(state): State<Introspection>) -> Json<Metadata> {
+    let identity = state.session.lock().identity.clone();
     let scope = scope(&identity);
-    let cluster = if identity.cluster.is_empty() { pages.cluster } else { identity.cluster };
-    let named = ClusterName::new(&cluster).ok();
+    let cluster = if identity.cluster.is_empty() { state.cluster } else { identity.cluster };
+    let cluster_name = ClusterName::new(&cluster).ok();
     Json(Metadata {
-        container_instance_arn: named
+        container_instance_arn: cluster_name
             .zip(identity.instance)
             .map(|(cluster, id)| scope.instance(&cluster, id)),
         cluster,
-        version: format!("Barque Agent - v{}", pages.version),
+        version: format!("Barque Agent - v{}", state.version),
     })
 }
 
-async fn tasks(State(pages): State<Introspection>, Query(wanted): Query<Wanted>) -> Response {
-    let scope = scope(&pages.session.lock().identity);
-    let all = pages.views.all();
-    let found = match (wanted.taskarn, wanted.dockerid) {
+async fn tasks(State(state): State<Introspection>, Query(query): Query<TaskQuery>) -> Response {
+    let scope = scope(&state.session.lock().identity);
+    let all = state.views.all();
+    let found = match (query.taskarn, query.dockerid) {
         (None, None) => {
             let tasks = all.iter().map(|view| task(&scope, view)).collect();
             return Json(Tasks { tasks }).into_response();
@@ -173,11 +174,11 @@ async fn tasks(State(pages): State<Introspection>, Query(wanted): Query<Wanted>)
         (Some(_), Some(_)) => return empty(StatusCode::BAD_REQUEST),
         (Some(arn), None) => all.iter().find(|view| scope.task(&view.cluster, view.id) == arn),
         (None, Some(id)) => {
-            let mut holders =
-                all.iter().filter(|view| view.containers.iter().any(|container| is_meant(container, &id)));
-            match (holders.next(), holders.next()) {
+            let mut matching_tasks =
+                all.iter().filter(|view| view.containers.iter().any(|container| matches_id(container, &id)));
+            match (matching_tasks.next(), matching_tasks.next()) {
                 (Some(view), None) => Some(view),
-                // A short id that means several containers means none.
+                // Reject an ambiguous short ID.
                 (Some(_), Some(_)) => return empty(StatusCode::BAD_REQUEST),
                 (None, _) => None,
             }
@@ -186,7 +187,7 @@ async fn tasks(State(pages): State<Introspection>, Query(wanted): Query<Wanted>)
     found.map_or_else(|| empty(StatusCode::NOT_FOUND), |view| Json(task(&scope, view)).into_response())
 }
 
-fn is_meant(container: &ContainerView, id: &str) -> bool {
+fn matches_id(container: &ContainerView, id: &str) -> bool {
     container.runtime_id == id
         || (!id.is_empty() && id.len() <= SHORT_ID_LENGTH && container.runtime_id.starts_with(id))
 }
@@ -195,8 +196,8 @@ fn empty(status: StatusCode) -> Response {
     (status, Json(serde_json::json!({}))).into_response()
 }
 
-/// All tasks, as they are shown here.
-pub(crate) fn tasks_of(scope: &Scope, views: &Views) -> serde_json::Value {
+/// Returns all tasks in the introspection JSON format.
+pub(crate) fn tasks_json(scope: &Scope, views: &Views) -> serde_json::Value {
     serde_json::json!(views.all().iter().map(|view| task(scope, view)).collect::<Vec<Task>>())
 }
 
@@ -207,15 +208,16 @@ fn task(scope: &Scope, view: &TaskView) -> Task {
         known_status: view.last_status.as_str(),
         family: view.definition.family.to_string(),
         version: view.definition.revision.to_string(),
-        containers: view.containers.iter().map(|container| shown(view, container)).collect(),
+        containers: view.containers.iter().map(|container| container_response(view, container)).collect(),
     }
 }
 
-fn shown(view: &TaskView, container: &ContainerView) -> Container {
-    let definition = &view.memory.definition;
+fn container_response(view: &TaskView, container: &ContainerView) -> Container {
+    let definition = &view.state.definition;
     let spec = &definition.spec;
-    // Only an interface of its own is known here: the addresses on a bridge are told to the containers themselves.
-    let addresses = view.memory.task.interface.iter().map(|interface| interface.address);
+    // Only the address of a task's own interface is known here. Bridge addresses are available only to the
+    // containers themselves.
+    let addresses = view.state.task.interface.iter().map(|interface| interface.address);
     Container {
         docker_id: container.runtime_id.clone(),
         docker_name: docker_name(view.id, &view.definition, &container.name),
@@ -233,10 +235,12 @@ fn shown(view: &TaskView, container: &ContainerView) -> Container {
                 host_ip: port.bind_ip.clone(),
             })
             .collect(),
-        created_at: container.created_at.and_then(civil),
-        started_at: container.started_at.and_then(civil),
+        created_at: container.created_at.and_then(format_rfc3339),
+        started_at: container.started_at.and_then(format_rfc3339),
         restart_count: container.restarts,
         networks: vec![Network::plain(spec.network_mode, addresses.collect())],
-        volumes: spec.container(&container.name).map_or_else(Vec::new, |it| volumes(definition, it)),
+        volumes: spec
+            .container(&container.name)
+            .map_or_else(Vec::new, |container_definition| volumes(definition, container_definition)),
     }
 }

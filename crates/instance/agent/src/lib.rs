@@ -24,11 +24,12 @@
 //! `task_network` knows the other machines, `security_groups` what may reach tasks; `log_delivery` sends what containers write where it
 //! should go, `firelens` to a container of their task; `cleanup` clears away; `names` answers containers who ask for services; `usage` tells what they use;
 //! `machine`, `gpu` and `clock` ask the kernel; `policy` says what tasks may ask of the machine, `operator` what people may, `secret`
-//! what tasks get from it, `registry` who asks for their images; `program` is what can come in the place of the agent;
+//! what tasks get from it, `registry` who asks for their images; `binary` is what can come in the place of the agent;
 //! `config` and `error` are what a caller sees.
 
 mod agent;
 mod assignment;
+mod binary;
 mod checkpoint;
 mod cleanup;
 mod clock;
@@ -49,7 +50,6 @@ mod operator;
 mod origin;
 mod outbox;
 mod policy;
-mod program;
 mod registry;
 mod role;
 mod secret;
@@ -63,6 +63,7 @@ mod usage;
 
 pub use crate::checkpoint::StateLocation;
 pub use agent::Agent;
+pub use binary::{AgentBinary, Candidate};
 pub use checkpoint::MemoryCheckpoint;
 pub use cleanup::Cleanup;
 pub use config::{
@@ -73,11 +74,11 @@ pub use gpu::{Gpu, find as find_gpus};
 pub use host::Host;
 pub use operator::OperatorPolicy;
 pub use policy::TaskPolicy;
-pub use program::{Candidate, Program};
-pub use registry::{RegistryAuthError, RegistryUsers};
+pub use registry::{RegistryAuth, RegistryAuthError};
 pub use role::RoleCredentials;
 pub use secret::{Secrets, environment_variables};
 
-/// The `stoppedReason` of a task that was reported RUNNING, but that neither the checkpoint nor the runtime knows any more.
+/// The `stoppedReason` of a task that was reported as RUNNING but is no longer known to the checkpoint or the
+/// runtime.
 pub const CONTAINERS_GONE_REASON: &str =
     "The task had started, but its containers are no longer on the instance";

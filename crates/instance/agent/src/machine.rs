@@ -1,10 +1,10 @@
-//! What the agent finds out about its machine.
+//! Detects the host's resources and attributes.
 
 use crate::config::AgentConfig;
-use crate::endpoint::Directions;
+use crate::endpoint::EndpointLocator;
 use crate::firelens::LogRouters;
 use crate::log_delivery;
-use crate::task_network::own_address;
+use crate::task_network::source_address;
 use barque_model::container_definition::ResourceType;
 use barque_model::device::Device;
 use barque_model::{Attribute, Resources, attribute};
@@ -12,15 +12,16 @@ use barque_runtime::Runtime;
 
 /// CPU units of one core.
 const CPU_UNITS_PER_CORE: u32 = 1024;
-/// Names of ECS for what Rust calls otherwise.
+/// Maps Rust architecture names to ECS names.
 const ARCHITECTURES: [(&str, &str); 2] = [("aarch64", "arm64"), ("x86_64", "x86_64")];
 
-/// What a runtime can do for GPUs if there are any.
+/// The runtime's GPU capability, advertised only if the host has GPUs.
 const GPU: &str = "barque.capability.gpu";
-/// What an operator may take from tasks altogether.
+/// The privileged container capability, which an operator can disable.
 const PRIVILEGED: &str = "com.amazonaws.ecs.capability.privileged-container";
 
-/// What the machine offers to tasks: as configured, else all cores and all memory but what is reserved.
+/// Returns the resources offered to tasks: the configured amounts, or else all cores and all unreserved
+/// memory.
 pub(crate) fn resources(config: &AgentConfig) -> Resources {
     config.resources.unwrap_or_else(|| {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -32,29 +33,31 @@ pub(crate) fn resources(config: &AgentConfig) -> Resources {
     })
 }
 
-/// Its GPUs, as the masters know them.
+/// Returns the host's GPUs as devices to register with the masters.
 pub(crate) fn devices(config: &AgentConfig) -> Vec<Device> {
     config.gpus.iter().map(|gpu| Device { kind: ResourceType::Gpu, id: gpu.id.clone() }).collect()
 }
 
-/// `MemTotal` of `/proc/meminfo`; 0 if it is not there.
+/// Parses `MemTotal` from `/proc/meminfo`, returning 0 if it is missing.
 fn memory_mib(meminfo: &str) -> u32 {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kib = total.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0);
     u32::try_from(kib / 1024).unwrap_or(u32::MAX)
 }
 
-/// The attributes of the instance: its zone, its system, what its runtime can do, and those of the configuration, which win.
+/// Returns the instance's attributes: zone, platform, capabilities and configured attributes. Configured
+/// attributes take precedence.
 pub(crate) fn attributes(
     config: &AgentConfig,
     runtime: &dyn Runtime,
-    directions: Option<&Directions>,
+    locator: Option<&EndpointLocator>,
 ) -> Vec<Attribute> {
     let arch = std::env::consts::ARCH;
     let arch = ARCHITECTURES.iter().find(|(rust, _)| *rust == arch).map_or(arch, |(_, ecs)| *ecs);
-    let valued = |name: &str, value: &str| Attribute { name: name.to_owned(), value: Some(value.to_owned()) };
-    // First, because the first attribute of a name counts and this one must not be configured.
-    let mut attributes = vec![valued(attribute::INCARNATION, &crate::origin::incarnation(config))];
+    let with_value =
+        |name: &str, value: &str| Attribute { name: name.to_owned(), value: Some(value.to_owned()) };
+    // Added first, because the first attribute with a given name wins and this one must not be overridden.
+    let mut attributes = vec![with_value(attribute::INCARNATION, &crate::origin::incarnation(config))];
     attributes.extend_from_slice(&config.attributes);
     let mut add = |attribute: Attribute| {
         if attributes.iter().all(|other| other.name != attribute.name) {
@@ -62,13 +65,13 @@ pub(crate) fn attributes(
         }
     };
     if !config.zone.is_empty() {
-        add(valued(attribute::AVAILABILITY_ZONE, &config.zone));
+        add(with_value(attribute::AVAILABILITY_ZONE, &config.zone));
     }
-    add(valued(attribute::OS_TYPE, std::env::consts::OS));
-    add(valued(attribute::OS_FAMILY, &std::env::consts::OS.to_ascii_uppercase()));
-    add(valued(attribute::CPU_ARCHITECTURE, arch));
+    add(with_value(attribute::OS_TYPE, std::env::consts::OS));
+    add(with_value(attribute::OS_FAMILY, &std::env::consts::OS.to_ascii_uppercase()));
+    add(with_value(attribute::CPU_ARCHITECTURE, arch));
     if let Some(kind) = instance_type() {
-        add(valued(attribute::INSTANCE_TYPE, &kind));
+        add(with_value(attribute::INSTANCE_TYPE, &kind));
     }
     let allowed = |name: &String| {
         (config.tasks.allows_privileged() || name != PRIVILEGED) && (!config.gpus.is_empty() || name != GPU)
@@ -76,22 +79,24 @@ pub(crate) fn attributes(
     for name in runtime.capabilities().into_iter().filter(allowed) {
         add(Attribute { name, value: None });
     }
-    for name in log_delivery::abilities(config, runtime).into_iter().chain(LogRouters::abilities(config)) {
+    for name in
+        log_delivery::capabilities(config, runtime).into_iter().chain(LogRouters::capabilities(config))
+    {
         add(Attribute { name, value: None });
     }
-    for name in config.secrets.abilities() {
+    for name in config.secrets.capabilities() {
         add(Attribute { name: name.to_owned(), value: None });
     }
-    if let Some(address) = config.address.or_else(|| own_address(&config.masters)) {
-        add(valued(attribute::ADDRESS, &address.to_string()));
+    if let Some(address) = config.address.or_else(|| source_address(&config.masters)) {
+        add(with_value(attribute::ADDRESS, &address.to_string()));
     }
-    for name in directions.into_iter().flat_map(Directions::abilities) {
+    for name in locator.into_iter().flat_map(EndpointLocator::capabilities) {
         add(Attribute { name: name.to_owned(), value: None });
     }
     attributes
 }
 
-/// The instance type of a machine of Amazon EC2, whose firmware tells it. Elsewhere only the configuration can.
+/// Returns the EC2 instance type from the firmware. On other hosts the type can only be configured.
 fn instance_type() -> Option<String> {
     let read = |name: &str| std::fs::read_to_string(format!("/sys/class/dmi/id/{name}")).ok();
     let is_ec2 = read("sys_vendor").is_some_and(|vendor| vendor.trim() == "Amazon EC2");
@@ -105,14 +110,14 @@ mod tests {
     use barque_runtime_sim::{SimConfig, SimRuntime};
 
     #[test]
-    fn memory_is_read_from_meminfo() {
+    fn parses_total_memory() {
         assert_eq!(memory_mib("MemTotal:       16384000 kB\nMemFree: 1 kB\n"), 16_000);
         assert_eq!(memory_mib(""), 0);
     }
 
-    /// What tasks ask for and no instance has is refused when they are placed: nothing else keeps them from a machine.
+    /// Placement by attribute is the only thing that keeps such tasks off the host.
     #[test]
-    fn an_operator_takes_privileged_containers_from_tasks() {
+    fn policy_can_disable_privileged_capability() {
         let runtime = SimRuntime::new(SimConfig::default());
         let state = StateLocation::Memory(MemoryCheckpoint::default());
         let mut config = AgentConfig::new("default", "vm", "a", Vec::new(), state);

@@ -7,13 +7,13 @@ pub(crate) fn scope(identity: &crate::checkpoint::Identity) -> Scope {
     Scope { region: identity.region.clone(), account: identity.account.clone() }
 }
 
-/// What a container is called on its machine.
+/// Returns a container's name on its host.
 pub(crate) fn docker_name(task: TaskId, definition: &TaskDefinitionId, container: &str) -> String {
     container_id(task, container).docker_name(&definition.family.to_string(), definition.revision)
 }
 
-/// A point in time as RFC 3339 writes it.
-pub(crate) fn civil(at: barque_model::Timestamp) -> Option<String> {
+/// Formats a timestamp as RFC 3339.
+pub(crate) fn format_rfc3339(at: barque_model::Timestamp) -> Option<String> {
     let at = jiff::Timestamp::from_millisecond(i64::try_from(at.0).ok()?).ok()?;
     Some(at.to_string())
 }

@@ -1,48 +1,52 @@
-//! What operators may do on the machine itself, from afar. The owner of the machine decides, not who has the masters.
+//! Policy for remote operator actions on the host. The host's owner sets it, not the administrator of the
+//! masters.
 
 use serde::{Deserialize, Serialize};
 
 /// The agent's configuration does not allow an operation.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "operators may not {what}: set `{key} = true` under `[operators]` in the agent's configuration and restart the agent"
+    "operators may not {action}: set `{key} = true` under `[operators]` in the agent's configuration and restart the agent"
 )]
 pub(crate) struct OperationDisabled {
     key: &'static str,
-    what: &'static str,
+    action: &'static str,
 }
 
-/// What operators may do. By default nothing that could do harm: what is pruned and collected is the agent's own.
+/// The actions that operators may perform. Potentially harmful ones are disabled by default; pruning and
+/// collection affect only the agent's own data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct OperatorPolicy {
-    /// Run commands as the agent's user (`barque instance run`).
+    /// Allows running commands as the agent's user (`barque instance run`).
     pub commands: bool,
-    /// Put another program in the place of the agent (`barque instance update-agent`).
+    /// Allows replacing the agent binary (`barque instance update-agent`).
     pub updates: bool,
 }
 
 impl OperatorPolicy {
-    /// Whether commands may be run.
+    /// Checks that operators may run commands.
     ///
     /// # Errors
-    /// What to set, if not.
+    ///
+    /// Returns a message naming the setting to enable.
     pub(crate) fn admit_command(&self) -> Result<(), OperationDisabled> {
-        admit(self.commands, "commands", "run commands on this machine")
+        admit(self.commands, "commands", "run commands on this host")
     }
 
-    /// Whether the agent may be replaced.
+    /// Checks that operators may replace the agent binary.
     ///
     /// # Errors
-    /// What to set, if not.
+    ///
+    /// Returns a message naming the setting to enable.
     pub(crate) fn admit_update(&self) -> Result<(), OperationDisabled> {
-        admit(self.updates, "updates", "update the agent of this machine")
+        admit(self.updates, "updates", "update the agent on this host")
     }
 }
 
-fn admit(is_allowed: bool, key: &'static str, what: &'static str) -> Result<(), OperationDisabled> {
+fn admit(is_allowed: bool, key: &'static str, action: &'static str) -> Result<(), OperationDisabled> {
     if is_allowed {
         return Ok(());
     }
-    Err(OperationDisabled { key, what })
+    Err(OperationDisabled { key, action })
 }

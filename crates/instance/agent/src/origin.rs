@@ -17,7 +17,8 @@ use std::time::UNIX_EPOCH;
 
 const FILE: &str = "origin";
 
-/// The value of the attribute `barque.incarnation`: the boot, and the data directory within that boot.
+/// Returns the value of the `barque.incarnation` attribute, which identifies the boot and the data directory
+/// within that boot.
 pub(crate) fn incarnation(config: &AgentConfig) -> String {
     let directory = directory(config).and_then(|dir| fs::metadata(dir).ok());
     let (device, inode) = directory.map_or((0, 0), |metadata| (metadata.dev(), metadata.ino()));
@@ -39,19 +40,19 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    pub(crate) fn of(config: &AgentConfig) -> Self {
+    pub(crate) fn new(config: &AgentConfig) -> Self {
         Self {
             path: directory(config).map(|dir| dir.join(FILE)),
             hardware_id: config.host.hardware_id.clone(),
         }
     }
 
-    /// The instance whose directory was copied, if this directory is a copy.
+    /// Returns the ID of the original instance if this directory is a copy.
     pub(crate) fn copied_from(&self) -> Option<InstanceId> {
         let path = self.path.as_ref()?;
-        let (recorded, actual) = (read(path), self.facts(&fs::metadata(path).ok()?));
+        let (recorded, actual) = (read(path), self.fingerprint(&fs::metadata(path).ok()?));
         let differs = |key: &str| Some(recorded.get(key)? != actual.get(key)?);
-        // Some file systems renumber inodes at every mount, so the creation time counts where there is one.
+        // Some file systems renumber inodes on every mount, so prefer the creation time when it is available.
         let is_other_file = differs("created_ns").or_else(|| differs("inode")) == Some(true);
         let is_copy =
             is_other_file || differs("hardware_id") == Some(true) || recorded.contains_key("duplicate");
@@ -65,17 +66,19 @@ impl Origin {
         }
     }
 
-    /// Records that masters have refused this directory, so that it cannot take the instance over when the original is down.
+    /// Records that the masters rejected this directory, so that it cannot take over the instance while the
+    /// original is down.
     pub(crate) async fn mark_duplicate(&self, instance: InstanceId) {
         self.write(format!("instance={instance}\nduplicate=true\n")).await;
     }
 
-    /// The error with which a copy exits.
+    /// Returns the error with which a duplicate agent exits.
     pub(crate) fn error(&self, instance: InstanceId) -> AgentError {
         AgentError::Duplicate { instance, origin_file: self.path.clone().unwrap_or_else(|| FILE.into()) }
     }
 
-    /// A failure is only logged: an agent must start on a full disk, and the next session tries again.
+    /// Writes the file. A failure is only logged, because an agent must start on a full disk; the next
+    /// session retries.
     async fn write(&self, mut text: String) {
         let Some(path) = self.path.clone() else { return };
         let origin = self.clone();
@@ -83,7 +86,7 @@ impl Origin {
             // A rename keeps the inode and the creation time.
             let temporary = path.with_extension("new");
             let mut file = File::create(&temporary)?;
-            for (key, value) in origin.facts(&file.metadata()?) {
+            for (key, value) in origin.fingerprint(&file.metadata()?) {
                 text += &format!("{key}={value}\n");
             }
             file.write_all(text.as_bytes())?;
@@ -98,7 +101,7 @@ impl Origin {
         }
     }
 
-    fn facts(&self, file: &Metadata) -> BTreeMap<&'static str, String> {
+    fn fingerprint(&self, file: &Metadata) -> BTreeMap<&'static str, String> {
         let created = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let mut facts = BTreeMap::from([("inode", file.ino().to_string())]);
         facts.extend(created.filter(|at| !at.is_zero()).map(|at| ("created_ns", at.as_nanos().to_string())));

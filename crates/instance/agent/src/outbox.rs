@@ -1,6 +1,7 @@
-//! Reports on their way to the masters: the latest of each task, kept until a master has committed it.
+//! Queues task reports for the masters. The latest report of each task is kept until a master has committed
+//! it.
 //!
-//! A report says all that earlier ones of its task said, so the latest replaces them and nothing is lost.
+//! Reports are cumulative, so replacing an earlier report of the same task loses nothing.
 
 use barque_buggify::buggify;
 use barque_model::{TaskId, TaskStatus};
@@ -12,15 +13,15 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Reports in one batch.
+/// Maximum number of reports per batch.
 const BATCH_MAX: usize = 1000;
 /// A batch is closed when it has reached this size.
 const BATCH_BYTES_MAX: usize = 256 * 1024;
-/// Batches that may be on their way. What changes while they are gathers here, and the latest report of a task is enough. A master cuts
-/// off agents that send many more.
-const BATCHES_MAX: usize = 4;
+/// Maximum number of batches in flight. Further changes are coalesced in the outbox to the latest report per
+/// task. Masters disconnect agents that far exceed this limit.
+const IN_FLIGHT_BATCHES_MAX: usize = 4;
 
-/// Reports of all tasks of an agent.
+/// The uncommitted reports of an agent's tasks.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     inner: Mutex<Inner>,
@@ -30,7 +31,7 @@ pub(crate) struct Outbox {
 #[derive(Debug, Default)]
 struct Inner {
     reports: BTreeMap<TaskId, Entry>,
-    /// Tasks with something to send.
+    /// Tasks with a report to send.
     ready: BTreeSet<TaskId>,
     batches: BTreeMap<u64, Batch>,
     last_batch: u64,
@@ -40,27 +41,28 @@ struct Inner {
 #[derive(Debug)]
 struct Entry {
     report: TaskReport,
-    /// No other report of any task has had it: the answer to an earlier one may come late.
+    /// Unique across all tasks, so that a late acknowledgement cannot match a newer report.
     version: u64,
 }
 
 #[derive(Debug)]
 struct Batch {
     sent_at: Instant,
-    /// Which version of which report.
+    /// The version of each task's report in this batch.
     versions: Vec<(TaskId, u64)>,
 }
 
 impl Outbox {
-    /// Puts the latest report of a task.
+    /// Stores the latest report of a task and wakes the sender.
     pub(crate) fn put(&self, task: TaskId, report: TaskReport) {
-        self.put_quietly(task, report);
+        self.put_deferred(task, report);
         self.changed.notify_one();
     }
 
-    /// The same for one that nobody acts on. It goes with the next other report or heartbeat, and mostly a later one has replaced it by
-    /// then: a task that starts or stops quickly is one entry of the log, not three.
-    pub(crate) fn put_quietly(&self, task: TaskId, report: TaskReport) {
+    /// Stores a report that requires no action, without waking the sender. It is sent with the next report or
+    /// heartbeat and is usually superseded by then, so a task that starts or stops quickly produces one log
+    /// entry instead of three.
+    pub(crate) fn put_deferred(&self, task: TaskId, report: TaskReport) {
         let mut inner = self.inner.lock();
         inner.last_version += 1;
         let version = inner.last_version;
@@ -73,11 +75,11 @@ impl Outbox {
         self.changed.notified().await;
     }
 
-    /// Takes the next batch; `None` if there is nothing to send or enough is on its way.
+    /// Takes the next batch. Returns `None` if there is nothing to send or too many batches are in flight.
     pub(crate) fn take(&self, now: Instant) -> Option<(u64, Vec<TaskReport>)> {
         let mut guard = self.inner.lock();
         let inner = &mut *guard;
-        if inner.batches.len() >= BATCHES_MAX {
+        if inner.batches.len() >= IN_FLIGHT_BATCHES_MAX {
             return None;
         }
         let tasks: Vec<TaskId> = inner.ready.iter().take(BATCH_MAX).copied().collect();
@@ -106,16 +108,16 @@ impl Outbox {
         Some((number, reports))
     }
 
-    /// A batch is committed. Answers with the tasks whose end is committed by it.
-    pub(crate) fn acknowledged(&self, number: u64) -> Vec<TaskId> {
-        let mut ended = Vec::new();
+    /// Marks a batch as committed. Returns the tasks whose `STOPPED` report it committed.
+    pub(crate) fn acknowledge(&self, number: u64) -> Vec<TaskId> {
+        let mut stopped_tasks = Vec::new();
         let mut guard = self.inner.lock();
         let inner = &mut *guard;
-        if inner.batches.len() >= BATCHES_MAX {
-            // There will be room for the next batch.
+        if inner.batches.len() >= IN_FLIGHT_BATCHES_MAX {
+            // This frees a slot for the next batch.
             self.changed.notify_one();
         }
-        let Some(batch) = inner.batches.remove(&number) else { return ended };
+        let Some(batch) = inner.batches.remove(&number) else { return stopped_tasks };
         for (task, version) in batch.versions {
             if inner.reports.get(&task).is_none_or(|entry| entry.version != version) {
                 continue;
@@ -123,35 +125,39 @@ impl Outbox {
             if let Some(entry) = inner.reports.remove(&task)
                 && entry.report.last_status == TaskStatus::Stopped.as_str()
             {
-                ended.push(task);
+                stopped_tasks.push(task);
             }
             inner.ready.remove(&task);
         }
-        ended
+        stopped_tasks
     }
 
-    /// The session ended: nothing is on its way any more.
+    /// Requeues all in-flight batches after the session has ended.
     pub(crate) fn session_ended(&self) {
-        self.take_back(|_| true);
+        self.requeue(|_| true);
     }
 
-    /// Sends again what was not acknowledged within `timeout`. Says whether there was such.
+    /// Requeues batches that were not acknowledged within `timeout`. Returns whether there were any.
     pub(crate) fn expire(&self, now: Instant, timeout: Duration) -> bool {
-        self.take_back(|batch| now.saturating_duration_since(batch.sent_at) >= timeout)
+        self.requeue(|batch| now.saturating_duration_since(batch.sent_at) >= timeout)
     }
 
-    /// When the oldest batch will have waited for `timeout`.
+    /// Returns the time at which the oldest in-flight batch times out.
     pub(crate) fn expires_at(&self, timeout: Duration) -> Option<Instant> {
         self.inner.lock().batches.values().map(|batch| batch.sent_at + timeout).min()
     }
 
-    fn take_back(&self, is_over: impl Fn(&Batch) -> bool) -> bool {
-        let any = {
+    fn requeue(&self, should_requeue: impl Fn(&Batch) -> bool) -> bool {
+        let has_requeued = {
             let mut guard = self.inner.lock();
             let inner = &mut *guard;
-            let over: Vec<u64> =
-                inner.batches.iter().filter(|(_, batch)| is_over(batch)).map(|(number, _)| *number).collect();
-            for number in &over {
+            let expired: Vec<u64> = inner
+                .batches
+                .iter()
+                .filter(|(_, batch)| should_requeue(batch))
+                .map(|(number, _)| *number)
+                .collect();
+            for number in &expired {
                 let versions = inner.batches.remove(number).map(|batch| batch.versions).unwrap_or_default();
                 inner.ready.extend(
                     versions
@@ -160,10 +166,10 @@ impl Outbox {
                         .filter(|task| inner.reports.contains_key(task)),
                 );
             }
-            !over.is_empty()
+            !expired.is_empty()
         };
         self.changed.notify_one();
-        any
+        has_requeued
     }
 }
 
@@ -183,23 +189,23 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_takes_no_later_report_along() {
+    fn late_ack_keeps_newer_report() {
         let outbox = Outbox::default();
         let sent = |status| {
             outbox.put(TaskId(1), report(status));
-            outbox.take(Instant::now()).expect("something to send").0
+            outbox.take(Instant::now()).expect("a batch should be ready").0
         };
         let (first, second) = (sent(TaskStatus::Pending), sent(TaskStatus::Running));
-        outbox.acknowledged(second);
+        outbox.acknowledge(second);
         outbox.put(TaskId(1), report(TaskStatus::Stopped));
-        assert!(outbox.acknowledged(first).is_empty());
+        assert!(outbox.acknowledge(first).is_empty());
         assert_eq!(statuses(outbox.take(Instant::now())), ["STOPPED"]);
     }
 
     #[test]
-    fn a_quiet_report_wakes_nobody_and_goes_with_the_next() {
+    fn deferred_report_is_sent_with_next_batch() {
         let outbox = Outbox::default();
-        outbox.put_quietly(TaskId(1), report(TaskStatus::Pending));
+        outbox.put_deferred(TaskId(1), report(TaskStatus::Pending));
         assert_eq!(outbox.changed().now_or_never(), None);
         outbox.put(TaskId(2), report(TaskStatus::Running));
         assert_eq!(outbox.changed().now_or_never(), Some(()));
@@ -207,37 +213,40 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_report_replaces_the_earlier_ones() {
+    fn latest_report_replaces_earlier_ones() {
         let outbox = Outbox::default();
         outbox.put(TaskId(1), report(TaskStatus::Pending));
         outbox.put(TaskId(1), report(TaskStatus::Running));
         assert_eq!(statuses(outbox.take(Instant::now())), ["RUNNING"]);
-        assert_eq!(outbox.take(Instant::now()), None, "on its way");
+        assert_eq!(outbox.take(Instant::now()), None, "the report is already in flight");
     }
 
     #[test]
-    fn an_acknowledgement_of_an_older_report_does_not_lose_the_newer() {
+    fn ack_of_older_report_keeps_newer_one() {
         let outbox = Outbox::default();
         outbox.put(TaskId(1), report(TaskStatus::Running));
-        let (number, _) = outbox.take(Instant::now()).expect("a batch");
+        let (number, _) = outbox.take(Instant::now()).expect("a batch should be ready");
         outbox.put(TaskId(1), report(TaskStatus::Stopped));
-        assert!(outbox.acknowledged(number).is_empty());
-        let (number, reports) = outbox.take(Instant::now()).expect("the newer one");
+        assert!(outbox.acknowledge(number).is_empty());
+        let (number, reports) = outbox.take(Instant::now()).expect("the newer report should be ready");
         assert_eq!(reports[0].last_status, "STOPPED");
-        assert_eq!(outbox.acknowledged(number), [TaskId(1)]);
+        assert_eq!(outbox.acknowledge(number), [TaskId(1)]);
         assert_eq!(outbox.take(Instant::now()), None);
     }
 
     #[test]
-    fn what_is_not_acknowledged_is_sent_again() {
+    fn resends_unacknowledged_batches() {
         let outbox = Outbox::default();
         outbox.put(TaskId(1), report(TaskStatus::Running));
         let start = Instant::now();
-        let (first, _) = outbox.take(start).expect("a batch");
+        let (first, _) = outbox.take(start).expect("a batch should be ready");
         assert!(!outbox.expire(start, Duration::from_secs(5)));
         assert!(outbox.expire(start + Duration::from_secs(5), Duration::from_secs(5)));
         let (second, _) = outbox.take(start).expect("again");
-        assert!(second > first, "an acknowledgement that comes late means the first batch");
+        assert!(
+            second > first,
+            "a resent batch needs a new number, so that a late acknowledgement matches only the original"
+        );
         outbox.session_ended();
         assert_eq!(statuses(outbox.take(start)), ["RUNNING"]);
     }
@@ -250,7 +259,7 @@ mod tests {
         }
         let sizes: Vec<usize> =
             std::iter::from_fn(|| outbox.take(Instant::now())).map(|(_, reports)| reports.len()).collect();
-        assert_eq!(sizes, [BATCH_MAX; BATCHES_MAX]);
+        assert_eq!(sizes, [BATCH_MAX; IN_FLIGHT_BATCHES_MAX]);
     }
 
     #[test]
@@ -263,7 +272,7 @@ mod tests {
         let mut ended = 0;
         while let Some((number, reports)) = outbox.take(Instant::now()) {
             assert!(reports.iter().map(batch::element_bytes).sum::<usize>() < 2 * BATCH_BYTES_MAX);
-            ended += outbox.acknowledged(number).len();
+            ended += outbox.acknowledge(number).len();
         }
         assert_eq!(ended, 1000);
     }

@@ -1,6 +1,8 @@
-//! What tasks may ask of this machine. The operator sets it, and no task definition overrides it.
+//! Restricts the host access that tasks may request. The operator sets the policy, and task definitions
+//! cannot override it.
 //!
-//! By default tasks may do what ECS allows, except mount host paths that give control of the machine (`protected`).
+//! By default tasks may do what ECS allows, except mount host paths that give control of the host
+//! (`protected`).
 
 mod device;
 mod host_path;
@@ -11,7 +13,7 @@ mod untrusted;
 mod volume;
 
 use barque_runtime::{
-    ContainerSpec, MountSource, NetworkMode, RuntimeError, RuntimeErrorKind, SandboxSpec, Sharing,
+    ContainerSpec, MountSource, NamespaceMode, NetworkMode, RuntimeError, RuntimeErrorKind, SandboxSpec,
 };
 use host_path::resolve;
 use mounts::MountTable;
@@ -19,24 +21,26 @@ use serde::{Deserialize, Serialize};
 use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 
-/// What tasks may ask of this machine. A refusal names the rule, and stands as the reason of the container.
+/// The host access that tasks may request. A rejection names the violated rule and becomes the container's
+/// reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TaskPolicy {
-    /// Refuses everything that reaches beyond a task's own containers, whatever the other settings allow. Only explicitly allowed
-    /// host paths remain available.
+    /// Rejects all access beyond a task's own containers, regardless of the other settings. Only explicitly
+    /// allowed host paths remain available.
     pub untrusted: bool,
-    /// Containers with all rights (`ECS_DISABLE_PRIVILEGED` is the opposite). None has them where a capability is denied.
+    /// Allows privileged containers (the inverse of `ECS_DISABLE_PRIVILEGED`). They are always rejected if
+    /// any capability is denied.
     pub privileged: bool,
-    /// `networkMode` host.
+    /// Allows `networkMode` `host`.
     pub host_network: bool,
-    /// `pidMode` host.
+    /// Allows `pidMode` `host`.
     pub host_processes: bool,
-    /// `ipcMode` host.
+    /// Allows `ipcMode` `host`.
     pub host_ipc: bool,
-    /// Disks (`/dev/sda`) and the machine's memory (`/dev/mem`) as `devices`.
+    /// Allows disks (`/dev/sda`) and host memory (`/dev/mem`) in `devices`.
     pub disks: bool,
-    /// Capabilities of the kernel that cannot be added, such as `SYS_ADMIN`.
+    /// Linux capabilities that cannot be added, such as `SYS_ADMIN`.
     pub denied_capabilities: Vec<String>,
     /// Host paths that cannot be mounted, in addition to the built-in ones. This covers their ancestors and descendants.
     pub denied_paths: Vec<PathBuf>,
@@ -44,7 +48,7 @@ pub struct TaskPolicy {
     pub allowed_paths: Vec<PathBuf>,
     /// Like `allowed_paths`, for read-only mounts only.
     pub allowed_read_only_paths: Vec<PathBuf>,
-    /// Only the paths in those two lists can be mounted.
+    /// Restricts mounts to `allowed_paths` and `allowed_read_only_paths`.
     pub only_allowed_paths: bool,
 }
 
@@ -77,10 +81,11 @@ impl TaskPolicy {
         self.host_network && !self.untrusted
     }
 
-    /// Whether a task may share what it asks for.
+    /// Checks that a task may share the host namespaces that it requests.
     ///
     /// # Errors
-    /// Which rule stands against it.
+    ///
+    /// Returns an error naming the violated rule.
     pub(crate) fn admit_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
         let rules = [
             (
@@ -89,47 +94,48 @@ impl TaskPolicy {
                 self.host_network,
                 "host_network",
             ),
-            (sandbox.processes == Sharing::Host, "pidMode host", self.host_processes, "host_processes"),
-            (sandbox.ipc == Sharing::Host, "ipcMode host", self.host_ipc, "host_ipc"),
+            (sandbox.pid_mode == NamespaceMode::Host, "pidMode host", self.host_processes, "host_processes"),
+            (sandbox.ipc_mode == NamespaceMode::Host, "ipcMode host", self.host_ipc, "host_ipc"),
         ];
-        for (is_requested, what, is_allowed, setting) in rules {
+        for (is_requested, feature, is_allowed, setting) in rules {
             if is_requested && self.untrusted {
-                return Err(untrusted::refuse(what));
+                return Err(untrusted::untrusted_violation(feature));
             }
             if is_requested && !is_allowed {
-                return Err(refuse(&format!("it does not let tasks have {what} (`tasks.{setting}`)")));
+                return Err(policy_violation(&format!("tasks may not use {feature} (`tasks.{setting}`)")));
             }
         }
         Ok(())
     }
 
-    /// Whether a container may be as it asks to be. Paths of the machine come out as they really are, without links. The `oci`
-    /// runtime refuses those that have changed since; a Docker Engine may follow them, so ask again before each start. Reads the file
-    /// system, so it may take as long as that.
+    /// Checks a container against the policy and resolves symbolic links in its host paths. The `oci` runtime
+    /// rejects paths that change afterwards, but Docker Engine may follow new links, so call this before
+    /// every start. Blocks on file system access.
     ///
     /// # Errors
-    /// Which rule stands against it.
+    ///
+    /// Returns an error naming the violated rule.
     pub(crate) fn admit(&self, container: &mut ContainerSpec) -> Result<(), RuntimeError> {
         if self.untrusted {
             untrusted::confine(container)?;
         }
         if container.privileged && !self.privileged {
-            return Err(refuse("it does not let tasks have privileged containers (`tasks.privileged`)"));
+            return Err(policy_violation("tasks may not use privileged containers (`tasks.privileged`)"));
         }
-        let bare = |name: &str| name.trim_start_matches("CAP_").to_ascii_uppercase();
-        let denied: Vec<String> = self.denied_capabilities.iter().map(|name| bare(name)).collect();
+        let normalize = |name: &str| name.trim_start_matches("CAP_").to_ascii_uppercase();
+        let denied: Vec<String> = self.denied_capabilities.iter().map(|name| normalize(name)).collect();
         if let Some(name) = denied.first().filter(|_| container.privileged) {
-            return Err(refuse(&format!(
-                "it does not let tasks have privileged containers, which would have the capability {name}"
+            return Err(policy_violation(&format!(
+                "tasks may not use privileged containers, which would have the denied capability {name}"
             )));
         }
         let linux = &container.linux;
-        let dropped = |name: &String| linux.capabilities_drop.iter().any(|other| bare(other) == *name);
-        for added in linux.capabilities_add.iter().map(|name| bare(name)) {
-            // All of them are too many if one is denied and not taken away again.
-            let too_many = denied.iter().find(|name| added == "ALL" && !dropped(name));
-            if let Some(name) = denied.iter().find(|name| **name == added).or(too_many) {
-                return Err(refuse(&format!("it does not let tasks add the capability {name}")));
+        let dropped = |name: &String| linux.capabilities_drop.iter().any(|other| normalize(other) == *name);
+        for added in linux.capabilities_add.iter().map(|name| normalize(name)) {
+            // Adding `ALL` is rejected unless every denied capability is also dropped.
+            let denied_by_all = denied.iter().find(|name| added == "ALL" && !dropped(name));
+            if let Some(name) = denied.iter().find(|name| **name == added).or(denied_by_all) {
+                return Err(policy_violation(&format!("tasks may not add the capability {name}")));
             }
         }
         let mounts = LazyCell::new(MountTable::read);
@@ -138,21 +144,21 @@ impl TaskPolicy {
                 MountSource::Host(path) => {
                     *path = self
                         .admit_path(path, mount.read_only, &mounts)
-                        .map_err(|error| refuse(&error.to_string()))?;
+                        .map_err(|error| policy_violation(&error.to_string()))?;
                 }
                 MountSource::Volume(volume) => {
                     // A volume keeps its options, so another task could mount it writable by name alone.
                     volume::admit(volume, |path| self.admit_path(path, false, &mounts))
-                        .map_err(|error| refuse(&error.to_string()))?;
+                        .map_err(|error| policy_violation(&error.to_string()))?;
                 }
             }
         }
         for device in &container.linux.devices {
             let path =
                 resolve(Path::new(&device.host_path)).unwrap_or_else(|_| PathBuf::from(&device.host_path));
-            if let Some(machine) = device::holds_machine(&path).filter(|_| !self.disks) {
-                return Err(refuse(&format!(
-                    "it does not let tasks have the device {machine} (`tasks.disks`)"
+            if let Some(host_device) = device::find_protected_device(&path).filter(|_| !self.disks) {
+                return Err(policy_violation(&format!(
+                    "tasks may not use the device {host_device} (`tasks.disks`)"
                 )));
             }
         }
@@ -160,8 +166,8 @@ impl TaskPolicy {
     }
 }
 
-fn refuse(why: &str) -> RuntimeError {
-    let message = format!("this is against the policy of the container instance: {why}");
+fn policy_violation(reason: &str) -> RuntimeError {
+    let message = format!("this is against the policy of the container instance: {reason}");
     RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
 }
 
@@ -171,7 +177,7 @@ mod tests {
     use barque_runtime::{LinuxSettings, Mount};
 
     #[test]
-    fn rights_are_refused_by_name() {
+    fn rejects_denied_privileges_by_name() {
         let policy = TaskPolicy {
             privileged: false,
             denied_capabilities: vec!["SYS_ADMIN".into()],
@@ -190,10 +196,10 @@ mod tests {
         with("ALL", "SYS_ADMIN").unwrap();
         with("SYS_ADMIN", "").unwrap_err();
         let all_but_one = TaskPolicy { privileged: true, ..policy.clone() };
-        let refused = all_but_one.admit(&mut ContainerSpec { privileged: true, ..ContainerSpec::default() });
-        assert!(refused.unwrap_err().to_string().contains("SYS_ADMIN"));
-        let refused = with("ALL", "").unwrap_err().to_string();
-        assert!(refused.contains("add the capability SYS_ADMIN"), "{refused}");
+        let error = all_but_one.admit(&mut ContainerSpec { privileged: true, ..ContainerSpec::default() });
+        assert!(error.unwrap_err().to_string().contains("SYS_ADMIN"));
+        let error = with("ALL", "").unwrap_err().to_string();
+        assert!(error.contains("add the capability SYS_ADMIN"), "{error}");
         policy.admit(&mut ContainerSpec { privileged: true, ..ContainerSpec::default() }).unwrap_err();
         let mount = Mount {
             source: MountSource::Host("/var/run/docker.sock".into()),
@@ -202,21 +208,21 @@ mod tests {
         };
         policy.admit(&mut ContainerSpec { mounts: vec![mount], ..ContainerSpec::default() }).unwrap_err();
 
-        let closed = TaskPolicy {
+        let restrictive = TaskPolicy {
             host_network: false,
             host_processes: false,
             host_ipc: false,
             ..TaskPolicy::default()
         };
         let plain = SandboxSpec::default;
-        for (sandbox, refusal) in [
+        for (sandbox, expected_error) in [
             (SandboxSpec { network_mode: NetworkMode::Host, ..plain() }, "networkMode host"),
-            (SandboxSpec { processes: Sharing::Host, ..plain() }, "pidMode host"),
-            (SandboxSpec { ipc: Sharing::Host, ..plain() }, "ipcMode host"),
+            (SandboxSpec { pid_mode: NamespaceMode::Host, ..plain() }, "pidMode host"),
+            (SandboxSpec { ipc_mode: NamespaceMode::Host, ..plain() }, "ipcMode host"),
         ] {
-            assert!(closed.admit_sandbox(&sandbox).unwrap_err().to_string().contains(refusal));
+            assert!(restrictive.admit_sandbox(&sandbox).unwrap_err().to_string().contains(expected_error));
             TaskPolicy::default().admit_sandbox(&sandbox).unwrap();
         }
-        closed.admit_sandbox(&plain()).unwrap();
+        restrictive.admit_sandbox(&plain()).unwrap();
     }
 }

@@ -1,4 +1,5 @@
-//! Who this machine is to registries: for all tasks, or for those whose definitions name a secret.
+//! Registry credentials, configured for all tasks on the host or taken from a secret named in the task
+//! definition.
 
 use crate::secret::{SecretError, Secrets};
 use barque_image::reference::normalize;
@@ -25,36 +26,39 @@ pub enum RegistryAuthError {
     MissingCredentials(String),
 }
 
-/// Names that Docker's registry has in configurations. Images have the first.
+/// Host names of Docker Hub in configuration files. Normalized image references use the first.
 const DOCKER_HUB: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docker.io"];
 
-/// Users and passwords by registry, `host[:port]`, or by a part of one, `host[:port]/path`.
+/// Credentials keyed by registry (`host[:port]`) or repository prefix (`host[:port]/path`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RegistryUsers(BTreeMap<String, RegistryCredentials>);
+pub struct RegistryAuth(BTreeMap<String, RegistryCredentials>);
 
-impl RegistryUsers {
-    /// Reads what `ECS_ENGINE_AUTH_TYPE` and `ECS_ENGINE_AUTH_DATA` say. The type `docker` has user and password as they are,
-    /// `dockercfg` is what `docker login` writes, with or without the `auths` around it.
+impl RegistryAuth {
+    /// Parses the values of `ECS_ENGINE_AUTH_TYPE` and `ECS_ENGINE_AUTH_DATA`. Type `docker` holds a plain
+    /// user name and password; `dockercfg` is the format that `docker login` writes, with or without the
+    /// enclosing `auths` object.
     ///
     /// # Errors
-    /// What is wrong with them, without what they say.
+    ///
+    /// Returns a message if the type is unknown or the data is malformed. The message never includes
+    /// credentials.
     pub fn read(kind: &str, data: &str) -> Result<Self, RegistryAuthError> {
-        let of_entry: fn(&Entry) -> Option<RegistryCredentials> = match kind {
+        let parse_entry: fn(&Entry) -> Option<RegistryCredentials> = match kind {
             "docker" => Entry::plain,
             "dockercfg" => Entry::encoded,
             _ => return Err(RegistryAuthError::UnknownType(kind.to_owned())),
         };
-        let whole: BTreeMap<String, serde_json::Value> =
+        let document: BTreeMap<String, serde_json::Value> =
             serde_json::from_str(data).map_err(|_| RegistryAuthError::NotAnObject)?;
-        let entries = match whole.get("auths") {
+        let entries = match document.get("auths") {
             Some(inner) => inner.clone(),
-            None => serde_json::Value::from_iter(whole),
+            None => serde_json::Value::from_iter(document),
         };
         let entries: BTreeMap<String, Entry> =
             serde_json::from_value(entries).map_err(|_| RegistryAuthError::InvalidEntry)?;
         let mut users = Self::default();
         for (registry, entry) in &entries {
-            let credentials = of_entry(entry);
+            let credentials = parse_entry(entry);
             users.insert(
                 registry,
                 credentials.ok_or_else(|| RegistryAuthError::MissingCredentials(registry.clone()))?,
@@ -63,37 +67,38 @@ impl RegistryUsers {
         Ok(users)
     }
 
-    /// Takes the credentials for a registry or a part of one. Its name may be a URL, as Docker writes it.
+    /// Adds credentials for a registry or repository prefix. `registry` may be a URL, as in Docker's
+    /// configuration.
     pub fn insert(&mut self, registry: &str, credentials: RegistryCredentials) {
         let (name, is_url) =
             registry.split_once("://").map_or((registry, false), |(_scheme, rest)| (rest, true));
         let name = name.trim_end_matches('/');
         let (host, path) = name.split_at(name.find('/').unwrap_or(name.len()));
-        // A URL is that of an interface, and its version is no part of an image's name.
+        // A URL refers to the registry API, whose version is not part of image names.
         let version =
             ["/v1", "/v2"].into_iter().find_map(|version| path.strip_prefix(version)).filter(|_| is_url);
         let host = if DOCKER_HUB.contains(&host) { DOCKER_HUB[0] } else { host };
         self.0.insert(format!("{host}{}", version.unwrap_or(path)), credentials);
     }
 
-    /// Takes all of `others`, which count more.
+    /// Adds all entries of `others`, which take precedence.
     pub fn extend(&mut self, others: Self) {
         self.0.extend(others.0);
     }
 
-    /// Whom to ask for an image as: the user of the longest name that the image's begins with.
+    /// Returns the credentials with the longest prefix that matches the image.
     #[must_use]
-    pub fn of_image(&self, image: &str) -> Option<&RegistryCredentials> {
+    pub fn for_image(&self, image: &str) -> Option<&RegistryCredentials> {
         let image = normalize(image).ok()?;
-        let holds =
+        let is_prefix =
             |name: &str| image.strip_prefix(name).is_some_and(|rest| rest.starts_with(['/', ':', '@']));
-        let users = self.0.iter().filter(|(name, _)| holds(name));
+        let users = self.0.iter().filter(|(name, _)| is_prefix(name));
         users.max_by_key(|(name, _)| name.len()).map(|(_, credentials)| credentials)
     }
 
-    /// Whom to pull an image as, for the containers of a task. Those that share an image share its pull, and with it the secret
-    /// that one of them names.
-    pub(crate) fn of_containers(
+    /// Returns the credentials for pulling an image of a task. Containers that share an image share one pull,
+    /// which uses the secret that any of them names.
+    pub(crate) fn for_containers(
         &self,
         secrets: &Secrets,
         containers: &[ContainerDefinition],
@@ -102,15 +107,15 @@ impl RegistryUsers {
         let named = containers.iter().filter(|container| container.image == image);
         let secret =
             named.map(|container| container.repository_credentials.as_str()).find(|name| !name.is_empty());
-        let Some(secret) = secret else { return Ok(self.of_image(image).cloned()) };
+        let Some(secret) = secret else { return Ok(self.for_image(image).cloned()) };
         let credentials = secrets.registry_credentials(secret);
-        let cannot =
+        let pull_error =
             |error: SecretError| RuntimeError::new(RuntimeErrorKind::CannotPullContainer, error.to_string());
-        credentials.map(Some).map_err(cannot)
+        credentials.map(Some).map_err(pull_error)
     }
 }
 
-/// A registry in Docker's configuration.
+/// A registry entry in Docker's configuration.
 #[derive(Deserialize)]
 struct Entry {
     #[serde(default)]
@@ -126,7 +131,7 @@ impl Entry {
     fn plain(&self) -> Option<RegistryCredentials> {
         let credentials =
             RegistryCredentials { user: self.username.clone(), password: self.password.clone() };
-        Some(credentials).filter(|known| !known.user.is_empty())
+        Some(credentials).filter(|credentials| !credentials.user.is_empty())
     }
 
     fn encoded(&self) -> Option<RegistryCredentials> {
@@ -141,8 +146,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_name_that_an_image_begins_with_says_who_asks() {
-        let mut users = RegistryUsers::default();
+    fn selects_longest_matching_prefix() {
+        let mut users = RegistryAuth::default();
         for registry in [
             "https://index.docker.io/v1/",
             "https://index.docker.io/v1/someone",
@@ -162,23 +167,23 @@ mod tests {
             ("r.example/web", ""),
             ("r.example:50001/web", ""),
         ] {
-            assert_eq!(users.of_image(image).map_or("", |found| found.user.as_str()), user, "{image}");
+            assert_eq!(users.for_image(image).map_or("", |found| found.user.as_str()), user, "{image}");
         }
     }
 
-    /// Says whom `r.example` is asked as.
+    /// Checks the credentials selected for `r.example`, or the parse error.
     fn check(kind: &str, data: &str, expected: &str) {
-        let said = match RegistryUsers::read(kind, data) {
-            Ok(users) => users
-                .of_image("r.example/web")
-                .map_or_else(String::new, |it| format!("{}:{}", it.user, it.password)),
+        let actual = match RegistryAuth::read(kind, data) {
+            Ok(users) => users.for_image("r.example/web").map_or_else(String::new, |credentials| {
+                format!("{}:{}", credentials.user, credentials.password)
+            }),
             Err(error) => error.to_string(),
         };
-        assert_eq!(said, expected, "{data}");
+        assert_eq!(actual, expected, "{data}");
     }
 
     #[test]
-    fn both_forms_of_ecs_are_read() {
+    fn parses_docker_and_dockercfg_formats() {
         check("docker", r#"{"r.example":{"username":"ann","password":"a:b","email":"e"}}"#, "ann:a:b");
         check("dockercfg", r#"{"https://r.example/v1/":{"auth":"YW5uOmE6Yg==","email":"e"}}"#, "ann:a:b");
         check("dockercfg", r#"{"auths":{"r.example":{"auth":"YW5uOmE6Yg=="}},"credsStore":"x"}"#, "ann:a:b");

@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The role that stands for all that are not named.
+/// The wildcard that matches any role without its own entry.
 pub(crate) const ANY_ROLE: &str = "*";
 
-/// A key that tasks of a role sign with.
+/// Static credentials for a task role.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RoleCredentials {
-    /// The access key.
+    /// The access key ID.
     pub access_key_id: String,
-    /// Its secret.
+    /// The secret access key.
     pub secret_access_key: String,
-    /// The session token that goes with them; may be empty.
+    /// The session token; may be empty.
     #[serde(default)]
     pub session_token: String,
 }
@@ -26,8 +26,8 @@ impl fmt::Debug for RoleCredentials {
     }
 }
 
-/// What is configured for a role, by its ARN.
-pub(crate) fn of_role<'a>(
+/// Returns the static credentials for a role ARN.
+pub(crate) fn static_credentials<'a>(
     roles: &'a BTreeMap<String, RoleCredentials>,
     role: &str,
 ) -> Option<&'a RoleCredentials> {

@@ -1,7 +1,9 @@
-//! Secrets that task definitions name: from this machine's own configuration, until there is a store.
+//! Resolves the secrets that task definitions reference from this host's configuration; there is no secret
+//! store yet.
 //!
-//! Names are AWS's: of Secrets Manager (`arn:aws:secretsmanager:...:secret:NAME-AbCdEf[:KEY::]`, where KEY is one of a JSON
-//! document) and of Parameter Store (`arn:aws:ssm:...:parameter/NAME`, or the name alone).
+//! References use AWS's formats: Secrets Manager (`arn:aws:secretsmanager:...:secret:NAME-AbCdEf[:KEY::]`,
+//! where KEY selects a field of a JSON document) and Parameter Store (`arn:aws:ssm:...:parameter/NAME`, or
+//! the bare name).
 
 use barque_model::ContainerDefinition;
 use barque_model::container_definition::LogConfiguration;
@@ -23,17 +25,17 @@ pub(crate) enum SecretError {
     NotRegistryCredentials(String),
 }
 
-/// How many letters Secrets Manager adds to a name, with the hyphen.
+/// Length of the suffix that Secrets Manager appends to a name, including the hyphen.
 const RANDOM_SUFFIX_LENGTH: usize = 7;
 
-/// What containers get into their environment without it standing in their definitions.
+/// Sources of environment variables whose values are not part of the container definition.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Secrets {
-    /// Values by name or ARN.
+    /// Secret values by name or ARN.
     pub values: BTreeMap<String, String>,
-    /// Where files of environment are: what speaks S3 at this address (`http://...`, `https://...`), or a directory with them as
-    /// `BUCKET/FILE.env`.
+    /// Location of environment files: an S3-compatible endpoint (`http://...`, `https://...`), or a directory
+    /// that contains them as `BUCKET/FILE.env`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment_files: Option<String>,
 }
@@ -45,8 +47,8 @@ impl fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// Attributes for what this machine can look up.
-    pub(crate) fn abilities(&self) -> Vec<&'static str> {
+    /// Returns the capability attributes for the sources configured on this host.
+    pub(crate) fn capabilities(&self) -> Vec<&'static str> {
         let mut abilities = Vec::new();
         if !self.values.is_empty() {
             abilities.extend([
@@ -63,10 +65,12 @@ impl Secrets {
         abilities
     }
 
-    /// The environment that a container gets from here: its secrets, and over its `files` whatever its definition says itself.
+    /// Builds a container's environment. Secrets override the definition's variables, which override those
+    /// from `files`.
     ///
     /// # Errors
-    /// What is not here, by name.
+    ///
+    /// Returns an error that names the first secret that cannot be resolved.
     pub(crate) fn environment(
         &self,
         container: &ContainerDefinition,
@@ -90,10 +94,11 @@ impl Secrets {
         Ok(environment)
     }
 
-    /// The options of a log driver, with those that are secret.
+    /// Returns the options of a log driver, including the resolved secret options.
     ///
     /// # Errors
-    /// What is not here, by name.
+    ///
+    /// Returns an error that names the first secret that cannot be resolved.
     pub(crate) fn log_options(
         &self,
         log: &LogConfiguration,
@@ -109,50 +114,53 @@ impl Secrets {
         Ok(options)
     }
 
-    /// The user and password that a secret has as `username` and `password`, as ECS wants it for `repositoryCredentials`.
+    /// Reads the `username` and `password` fields of a secret, the format that ECS requires for
+    /// `repositoryCredentials`.
     ///
     /// # Errors
-    /// That there is no such secret, or what it lacks.
-    pub(crate) fn registry_credentials(&self, wanted: &str) -> Result<RegistryCredentials, SecretError> {
-        let document: serde_json::Value = serde_json::from_str(&self.value(wanted)?).unwrap_or_default();
+    ///
+    /// Returns an error if the secret does not exist or lacks either field.
+    pub(crate) fn registry_credentials(&self, reference: &str) -> Result<RegistryCredentials, SecretError> {
+        let document: serde_json::Value = serde_json::from_str(&self.value(reference)?).unwrap_or_default();
         let part = |key: &str| {
             let text = document.get(key).and_then(serde_json::Value::as_str);
-            text.map(str::to_owned).ok_or_else(|| SecretError::NotRegistryCredentials(wanted.to_owned()))
+            text.map(str::to_owned).ok_or_else(|| SecretError::NotRegistryCredentials(reference.to_owned()))
         };
         Ok(RegistryCredentials { user: part("username")?, password: part("password")? })
     }
 
-    fn value(&self, wanted: &str) -> Result<String, SecretError> {
-        let not_here = || SecretError::NotFound(wanted.to_owned());
-        if let Some(value) = self.values.get(wanted) {
+    fn value(&self, reference: &str) -> Result<String, SecretError> {
+        let not_found = || SecretError::NotFound(reference.to_owned());
+        if let Some(value) = self.values.get(reference) {
             return Ok(value.clone());
         }
-        let (name, key) = parse(wanted);
-        let named = |name: &str| {
-            let is = |known: &String| known.trim_start_matches('/') == name;
-            self.values.iter().find(|(known, _)| is(known)).map(|(_, value)| value)
+        let (name, key) = parse(reference);
+        let lookup = |name: &str| {
+            let has_name = |known: &String| known.trim_start_matches('/') == name;
+            self.values.iter().find(|(known, _)| has_name(known)).map(|(_, value)| value)
         };
-        // A secret's ARN ends with letters that nobody chose. They may be left out, so the whole name is tried first.
-        let is_secret = wanted.contains(":secretsmanager:");
-        let chosen = name.len().checked_sub(RANDOM_SUFFIX_LENGTH).filter(|_| is_secret);
-        let chosen = chosen.and_then(|end| name.get(..end));
-        let value = named(name).or_else(|| chosen.and_then(named)).ok_or_else(not_here)?;
+        // A secret's ARN ends with a random suffix that may be omitted, so try the full name first.
+        let is_secret = reference.contains(":secretsmanager:");
+        let base_name = name.len().checked_sub(RANDOM_SUFFIX_LENGTH).filter(|_| is_secret);
+        let base_name = base_name.and_then(|end| name.get(..end));
+        let value = lookup(name).or_else(|| base_name.and_then(lookup)).ok_or_else(not_found)?;
         if key.is_empty() {
             return Ok(value.clone());
         }
         let document: serde_json::Value =
-            serde_json::from_str(value).map_err(|_| SecretError::NotJson(wanted.to_owned()))?;
+            serde_json::from_str(value).map_err(|_| SecretError::NotJson(reference.to_owned()))?;
         let found = document.get(key).filter(|found| !found.is_null());
         let found = found
-            .ok_or_else(|| SecretError::MissingKey { secret: wanted.to_owned(), key: key.to_owned() })?;
+            .ok_or_else(|| SecretError::MissingKey { secret: reference.to_owned(), key: key.to_owned() })?;
         Ok(found.as_str().map_or_else(|| found.to_string(), str::to_owned))
     }
 }
 
-/// The name in an ARN, without a slash before it, and the key of a JSON document that is meant; empty for the whole.
-fn parse(wanted: &str) -> (&str, &str) {
-    let Some(resource) = wanted.strip_prefix("arn:").and_then(|_| wanted.splitn(6, ':').nth(5)) else {
-        return (wanted.trim_start_matches('/'), "");
+/// Splits a reference into the name, without a leading slash, and the JSON key. An empty key selects the
+/// whole value.
+fn parse(reference: &str) -> (&str, &str) {
+    let Some(resource) = reference.strip_prefix("arn:").and_then(|_| reference.splitn(6, ':').nth(5)) else {
+        return (reference.trim_start_matches('/'), "");
     };
     if let Some(secret) = resource.strip_prefix("secret:") {
         let mut parts = secret.split(':');
@@ -161,12 +169,12 @@ fn parse(wanted: &str) -> (&str, &str) {
     (resource.trim_start_matches("parameter").trim_start_matches('/'), "")
 }
 
-/// Variables of a file: `NAME=value`, a line each; `#` begins a remark.
+/// Parses an environment file: one `NAME=value` per line. Lines that start with `#` are comments.
 pub fn environment_variables(text: &str) -> impl Iterator<Item = (String, String)> {
     let line = |line: &str| {
         let (name, value) = line.split_once('=')?;
-        let is_remark = name.trim_start().starts_with('#');
-        (!is_remark && !name.trim().is_empty()).then(|| (name.trim().to_owned(), value.to_owned()))
+        let is_comment = name.trim_start().starts_with('#');
+        (!is_comment && !name.trim().is_empty()).then(|| (name.trim().to_owned(), value.to_owned()))
     };
     text.lines().filter_map(line)
 }
@@ -196,17 +204,17 @@ mod tests {
             ..ContainerDefinition::default()
         };
         let files: Vec<String> = files.iter().map(|text| (*text).to_owned()).collect();
-        let said = match source.environment(&container, &files) {
+        let actual = match source.environment(&container, &files) {
             Ok(found) => {
                 found.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
             }
             Err(error) => error.to_string(),
         };
-        assert_eq!(said, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn secrets_are_found_by_every_name_that_they_have() {
+    fn resolves_secrets_by_name_and_arn() {
         let secret = "arn:aws:secretsmanager:us-east-1:000000000000:secret";
         let json = format!("{secret}:json-AbCdEf:user::");
         let port = format!("{secret}:json-AbCdEf:port::");
@@ -227,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_is_told_the_user_and_password_of_a_secret() {
+    fn reads_registry_credentials_from_secret() {
         let values =
             [("registry", r#"{"username":"ann","password":"s3"}"#), ("half", r#"{"username":"ann"}"#)];
         let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
@@ -235,14 +243,14 @@ mod tests {
         let arn = "arn:aws:secretsmanager:us-east-1:000000000000:secret:registry-AbCdEf";
         let found = secrets.registry_credentials(arn).unwrap();
         assert_eq!((found.user.as_str(), found.password.as_str()), ("ann", "s3"));
-        for (name, says) in [("half", "must be a JSON object"), ("none", "secret none was not found")] {
-            let why = secrets.registry_credentials(name).unwrap_err().to_string();
-            assert!(why.contains(says), "{why}");
+        for (name, expected) in [("half", "must be a JSON object"), ("none", "secret none was not found")] {
+            let error = secrets.registry_credentials(name).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn the_definition_wins_over_files_and_the_first_file_over_the_next() {
+    fn definition_overrides_files_and_first_file_wins() {
         let first = "# remark\nA=first = 1\nB=first\n\nnonsense\n";
         check(&[], &[first, "B=second\nC=second\n"], "A=own B=first C=second");
     }

@@ -1,4 +1,4 @@
-//! Security groups: the masters say what they allow and who is in them, the runtime keeps the rest from the tasks.
+//! Passes security group rules and members from the masters to the runtime, which blocks all other traffic.
 
 use crate::engine::Shared;
 use crate::error::AgentError;
@@ -11,27 +11,27 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// When to try again what did not work.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// Retry backoff after the runtime fails to apply the groups.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Takes in what a master says.
-pub(crate) fn learn(known: &mut SecurityGroups, told: wire::SecurityGroups) {
-    if told.complete {
+/// Applies an update from a master to the known security groups.
+pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::SecurityGroups) {
+    if update.complete {
         *known = SecurityGroups::default();
     }
-    for group in told.groups {
+    for group in update.groups {
         let rules = group.rules.into_iter().filter_map(|rule| match SecurityGroupRule::from_proto(rule) {
-            Ok(rule) => Some(read(rule)),
-            // Of a later release. Nothing is allowed that nobody here understands.
+            Ok(rule) => Some(to_traffic_rule(rule)),
+            // The rule is from a newer release. Skipping it is safe because rules only allow traffic.
             Err(error) => {
-                tracing::warn!(group = group.id, %error, "a rule of a security group is left out");
+                tracing::warn!(group = group.id, %error, "ignoring an unsupported security group rule");
                 None
             }
         });
         let rules = rules.collect();
         known.rules.insert(group.id, rules);
     }
-    for change in told.members {
+    for change in update.members {
         let members = known.members.entry(change.group).or_default();
         let members = Arc::make_mut(members);
         if change.complete {
@@ -44,7 +44,7 @@ pub(crate) fn learn(known: &mut SecurityGroups, told: wire::SecurityGroups) {
     }
 }
 
-fn read(rule: SecurityGroupRule) -> TrafficRule {
+fn to_traffic_rule(rule: SecurityGroupRule) -> TrafficRule {
     let ports = |protocol, ports: model::PortRange| Traffic::Ports(protocol, ports.first, ports.last);
     TrafficRule {
         is_egress: rule.direction == Direction::Egress,
@@ -61,22 +61,22 @@ fn read(rule: SecurityGroupRule) -> TrafficRule {
     }
 }
 
-/// Brings every change to the runtime until the agent stops.
-pub(crate) async fn follow(shared: Arc<Shared>) -> Result<(), AgentError> {
-    let mut told = shared.security_groups.subscribe();
+/// Applies every change to the runtime until the agent stops.
+pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentError> {
+    let mut updates = shared.security_groups.subscribe();
     loop {
-        let groups = told.borrow_and_update().clone();
+        let groups = updates.borrow_and_update().clone();
         let mut has_failed = false;
         if let Some(groups) = groups
-            && let Err(error) = shared.runtime.secure(groups).await
+            && let Err(error) = shared.runtime.apply_security_groups(groups).await
         {
-            tracing::warn!(%error, "security groups are not followed; trying again");
+            tracing::warn!(%error, "failed to apply security groups; retrying");
             has_failed = true;
         }
         tokio::select! {
             () = shared.stop.cancelled() => return Ok(()),
-            _ = told.changed() => {}
-            () = tokio::time::sleep(AGAIN_AFTER), if has_failed => {}
+            _ = updates.changed() => {}
+            () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
         }
     }
 }
@@ -116,12 +116,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_named_stays_as_it_was_until_all_is_said_anew() {
+    fn delta_keeps_other_groups_and_complete_update_replaces_all() {
         const WEB: &str = "sg-00000000000000001";
         const DB: &str = "sg-00000000000000002";
         let mut known = SecurityGroups::default();
         let rules = [("tcp", 80, "0.0.0.0/0"), ("tcp", 81, WEB), ("sctp", 82, "0.0.0.0/0")];
-        learn(
+        apply_update(
             &mut known,
             wire::SecurityGroups {
                 is_partial: false,
@@ -130,7 +130,7 @@ mod tests {
                 members: vec![members(WEB, true, &[1, 2], &[])],
             },
         );
-        learn(
+        apply_update(
             &mut known,
             wire::SecurityGroups {
                 is_partial: false,
@@ -147,12 +147,12 @@ mod tests {
             sg-00000000000000001: {0.0.0.2, 0.0.0.3}
         "#]],
         );
-        let anew = wire::SecurityGroups {
+        let complete_update = wire::SecurityGroups {
             complete: true,
             groups: vec![group(DB, &[])],
             ..wire::SecurityGroups::default()
         };
-        learn(&mut known, anew);
+        apply_update(&mut known, complete_update);
         check(
             &known,
             expect![[r#"

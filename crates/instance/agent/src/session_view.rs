@@ -4,26 +4,26 @@ use crate::checkpoint::Identity;
 use barque_identity::Security;
 use tonic::transport::{Channel, Endpoint};
 
-/// What introspection shows of the session.
+/// Session state exposed through introspection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SessionView {
     pub(crate) identity: Identity,
-    /// The master that holds the session.
+    /// Address of the connected master.
     pub(crate) master: Option<String>,
 }
 
-/// Connections to the master that holds the session, for whoever wants something else of it.
+/// Connections to the current master, for use by other parts of the agent.
 #[derive(Debug, Clone)]
 pub(crate) struct Connections {
-    /// The session's own: only for what is read as soon as it comes.
+    /// The session's own connection. Use it only for responses that are read immediately.
     pub(crate) session: Channel,
-    /// For calls of containers, which read their answers when they like.
+    /// Connection for requests from containers, which may read their responses slowly.
     pub(crate) calls: Channel,
 }
 
-/// The way to a master.
+/// The endpoint and security settings for connecting to a master.
 #[derive(Debug, Clone)]
-pub(crate) struct Way {
+pub(crate) struct MasterConnector {
     pub(crate) security: Security,
     pub(crate) endpoint: Endpoint,
 }

@@ -1,68 +1,68 @@
-//! What this crate decides without a clock and a network, for the simulated world of `barque-testkit`: the same code as in
-//! an agent, driven by virtual time. And what it answers without a network, for `barque-fuzz`.
+//! Exposes the agent's logic that needs no clock or network. The `barque-testkit` simulation drives it with
+//! virtual time, and `barque-fuzz` exercises the request handlers.
 
-use crate::assignment::{Fence, Verdict};
+use crate::assignment::{Decision, Fence};
 use barque_model::{Task, TaskDefinition, TaskId};
 use barque_proto::agent::v1::AssignmentSet;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::endpoint::ClosedDoors;
+pub use crate::endpoint::OfflineRouters;
 
-/// Lets no order pass that is older than one already followed.
+/// Rejects assignments that are older than those already applied.
 #[derive(Debug, Clone)]
-pub struct Gate {
+pub struct AssignmentGate {
     fence: Fence,
 }
 
-/// What an agent has to follow.
+/// Assignment changes that an agent must apply.
 #[derive(Debug, Clone)]
-pub struct Orders {
-    /// Tasks to have, each with its generation.
+pub struct AssignmentUpdate {
+    /// Assigned tasks, each with its generation.
     pub assigned: Vec<(u64, Task, TaskDefinition)>,
-    /// Tasks that are none of the agent's business any more.
+    /// Tasks that are no longer assigned to the agent.
     pub removed: BTreeSet<TaskId>,
-    /// Every task of the agent, if it was told all.
-    pub only: Option<BTreeSet<TaskId>>,
+    /// All tasks of the agent, if the set was complete.
+    pub complete_set: Option<BTreeSet<TaskId>>,
 }
 
-impl Gate {
-    /// What was followed before the agent started: the log index, and the generation of each task; and the latest generation that there
-    /// is a container of.
+impl AssignmentGate {
+    /// Creates a gate from the state before the agent started: the last applied log index, the generation of
+    /// each task and the highest generation of any existing container.
     #[must_use]
     pub fn new(seen: u64, tasks: BTreeMap<TaskId, u64>, newest_container: u64) -> Self {
         let mut fence = Fence::new(seen, 0, tasks);
-        fence.containers_tell(newest_container);
+        fence.observe_container_generation(newest_container);
         Self { fence }
     }
 
-    /// A session begins: its first set must be COMPLETE.
-    pub fn session_began(&mut self) {
-        self.fence.session_began();
+    /// Starts a new session, whose first set must be COMPLETE.
+    pub fn start_session(&mut self) {
+        self.fence.start_session();
     }
 
-    /// The log index that was followed up to.
+    /// Returns the last applied log index.
     #[must_use]
-    pub fn seen(&self) -> u64 {
+    pub fn applied_index(&self) -> u64 {
         self.fence.seen()
     }
 
-    /// The agent has forgotten a task.
-    pub fn forget(&mut self, task: TaskId) {
-        self.fence.forget(task);
+    /// Removes a task that the agent no longer tracks.
+    pub fn remove_task(&mut self, task: TaskId) {
+        self.fence.remove_task(task);
     }
 
-    /// What to follow of a set; `None` asks for a COMPLETE one.
-    pub fn judge(&mut self, set: AssignmentSet) -> Option<Orders> {
-        match self.fence.judge(set) {
-            Verdict::Resync(_) => None,
-            Verdict::Follow(orders) => Some(Orders {
-                assigned: orders
+    /// Returns the changes to apply from `set`, or `None` if a COMPLETE set must be requested.
+    pub fn evaluate(&mut self, set: AssignmentSet) -> Option<AssignmentUpdate> {
+        match self.fence.evaluate(set) {
+            Decision::Resync(_) => None,
+            Decision::Apply(update) => Some(AssignmentUpdate {
+                assigned: update
                     .assigned
                     .into_iter()
                     .map(|assigned| (assigned.generation, assigned.task, assigned.definition))
                     .collect(),
-                removed: orders.removed,
-                only: orders.only,
+                removed: update.removed,
+                complete_set: update.complete_set,
             }),
         }
     }

@@ -1,4 +1,4 @@
-//! The task network: the masters say who has part in it, the runtime connects this machine with the others.
+//! Passes task network membership from the masters to the runtime, which connects this host to the others.
 
 use crate::engine::Shared;
 use crate::error::AgentError;
@@ -9,40 +9,40 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// When to try again what did not work.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
+/// Retry backoff after the runtime fails to join the network.
+const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
-/// Reads what a master says; `None` if it does not know yet.
-pub(crate) fn read(told: &wire::TaskNetwork) -> Option<TaskNetwork> {
-    let range: AddressRange = told.range.parse().ok()?;
-    let machines = told.machines.iter().map(|address| Ipv4Addr::from_bits(*address)).collect();
-    Some(TaskNetwork { first: range.first(), prefix: range.prefix(), machines })
+/// Converts an update from a master. Returns `None` if the master does not know the network yet.
+pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
+    let range: AddressRange = update.range.parse().ok()?;
+    let machines = update.machines.iter().map(|address| Ipv4Addr::from_bits(*address)).collect();
+    Some(TaskNetwork { address: range.first(), prefix: range.prefix(), hosts: machines })
 }
 
-/// Brings every change to the runtime until the agent stops.
-pub(crate) async fn follow(shared: Arc<Shared>) -> Result<(), AgentError> {
-    let mut told = shared.task_network.subscribe();
+/// Applies every change to the runtime until the agent stops.
+pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentError> {
+    let mut updates = shared.task_network.subscribe();
     loop {
-        let network = told.borrow_and_update().clone();
+        let network = updates.borrow_and_update().clone();
         let mut has_failed = false;
         if let Some(network) = network
-            && let Err(error) = shared.runtime.join(&network).await
+            && let Err(error) = shared.runtime.join_network(&network).await
         {
-            tracing::warn!(%error, "this machine has no part in the task network; trying again");
+            tracing::warn!(%error, "failed to join the task network; retrying");
             has_failed = true;
         }
         tokio::select! {
             () = shared.stop.cancelled() => return Ok(()),
-            _ = told.changed() => {}
-            () = tokio::time::sleep(AGAIN_AFTER), if has_failed => {}
+            _ = updates.changed() => {}
+            () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
         }
     }
 }
 
-/// The address from which this machine reaches the masters; `None` if they are on it.
-pub(crate) fn own_address(masters: &[String]) -> Option<Ipv4Addr> {
+/// Returns the source address that this host uses to reach the masters, or `None` if they run on this host.
+pub(crate) fn source_address(masters: &[String]) -> Option<Ipv4Addr> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    // Nothing is sent: the kernel only chooses a way.
+    // Connecting a UDP socket sends nothing; the kernel only selects a route.
     masters.iter().find(|master| socket.connect(master.as_str()).is_ok())?;
     match socket.local_addr().ok()?.ip() {
         IpAddr::V4(address) if !address.is_loopback() && !address.is_unspecified() => Some(address),
@@ -55,16 +55,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn masters_on_this_machine_tell_no_address() {
-        assert_eq!(own_address(&["127.0.0.1:7010".to_owned()]), None);
-        assert_eq!(own_address(&[]), None);
+    fn source_address_is_none_for_local_masters() {
+        assert_eq!(source_address(&["127.0.0.1:7010".to_owned()]), None);
+        assert_eq!(source_address(&[]), None);
     }
 
     #[test]
-    fn machines_come_as_numbers() {
-        let told = wire::TaskNetwork { range: "10.178.0.0/16".to_owned(), machines: vec![0xc000_0201] };
-        let network = read(&told).unwrap();
-        assert_eq!((network.prefix, network.machines), (16, vec![Ipv4Addr::new(192, 0, 2, 1)]));
-        assert_eq!(read(&wire::TaskNetwork::default()), None);
+    fn decodes_host_addresses_from_integers() {
+        let update = wire::TaskNetwork { range: "10.178.0.0/16".to_owned(), machines: vec![0xc000_0201] };
+        let network = from_proto(&update).unwrap();
+        assert_eq!((network.prefix, network.hosts), (16, vec![Ipv4Addr::new(192, 0, 2, 1)]));
+        assert_eq!(from_proto(&wire::TaskNetwork::default()), None);
     }
 }

@@ -1,5 +1,5 @@
-//! Control groups, as far as libcontainer does not see to them: the bounds of a whole task, out-of-memory kills,
-//! killing and removing. Version 1, version 2 and both at once.
+//! cgroup operations that libcontainer does not provide: task-level limits, OOM kill counts, killing and
+//! removal. Supports cgroup v1, v2 and hybrid hosts.
 
 use std::fs;
 use std::io;
@@ -15,22 +15,22 @@ pub use limits::{CPU_PERIOD_US, Limits};
 
 const UNIFIED: &str = "/sys/fs/cgroup";
 
-/// How this machine has its control groups.
+/// The cgroup layout of this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Setup {
-    /// One hierarchy per controller (the first 12 or so names of version 1), each with its mount point.
+pub enum CgroupLayout {
+    /// cgroup v1: one hierarchy per controller, as (controller, mount point) pairs.
     V1(Vec<(String, PathBuf)>),
-    /// One hierarchy for all.
+    /// cgroup v2: a single unified hierarchy.
     V2,
-    /// None that we may write.
-    Absent,
+    /// No cgroups are writable by this process.
+    Unavailable,
 }
 
-impl Setup {
-    /// What is mounted here and ours to write.
+impl CgroupLayout {
+    /// Detects the cgroup hierarchies that this process can write to.
     pub fn detect() -> Result<Self, CgroupError> {
         if crate::privileges::is_rootless() {
-            return Ok(Self::Absent);
+            return Ok(Self::Unavailable);
         }
         let mounts = fs::read_to_string("/proc/self/mounts").map_err(CgroupError::ReadMounts)?;
         Self::parse(&mounts).ok_or(CgroupError::NotMounted)
@@ -45,7 +45,8 @@ impl Setup {
             match kind {
                 "cgroup2" if mount_point == UNIFIED => v2 = true,
                 "cgroup" if mount_point.starts_with(UNIFIED) => {
-                    // Among the options are the names of the controllers; others do no harm as names.
+                    // The mount options include the controller names. Other options are harmless extra
+                    // entries.
                     v1.extend(options.split(',').map(|name| (name.to_owned(), PathBuf::from(mount_point))));
                 }
                 _ => {}
@@ -58,95 +59,97 @@ impl Setup {
         }
     }
 
-    /// The directory of a group for one controller.
+    /// Returns the directory of a cgroup for one controller.
     pub fn dir(&self, controller: &str, group: &str) -> Option<PathBuf> {
-        let below = group.trim_start_matches('/');
+        let relative = group.trim_start_matches('/');
         match self {
             Self::V1(mounts) => {
-                mounts.iter().find(|(name, _)| name == controller).map(|(_, mount)| mount.join(below))
+                mounts.iter().find(|(name, _)| name == controller).map(|(_, mount)| mount.join(relative))
             }
-            Self::V2 => Some(Path::new(UNIFIED).join(below)),
-            Self::Absent => None,
+            Self::V2 => Some(Path::new(UNIFIED).join(relative)),
+            Self::Unavailable => None,
         }
     }
 
-    /// Whether a controller can be used here.
-    pub fn has(&self, controller: &str) -> bool {
-        self.has_below(Path::new("/"), controller)
+    /// Returns whether a controller is available.
+    pub fn has_controller(&self, controller: &str) -> bool {
+        self.has_controller_under(Path::new("/"), controller)
     }
 
-    fn has_below(&self, root: &Path, controller: &str) -> bool {
+    fn has_controller_under(&self, root: &Path, controller: &str) -> bool {
         match self {
             Self::V1(mounts) => mounts.iter().any(|(name, _)| name == controller),
             Self::V2 => {
                 fs::read_to_string(root.join(UNIFIED.trim_start_matches('/')).join("cgroup.controllers"))
                     .is_ok_and(|names| names.split_whitespace().any(|name| name == controller))
             }
-            Self::Absent => false,
+            Self::Unavailable => false,
         }
     }
 
-    /// The directories of a group in every hierarchy.
+    /// Returns the directories of a cgroup in every hierarchy.
     fn dirs(&self, group: &str) -> Vec<PathBuf> {
-        let below = group.trim_start_matches('/');
+        let relative = group.trim_start_matches('/');
         match self {
             Self::V1(mounts) => {
-                let mut dirs: Vec<PathBuf> = mounts.iter().map(|(_, mount)| mount.join(below)).collect();
+                let mut dirs: Vec<PathBuf> = mounts.iter().map(|(_, mount)| mount.join(relative)).collect();
                 dirs.sort();
                 dirs.dedup();
                 dirs
             }
-            Self::V2 => vec![Path::new(UNIFIED).join(below)],
-            Self::Absent => Vec::new(),
+            Self::V2 => vec![Path::new(UNIFIED).join(relative)],
+            Self::Unavailable => Vec::new(),
         }
     }
 }
 
-/// Moves this process into an existing group, in every hierarchy that has it.
-pub fn join(setup: &Setup, group: &str) -> io::Result<()> {
-    let dirs: Vec<PathBuf> = setup.dirs(group).into_iter().filter(|dir| dir.exists()).collect();
-    if dirs.is_empty() && *setup != Setup::Absent {
+/// Moves this process into an existing cgroup, in every hierarchy where it exists.
+pub fn join(cgroups: &CgroupLayout, group: &str) -> io::Result<()> {
+    let dirs: Vec<PathBuf> = cgroups.dirs(group).into_iter().filter(|dir| dir.exists()).collect();
+    if dirs.is_empty() && *cgroups != CgroupLayout::Unavailable {
         return Err(io::ErrorKind::NotFound.into());
     }
     dirs.iter().try_for_each(|dir| fs::write(dir.join("cgroup.procs"), "0"))
 }
 
-/// The control groups of a machine, for people who look for what is missing.
+/// A summary of a host's cgroup support, for diagnostics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ControlGroups {
+pub struct CgroupSupport {
     /// `version 1`, `version 2`, or `version 1 beside version 2` (hybrid).
     pub layout: &'static str,
-    /// Controllers that bounds of containers need and that the machine lacks.
+    /// Controllers that container limits need but the host lacks.
     pub missing: Vec<&'static str>,
 }
 
-impl ControlGroups {
-    /// Those of the machine whose `/proc` and `/sys` are below `root`; `None` if it has none.
+impl CgroupSupport {
+    /// Inspects the host whose `/proc` and `/sys` are under `root`. Returns `None` if it has no cgroups.
     #[must_use]
-    pub fn of(root: &Path) -> Option<Self> {
+    pub fn inspect(root: &Path) -> Option<Self> {
         let mounts = fs::read_to_string(root.join("proc/self/mounts")).ok()?;
-        let setup = Setup::parse(&mounts)?;
-        let layout = match setup {
-            Setup::V2 => "version 2",
-            Setup::V1(_) if mounts.lines().any(|line| line.split(' ').nth(2) == Some("cgroup2")) => {
+        let cgroups = CgroupLayout::parse(&mounts)?;
+        let layout = match cgroups {
+            CgroupLayout::V2 => "version 2",
+            CgroupLayout::V1(_) if mounts.lines().any(|line| line.split(' ').nth(2) == Some("cgroup2")) => {
                 "version 1 beside version 2"
             }
-            Setup::V1(_) | Setup::Absent => "version 1",
+            CgroupLayout::V1(_) | CgroupLayout::Unavailable => "version 1",
         };
-        let missing = ["cpu", "memory", "pids"].into_iter().filter(|name| !setup.has_below(root, name));
+        let missing =
+            ["cpu", "memory", "pids"].into_iter().filter(|name| !cgroups.has_controller_under(root, name));
         Some(Self { layout, missing: missing.collect() })
     }
 }
 
-/// Makes the group of a task and sets its bounds.
+/// Creates the cgroup of a task and sets its limits.
 ///
 /// # Errors
-/// Of the kernel, naming the file.
-pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), CgroupError> {
-    if let Setup::V2 = setup {
+///
+/// Returns a message that names the cgroup file or directory that could not be written.
+pub fn limit_task(cgroups: &CgroupLayout, group: &str, limits: &Limits) -> Result<(), CgroupError> {
+    if let CgroupLayout::V2 = cgroups {
         enable_controllers(group)?;
     }
-    let v1 = matches!(setup, Setup::V1(_));
+    let v1 = matches!(cgroups, CgroupLayout::V1(_));
     let quota = if limits.cpu_quota_us > 0 { Some(limits.cpu_quota_us) } else { None };
     let mut files: Vec<(&str, &str, String)> = Vec::new();
     if v1 {
@@ -165,11 +168,12 @@ pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), Cgr
         files.push(("pids", "pids.max", limits.pids.to_string()));
     }
     for (controller, file, value) in files {
-        // Said once, by `probe`; a task without bounds is better than none.
-        if !setup.has(controller) {
+        // `probe` reports missing controllers once. Running a task without limits is better than not running
+        // it.
+        if !cgroups.has_controller(controller) {
             continue;
         }
-        let dir = setup.dir(controller, group).ok_or(CgroupError::MissingController(controller))?;
+        let dir = cgroups.dir(controller, group).ok_or(CgroupError::MissingController(controller))?;
         fs::create_dir_all(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
         let path = dir.join(file);
         fs::write(&path, value).map_err(|source| CgroupError::Write { path, source })?;
@@ -177,35 +181,38 @@ pub fn limit_task(setup: &Setup, group: &str, limits: &Limits) -> Result<(), Cgr
     Ok(())
 }
 
-/// Sets what a group weighs against its neighbours. Only a weight: what cannot be set is left as it is.
-pub fn set_cpu_shares(setup: &Setup, group: &str, shares: u64) {
-    let (file, value) = match setup {
-        Setup::V1(_) => ("cpu.shares", shares),
-        Setup::V2 => ("cpu.weight", weight(shares)),
-        Setup::Absent => return,
+/// Sets the CPU weight of a cgroup relative to its siblings. Failures are ignored, because a weight is not a
+/// limit.
+pub fn set_cpu_shares(cgroups: &CgroupLayout, group: &str, shares: u64) {
+    let (file, value) = match cgroups {
+        CgroupLayout::V1(_) => ("cpu.shares", shares),
+        CgroupLayout::V2 => ("cpu.weight", weight(shares)),
+        CgroupLayout::Unavailable => return,
     };
-    if let Some(dir) = setup.dir("cpu", group) {
+    if let Some(dir) = cgroups.dir("cpu", group) {
         let _ = fs::write(dir.join(file), value.to_string());
     }
 }
 
-/// Version 1's 2..=262144 as version 2's 1..=10000, as runtimes agree to convert it.
+/// Converts cgroup v1 shares (2..=262144) to a cgroup v2 weight (1..=10000), using the formula common to
+/// container runtimes.
 pub fn weight(shares: u64) -> u64 {
     1 + (shares.saturating_sub(2) * 9_999) / 262_142
 }
 
-/// In version 2, a controller works in a group only if every group above hands it down.
+/// Enables the controllers in every ancestor of `group`, as cgroup v2 requires.
 fn enable_controllers(group: &str) -> Result<(), CgroupError> {
     let mut dir = PathBuf::from(UNIFIED);
     for part in group.split('/').filter(|part| !part.is_empty()) {
-        let (path, handed_down) = (dir.join("cgroup.subtree_control"), dir.join("cgroup.controllers"));
-        // What is not there was said by `probe`: version 1 may have it, or the kernel was built without.
-        let here = fs::read_to_string(handed_down).unwrap_or_default();
-        let is_here = |name: &&str| here.split_whitespace().any(|other| other == *name);
-        let wanted = ["cpu", "memory", "pids"].into_iter().filter(is_here).map(|name| format!("+{name}"));
-        let wanted: Vec<String> = wanted.collect();
-        if !wanted.is_empty() {
-            fs::write(&path, wanted.join(" ")).map_err(|source| CgroupError::Write { path, source })?;
+        let (path, controllers_path) = (dir.join("cgroup.subtree_control"), dir.join("cgroup.controllers"));
+        // `probe` reports missing controllers, which may be bound to cgroup v1 or not built into the kernel.
+        let available = fs::read_to_string(controllers_path).unwrap_or_default();
+        let is_available = |name: &&str| available.split_whitespace().any(|other| other == *name);
+        let to_enable =
+            ["cpu", "memory", "pids"].into_iter().filter(is_available).map(|name| format!("+{name}"));
+        let to_enable: Vec<String> = to_enable.collect();
+        if !to_enable.is_empty() {
+            fs::write(&path, to_enable.join(" ")).map_err(|source| CgroupError::Write { path, source })?;
         }
         dir.push(part);
         fs::create_dir_all(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
@@ -213,10 +220,10 @@ fn enable_controllers(group: &str) -> Result<(), CgroupError> {
     Ok(())
 }
 
-/// How many processes of a group the kernel has killed for its memory.
-pub fn oom_kills(setup: &Setup, group: &str) -> u64 {
-    let file = if matches!(setup, Setup::V2) { "memory.events" } else { "memory.oom_control" };
-    let text = setup.dir("memory", group).and_then(|dir| fs::read_to_string(dir.join(file)).ok());
+/// Returns the number of processes in a cgroup that were OOM-killed.
+pub fn oom_kills(cgroups: &CgroupLayout, group: &str) -> u64 {
+    let file = if matches!(cgroups, CgroupLayout::V2) { "memory.events" } else { "memory.oom_control" };
+    let text = cgroups.dir("memory", group).and_then(|dir| fs::read_to_string(dir.join(file)).ok());
     let count = |text: String| {
         let line = text.lines().find_map(|line| line.strip_prefix("oom_kill "))?;
         line.trim().parse().ok()
@@ -224,38 +231,39 @@ pub fn oom_kills(setup: &Setup, group: &str) -> u64 {
     text.and_then(count).unwrap_or(0)
 }
 
-/// Whether swap is accounted here: only then may a bound on memory and swap together be set.
-pub fn accounts_swap(setup: &Setup) -> bool {
-    match setup {
-        Setup::V1(_) => {
-            setup.dir("memory", "/").is_some_and(|dir| dir.join("memory.memsw.limit_in_bytes").exists())
+/// Returns whether swap accounting is enabled, which a combined memory and swap limit requires.
+pub fn accounts_swap(cgroups: &CgroupLayout) -> bool {
+    match cgroups {
+        CgroupLayout::V1(_) => {
+            cgroups.dir("memory", "/").is_some_and(|dir| dir.join("memory.memsw.limit_in_bytes").exists())
         }
-        Setup::V2 => fs::read_to_string("/proc/swaps").is_ok_and(|swaps| swaps.lines().count() > 1),
-        Setup::Absent => false,
+        CgroupLayout::V2 => fs::read_to_string("/proc/swaps").is_ok_and(|swaps| swaps.lines().count() > 1),
+        CgroupLayout::Unavailable => false,
     }
 }
 
-/// Kills every process in a group and below.
-pub fn kill_all(setup: &Setup, group: &str) {
-    for dir in setup.dirs(group) {
+/// Kills every process in a cgroup and its descendants.
+pub fn kill_all(cgroups: &CgroupLayout, group: &str) {
+    for dir in cgroups.dirs(group) {
         kill_in(&dir);
     }
 }
 
 fn kill_in(dir: &Path) {
-    for below in subdirectories(dir) {
-        kill_in(&below);
+    for child in subdirectories(dir) {
+        kill_in(&child);
     }
     let Ok(pids) = fs::read_to_string(dir.join("cgroup.procs")) else { return };
     for pid in pids.lines().filter_map(|line| line.trim().parse().ok()).filter_map(Pid::from_raw) {
-        // It may have ended in between.
+        // The process may have exited in the meantime.
         let _ = rustix::process::kill_process(pid, Signal::KILL);
     }
 }
 
-/// Removes a group and those below. A process that has just been killed stays in its group for a moment.
-pub fn remove(setup: &Setup, group: &str) {
-    for dir in setup.dirs(group) {
+/// Removes a cgroup and its descendants. Retries briefly, because killed processes take a moment to leave the
+/// cgroup.
+pub fn remove(cgroups: &CgroupLayout, group: &str) {
+    for dir in cgroups.dirs(group) {
         for attempt in 0..50 {
             match remove_in(&dir) {
                 Err(err) if err.raw_os_error() == Some(rustix::io::Errno::BUSY.raw_os_error()) => {
@@ -268,8 +276,8 @@ pub fn remove(setup: &Setup, group: &str) {
 }
 
 fn remove_in(dir: &Path) -> io::Result<()> {
-    for below in subdirectories(dir) {
-        remove_in(&below)?;
+    for child in subdirectories(dir) {
+        remove_in(&child)?;
     }
     match fs::remove_dir(dir) {
         Err(err) if err.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -287,22 +295,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ends_of_both_scales_meet() {
+    fn converts_shares_to_weight() {
         assert_eq!([2, 1024, 262_144].map(weight), [1, 39, 10_000]);
     }
 
     #[test]
-    fn every_way_of_mounting_is_known() {
+    fn parses_hybrid_and_unified_mounts() {
         let hybrid = "tmpfs /sys/fs/cgroup tmpfs rw 0 0\n\
             cgroup /sys/fs/cgroup/cpu,cpuacct cgroup rw,relatime,cpu,cpuacct 0 0\n\
             cgroup /sys/fs/cgroup/memory cgroup rw,memory 0 0\n\
             cgroup2 /sys/fs/cgroup/unified cgroup2 rw 0 0\n";
-        let setup = Setup::parse(hybrid).unwrap();
-        assert_eq!(setup.dir("cpuacct", "/a/b").unwrap(), Path::new("/sys/fs/cgroup/cpu,cpuacct/a/b"));
-        assert_eq!(setup.dir("memory", "/a").unwrap(), Path::new("/sys/fs/cgroup/memory/a"));
-        assert_eq!(setup.dir("pids", "/a"), None);
-        let unified = Setup::parse("cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n").unwrap();
+        let cgroups = CgroupLayout::parse(hybrid).unwrap();
+        assert_eq!(cgroups.dir("cpuacct", "/a/b").unwrap(), Path::new("/sys/fs/cgroup/cpu,cpuacct/a/b"));
+        assert_eq!(cgroups.dir("memory", "/a").unwrap(), Path::new("/sys/fs/cgroup/memory/a"));
+        assert_eq!(cgroups.dir("pids", "/a"), None);
+        let unified = CgroupLayout::parse("cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n").unwrap();
         assert_eq!(unified.dir("memory", "/a").unwrap(), Path::new("/sys/fs/cgroup/a"));
-        assert_eq!(Setup::parse("proc /proc proc rw 0 0\n"), None);
+        assert_eq!(CgroupLayout::parse("proc /proc proc rw 0 0\n"), None);
     }
 }

@@ -1,30 +1,30 @@
-//! Ports of the host: whether they are free is found out by taking them.
+//! Host port allocation. A port's availability is tested by binding it.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 use rand::Rng;
 
-/// Where dynamic ports come from if the kernel does not say.
+/// The dynamic port range used if the kernel's range cannot be read.
 const DYNAMIC_PORTS: (u16, u16) = (49_153, 65_535);
 
-/// A port of the host that is ours.
+/// A bound host port.
 #[derive(Debug)]
-pub enum Bound {
+pub enum BoundPort {
     Tcp(TcpListener),
     Udp(UdpSocket),
 }
 
-/// Takes a port.
-pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<Bound> {
+/// Binds a host port.
+pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<BoundPort> {
     if udp {
-        UdpSocket::bind((ip, port)).map(Bound::Udp)
+        UdpSocket::bind((ip, port)).map(BoundPort::Udp)
     } else {
-        TcpListener::bind((ip, port)).map(Bound::Tcp)
+        TcpListener::bind((ip, port)).map(BoundPort::Tcp)
     }
 }
 
-/// The ports that the kernel itself gives out, both ends included: those are nobody's for long.
+/// Returns the kernel's ephemeral port range (inclusive), which long-lived services do not use.
 pub fn dynamic_range() -> (u16, u16) {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let mut numbers = text.split_whitespace().map(str::parse);
@@ -34,20 +34,20 @@ pub fn dynamic_range() -> (u16, u16) {
     }
 }
 
-/// Takes `count` ports in a row between `first` and `last`; `take` answers with `None` where one is not to be had. Looks from a random
-/// place on, so that a port that was given back is not given to the next one at once.
-pub fn row<T>(
+/// Acquires `count` contiguous ports between `first` and `last`. `try_acquire` returns `None` for an
+/// unavailable port. The search starts at a random port so that a released port is not reused immediately.
+pub fn allocate_range<T>(
     count: u16,
     (first, last): (u16, u16),
-    take: impl Fn(u16) -> Option<T>,
+    try_acquire: impl Fn(u16) -> Option<T>,
 ) -> Option<(u16, Vec<T>)> {
-    let latest = last.checked_sub(count.checked_sub(1)?).filter(|latest| *latest >= first)?;
-    let begin = rand::rng().random_range(first..=latest);
-    let look = |from: u16| {
+    let last_start = last.checked_sub(count.checked_sub(1)?).filter(|last_start| *last_start >= first)?;
+    let start = rand::rng().random_range(first..=last_start);
+    let search_from = |from: u16| {
         let mut taken = Vec::new();
         for port in from..=last {
-            match take(port) {
-                Some(one) => taken.push(one),
+            match try_acquire(port) {
+                Some(acquired) => taken.push(acquired),
                 None => taken.clear(),
             }
             if taken.len() == usize::from(count) {
@@ -56,27 +56,28 @@ pub fn row<T>(
         }
         None
     };
-    look(begin).or_else(|| look(first))
+    search_from(start).or_else(|| search_from(first))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// What is given of the ports 10 to 19, where a dot is a free one.
+    /// Checks which start ports can be allocated among ports 10 to 19. A dot in `ports` marks a free port.
     fn check(ports: &str, count: u16, possible: &[u16]) {
-        let take = |port: u16| ports.as_bytes().get(usize::from(port - 10)).filter(|mark| **mark == b'.');
-        let mut given = std::collections::BTreeSet::new();
+        let try_acquire =
+            |port: u16| ports.as_bytes().get(usize::from(port - 10)).filter(|mark| **mark == b'.');
+        let mut allocated = std::collections::BTreeSet::new();
         for _ in 0..200 {
-            let found = row(count, (10, 19), take);
+            let found = allocate_range(count, (10, 19), try_acquire);
             assert!(found.as_ref().is_none_or(|(_, taken)| taken.len() == usize::from(count)));
-            given.extend(found.map(|(port, _)| port));
+            allocated.extend(found.map(|(port, _)| port));
         }
-        assert_eq!(given.into_iter().collect::<Vec<_>>(), possible, "{ports}");
+        assert_eq!(allocated.into_iter().collect::<Vec<_>>(), possible, "{ports}");
     }
 
     #[test]
-    fn rows_lie_where_all_their_ports_are_free() {
+    fn allocates_only_fully_free_ranges() {
         check("..........", 10, &[10]);
         check(".x...x.xx.", 3, &[12]);
         check(".x...x.xx.", 1, &[10, 12, 13, 14, 16, 19]);

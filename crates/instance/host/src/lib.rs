@@ -10,9 +10,9 @@
 //! metadata listeners (`barque-agent`).
 
 pub mod cgroup;
-pub mod door;
 mod error;
 pub mod host_ports;
+pub mod metadata_listener;
 pub mod netns;
 pub mod network;
 pub mod port;

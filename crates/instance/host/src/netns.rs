@@ -1,4 +1,4 @@
-//! Work inside the network of another process, and a few words of netlink.
+//! Helpers for running code in another network namespace, and basic netlink operations.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -14,14 +14,15 @@ use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::{Error, Handle, LinkMessageBuilder, LinkUnspec, new_connection};
 
-/// The interface that stays inside.
+/// Name of the loopback interface.
 pub(crate) const LOOPBACK: &str = "lo";
 
-/// Runs `work` in the network namespace of process `pid`; see [`within`].
+/// Runs `work` in the network namespace of process `pid`; see [`run_in_netns`].
 ///
 /// # Errors
-/// In words: those of `work`, or that the process is gone.
-pub(crate) async fn inside<T, F>(
+///
+/// Returns a message if the process has exited, its namespace cannot be entered, or `work` fails.
+pub(crate) async fn run_in_netns_of<T, F>(
     pid: u32,
     work: impl FnOnce() -> F + Send + 'static,
 ) -> Result<T, NetworkError>
@@ -29,20 +30,21 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, NetworkError>>,
 {
-    let namespace = network_of(pid).map_err(|source| NetworkError::OpenNamespace { pid, source })?;
-    within(namespace, work).await
+    let namespace = open_netns(pid).map_err(|source| NetworkError::OpenNamespace { pid, source })?;
+    run_in_netns(namespace, work).await
 }
 
-/// The network namespace of a process, by its id or as `self`.
-pub fn network_of(process: impl Display) -> io::Result<File> {
+/// Opens the network namespace of a process, given as a PID or `self`.
+pub fn open_netns(process: impl Display) -> io::Result<File> {
     File::open(format!("/proc/{process}/ns/net"))
 }
 
-/// Runs `work` in a network namespace, in a thread of its own that ends there.
+/// Runs `work` in a network namespace on a dedicated thread, which exits afterwards.
 ///
 /// # Errors
-/// In words: those of `work`, or that the namespace is closed to us.
-pub(crate) async fn within<T, F>(
+///
+/// Returns a message if the namespace cannot be entered or `work` fails.
+pub(crate) async fn run_in_netns<T, F>(
     namespace: File,
     work: impl FnOnce() -> F + Send + 'static,
 ) -> Result<T, NetworkError>
@@ -57,38 +59,41 @@ where
     };
     let joined = tokio::task::spawn_blocking(move || {
         let thread = std::thread::Builder::new().name("netns".to_owned()).spawn(enter);
-        let joined =
-            thread.and_then(|thread| thread.join().map_err(|_| io::Error::other("a thread panicked")));
+        let joined = thread.and_then(|thread| {
+            thread.join().map_err(|_| io::Error::other("the network namespace thread panicked"))
+        });
         joined.map_err(NetworkError::Thread)?
     });
     joined.await?
 }
 
-/// Runs `work` in a network namespace that nobody is in, and that ends with it.
+/// Runs `work` in a new, temporary network namespace.
 ///
 /// # Errors
-/// Those of `work`, or that there can be no such namespace.
-pub(crate) fn in_new(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+///
+/// Fails if the namespace cannot be created or `work` fails.
+pub(crate) fn run_in_new_netns(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
     let enter = || unshare(CloneFlags::CLONE_NEWNET).map_err(io::Error::from).and_then(|()| work());
     let thread = std::thread::Builder::new().name("netns".to_owned()).spawn(enter)?;
-    thread.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
+    thread.join().unwrap_or_else(|_| Err(io::Error::other("the network namespace thread panicked")))
 }
 
-/// Whether a network namespace is the one that this process is in.
-pub fn is_ours(namespace: &File) -> io::Result<bool> {
-    Ok(namespace.metadata()?.ino() == network_of("self")?.metadata()?.ino())
+/// Returns whether `namespace` is the network namespace of this process.
+pub fn is_current_netns(namespace: &File) -> io::Result<bool> {
+    Ok(namespace.metadata()?.ino() == open_netns("self")?.metadata()?.ino())
 }
 
-/// A netlink connection in the namespace of this thread. Its driver ends when the handle is dropped.
+/// Opens a netlink connection in the namespace of this thread. Its driver task ends when the handle is
+/// dropped.
 pub(crate) fn netlink() -> Result<Handle, NetworkError> {
     let (connection, handle, _) = new_connection().map_err(NetworkError::OpenNetlink)?;
-    // The driver ends by itself with the last handle.
+    // The driver task exits when the last handle is dropped.
     drop(tokio::spawn(connection));
     Ok(handle)
 }
 
-/// Index of an interface, if there is one of this name.
-pub(crate) async fn index(handle: &Handle, name: &str) -> Result<Option<u32>, NetworkError> {
+/// Returns the index of the named interface, if it exists.
+pub(crate) async fn link_index(handle: &Handle, name: &str) -> Result<Option<u32>, NetworkError> {
     match handle.link().get().match_name(name.to_owned()).execute().try_next().await {
         Ok(link) => Ok(link.map(|link| link.header.index)),
         Err(Error::NetlinkError(err)) if err.raw_code() == -rustix::io::Errno::NODEV.raw_os_error() => {
@@ -100,15 +105,18 @@ pub(crate) async fn index(handle: &Handle, name: &str) -> Result<Option<u32>, Ne
 
 /// Returns the index of an interface that must exist.
 pub(crate) async fn existing_index(handle: &Handle, name: &str) -> Result<u32, NetworkError> {
-    index(handle, name).await?.ok_or_else(|| NetworkError::MissingInterface(name.to_owned()))
+    link_index(handle, name).await?.ok_or_else(|| NetworkError::MissingInterface(name.to_owned()))
 }
 
-/// Changes an interface.
-pub(crate) async fn set(handle: &Handle, link: LinkMessageBuilder<LinkUnspec>) -> Result<(), NetworkError> {
+/// Updates an interface.
+pub(crate) async fn set_link(
+    handle: &Handle,
+    link: LinkMessageBuilder<LinkUnspec>,
+) -> Result<(), NetworkError> {
     handle.link().set(link.build()).execute().await.map_err(NetworkError::netlink("configure an interface"))
 }
 
-/// Every IPv4 address in the namespace of this thread.
+/// Returns all IPv4 addresses in the namespace of this thread.
 pub(crate) async fn addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, NetworkError> {
     let mut found = Vec::new();
     let mut messages = handle.address().get().execute();
@@ -121,8 +129,8 @@ pub(crate) async fn addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, NetworkE
     Ok(found)
 }
 
-/// Whoever was here before has done it already.
-pub(crate) fn exists_is_fine(result: Result<(), Error>) -> Result<(), Error> {
+/// Treats `EEXIST` as success, for idempotent setup.
+pub(crate) fn ignore_exists(result: Result<(), Error>) -> Result<(), Error> {
     match result {
         Err(Error::NetlinkError(err)) if err.raw_code() == -rustix::io::Errno::EXIST.raw_os_error() => Ok(()),
         other => other,

@@ -47,19 +47,20 @@ pub const CAPABILITIES: [&str; 41] = [
     "CAP_CHECKPOINT_RESTORE",
 ];
 
-/// Whether this process lacks root, and its tasks are in user namespaces for it.
+/// Returns whether this process runs without root, so that its tasks run in user namespaces.
 pub fn is_rootless() -> bool {
     !rustix::process::geteuid().is_root()
 }
 
-/// Whether a privileged container can be what its name says if this process starts it, by its id or as `self`.
-pub fn holds_every_capability(process: &str) -> bool {
-    let every = (1 << CAPABILITIES.len()) - 1;
-    bounding_set(process) & every == every
+/// Returns whether a process, given as a PID or `self`, has every capability and can therefore start fully
+/// privileged containers.
+pub fn has_all_capabilities(process: &str) -> bool {
+    let all = (1 << CAPABILITIES.len()) - 1;
+    bounding_set(process) & all == all
 }
 
-/// Whether this process may raise its own limits: by capability 24.
-pub fn has_system_resource() -> bool {
+/// Returns whether this process has `CAP_SYS_RESOURCE` (24), which it needs to raise its hard limits.
+pub fn has_sys_resource() -> bool {
     bounding_set("self") & (1 << 24) != 0
 }
 

@@ -1,7 +1,8 @@
-//! Paths of this machine, mounted at places that no container can change.
+//! Bind-mounts host paths at staging paths that no container can modify.
 //!
-//! Containers write into directories that others mount at that moment, so a path that was harmless a moment ago may lead anywhere
-//! now. Therefore nothing here goes by a path twice: each step is taken from the directory before it.
+//! A container can write to a directory while that directory is being mounted for another, so a path that was
+//! just validated may lead anywhere now. This module therefore never resolves a path twice: each component is
+//! opened relative to the previous one.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -13,87 +14,91 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use rustix::fs::{self as rfs, AtFlags, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
-/// Mounts `path` with all that is mounted below it at `place`, which is made. `make` makes the directories of `path` that are not there.
+/// Recursively bind-mounts `path` at `target`, creating the mount point. With `create_missing`, missing
+/// directories of `path` are created.
 ///
 /// # Errors
-/// In words. A link anywhere in `path` is one.
-pub fn stage(path: &Path, place: &Path, make: bool) -> Result<(), StageError> {
+///
+/// Returns a message if `path` contains a symbolic link or the mount fails.
+pub fn stage(path: &Path, target: &Path, create_missing: bool) -> Result<(), StageError> {
     let failed = |source: io::Error| StageError::Mount { path: path.to_owned(), source };
-    let source = open(path, make).map_err(|err| match err {
+    let source = open(path, create_missing).map_err(|err| match err {
         Errno::LOOP => StageError::SymbolicLink(path.to_owned()),
         other => failed(other.into()),
     })?;
-    let made = is_directory(&source)
+    let created = is_directory(&source)
         .map_err(io::Error::from)
-        .and_then(|is_directory| if is_directory { fs::create_dir_all(place) } else { make_file(place) });
-    made.map_err(|source| StageError::CreateMountPoint { path: place.to_owned(), source })?;
+        .and_then(|is_directory| if is_directory { fs::create_dir_all(target) } else { create_file(target) });
+    created.map_err(|source| StageError::CreateMountPoint { path: target.to_owned(), source })?;
     let source = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
-    mount(Some(&source), place, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)
+    mount(Some(&source), target, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)
         .map_err(|err| failed(err.into()))?;
-    follow(place).map_err(|err| failed(err.into()))
+    make_slave(target).map_err(|err| failed(err.into()))
 }
 
-/// Takes away what [`stage`] has mounted, and the place itself.
+/// Unmounts what [`stage`] mounted and removes the mount point.
 ///
 /// # Errors
-/// Something is still mounted there, or in the directory.
-pub fn unstage(place: &Path) -> io::Result<()> {
-    while is_mounted(place) {
-        // Whoever staged it may have been killed before this.
-        follow(place)?;
-        umount2(place, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW)?;
+///
+/// Fails if the unmount fails or the mount point is not empty.
+pub fn unstage(target: &Path) -> io::Result<()> {
+    while is_mounted(target) {
+        // The process that staged it may have been killed before setting the propagation.
+        make_slave(target)?;
+        umount2(target, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW)?;
     }
-    // What is mounted is never removed below: only an empty directory or file goes.
-    match fs::remove_dir(place) {
-        Err(err) if err.kind() == ErrorKind::NotADirectory => fs::remove_file(place),
+    // Never remove recursively, so that mounted data cannot be deleted.
+    match fs::remove_dir(target) {
+        Err(err) if err.kind() == ErrorKind::NotADirectory => fs::remove_file(target),
         Err(err) if err.kind() == ErrorKind::NotFound => Ok(()),
         other => other,
     }
 }
 
-/// Whether something is mounted at a place.
-pub fn is_mounted(place: &Path) -> bool {
-    // What is there may be a network's, and the network away.
+/// Returns whether `target` is a mount point.
+pub fn is_mounted(target: &Path) -> bool {
+    // Avoid blocking on an unreachable network file system.
     let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT | AtFlags::STATX_DONT_SYNC;
-    rfs::statx(rfs::CWD, place, flags, StatxFlags::empty())
-        .is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    rfs::statx(rfs::CWD, target, flags, StatxFlags::empty())
+        .is_ok_and(|stat| stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Whether another file or directory stands at `path` than the one that was mounted from there. A link is none.
-pub fn is_replaced(path: &Path, place: &Path) -> bool {
-    let number = |stat: rfs::Stat| (stat.st_dev, stat.st_ino);
-    let now = open(path, false).and_then(rfs::fstat).map(number);
-    is_mounted(place) && now.is_ok_and(|now| rfs::lstat(place).map(number) != Ok(now))
+/// Returns whether `path` now refers to a different file or directory than the one mounted at `target`. A
+/// symbolic link does not count as a replacement.
+pub fn is_replaced(path: &Path, target: &Path) -> bool {
+    let file_id = |stat: rfs::Stat| (stat.st_dev, stat.st_ino);
+    let current = open(path, false).and_then(rfs::fstat).map(file_id);
+    is_mounted(target) && current.is_ok_and(|current| rfs::lstat(target).map(file_id) != Ok(current))
 }
 
-/// Opens a path in which nothing is a symbolic link, making the directories that are not there if `make`.
-pub fn open(path: &Path, make: bool) -> Result<OwnedFd, Errno> {
+/// Opens a path without following any symbolic link. With `create_missing`, missing directories are created.
+pub fn open(path: &Path, create_missing: bool) -> Result<OwnedFd, Errno> {
     let flags = OFlags::PATH | OFlags::CLOEXEC;
     let resolve = ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
-    let mut at = rfs::open("/", flags | OFlags::DIRECTORY, Mode::empty())?;
+    let mut directory = rfs::open("/", flags | OFlags::DIRECTORY, Mode::empty())?;
     for component in path.components() {
         let Component::Normal(name) = component else { continue };
-        let mut next = rfs::openat2(&at, name, flags, Mode::empty(), resolve);
-        if make && matches!(next, Err(Errno::NOENT)) {
-            match rfs::mkdirat(&at, name, Mode::from_raw_mode(0o755)) {
+        let mut next = rfs::openat2(&directory, name, flags, Mode::empty(), resolve);
+        if create_missing && matches!(next, Err(Errno::NOENT)) {
+            match rfs::mkdirat(&directory, name, Mode::from_raw_mode(0o755)) {
                 Ok(()) | Err(Errno::EXIST) => {}
                 Err(err) => return Err(err),
             }
-            next = rfs::openat2(&at, name, flags, Mode::empty(), resolve);
+            next = rfs::openat2(&directory, name, flags, Mode::empty(), resolve);
         }
-        at = next?;
+        directory = next?;
     }
-    Ok(at)
+    Ok(directory)
 }
 
-/// What is mounted and unmounted where it comes from is so at the place too, and never the other way round.
-fn follow(place: &Path) -> nix::Result<()> {
-    mount(None::<&str>, place, None::<&str>, MsFlags::MS_SLAVE | MsFlags::MS_REC, None::<&str>)
+/// Makes a mount a slave, so that mount events propagate from the source but never back to it.
+fn make_slave(target: &Path) -> nix::Result<()> {
+    mount(None::<&str>, target, None::<&str>, MsFlags::MS_SLAVE | MsFlags::MS_REC, None::<&str>)
 }
 
-fn make_file(place: &Path) -> io::Result<()> {
-    place.parent().map_or(Ok(()), fs::create_dir_all)?;
-    match OpenOptions::new().write(true).create_new(true).open(place) {
+fn create_file(target: &Path) -> io::Result<()> {
+    target.parent().map_or(Ok(()), fs::create_dir_all)?;
+    match OpenOptions::new().write(true).create_new(true).open(target) {
         Err(err) if err.kind() != ErrorKind::AlreadyExists => Err(err),
         Ok(_) | Err(_) => Ok(()),
     }
@@ -109,7 +114,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn a_path_with_a_link_in_it_is_refused_and_a_missing_one_made() {
+    fn rejects_symlinks_and_creates_missing_directories() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
         symlink("/etc", dir.join("link")).unwrap();

@@ -1,4 +1,4 @@
-//! What a container uses: its control group and its network, read from the kernel.
+//! Container resource usage, read from the kernel's cgroup and network counters.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,63 +7,66 @@ use barque_runtime::{ContainerStats, NetworkStats};
 use procfs::FromRead;
 use procfs::net::{DeviceStatus, InterfaceDeviceStatus};
 
-use crate::cgroup::Setup;
+use crate::cgroup::CgroupLayout;
 
-/// A bound of version 1 that stands for none: what fits into a page counter.
-const UNBOUNDED_BYTES: u64 = 1 << 62;
-/// The kernel counts CPU time of the machine in hundredths of a second, whatever its own tick is.
+/// cgroup v1 reports "unlimited" as the largest page counter value, which exceeds this threshold.
+const UNLIMITED_BYTES: u64 = 1 << 62;
+/// The kernel reports host CPU time in hundredths of a second, regardless of its internal tick rate.
 const NS_PER_TICK: u64 = 10_000_000;
 
-/// What the container uses whose first process is `pid`. `None` if it has ended.
-pub fn of_process(setup: &Setup, pid: u32) -> Option<ContainerStats> {
+/// Returns the usage of the container whose init process is `pid`, or `None` if it has exited.
+pub fn for_process(cgroups: &CgroupLayout, pid: u32) -> Option<ContainerStats> {
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let interfaces = InterfaceDeviceStatus::from_file(format!("/proc/{pid}/net/dev")).ok()?;
     let read = |controller: &str, file: &str| -> Option<String> {
-        let group = group_of(&groups, setup, controller)?;
-        fs::read_to_string(setup.dir(controller, group)?.join(file)).ok()
+        let group = group_of(&groups, cgroups, controller)?;
+        fs::read_to_string(cgroups.dir(controller, group)?.join(file)).ok()
     };
-    let mut stats = match setup {
-        Setup::V2 => version_2(&read),
-        Setup::V1(_) => version_1(&read),
-        Setup::Absent => ContainerStats::default(),
+    let mut stats = match cgroups {
+        CgroupLayout::V2 => version_2(&read),
+        CgroupLayout::V1(_) => version_1(&read),
+        CgroupLayout::Unavailable => ContainerStats::default(),
     };
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     stats.online_cpus = u32::try_from(cpus).unwrap_or(u32::MAX);
-    stats.system_cpu_ns = fs::read_to_string("/proc/stat").map_or(0, |text| machine_cpu_ns(&text));
+    stats.system_cpu_ns = fs::read_to_string("/proc/stat").map_or(0, |text| host_cpu_ns(&text));
     stats.networks = networks(interfaces);
     Some(stats)
 }
 
-/// The group of a process for one controller, from its `/proc/PID/cgroup`.
-fn group_of<'a>(groups: &'a str, setup: &Setup, controller: &str) -> Option<&'a str> {
+/// Returns a process's cgroup for one controller, from its `/proc/PID/cgroup`.
+fn group_of<'a>(groups: &'a str, cgroups: &CgroupLayout, controller: &str) -> Option<&'a str> {
     groups.lines().find_map(|line| {
         let mut parts = line.splitn(3, ':');
         let (_, controllers, group) = (parts.next()?, parts.next()?, parts.next()?);
-        let is_meant = match setup {
-            Setup::V2 => controllers.is_empty(),
-            Setup::V1(_) | Setup::Absent => controllers.split(',').any(|name| name == controller),
+        let is_match = match cgroups {
+            CgroupLayout::V2 => controllers.is_empty(),
+            CgroupLayout::V1(_) | CgroupLayout::Unavailable => {
+                controllers.split(',').any(|name| name == controller)
+            }
         };
-        is_meant.then_some(group)
+        is_match.then_some(group)
     })
 }
 
 fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
-    let one = |controller, file| read(controller, file).and_then(|text| text.trim().parse::<u64>().ok());
-    let limit = one("memory", "memory.limit_in_bytes").unwrap_or_default();
+    let read_number =
+        |controller, file| read(controller, file).and_then(|text| text.trim().parse::<u64>().ok());
+    let limit = read_number("memory", "memory.limit_in_bytes").unwrap_or_default();
     let blocks = read("blkio", "blkio.throttle.io_service_bytes").unwrap_or_default();
-    let bytes = |word: &str| {
+    let bytes = |key: &str| {
         let lines = blocks.lines().filter_map(|line| {
             let mut parts = line.split_whitespace();
             let (_, kind, count) = (parts.next()?, parts.next()?, parts.next()?);
-            (kind == word).then(|| count.parse::<u64>().ok()).flatten()
+            (kind == key).then(|| count.parse::<u64>().ok()).flatten()
         });
         lines.sum()
     };
     ContainerStats {
-        cpu_usage_ns: one("cpuacct", "cpuacct.usage").unwrap_or_default(),
-        memory_usage_bytes: one("memory", "memory.usage_in_bytes").unwrap_or_default(),
-        memory_limit_bytes: if limit >= UNBOUNDED_BYTES { 0 } else { limit },
-        pids: one("pids", "pids.current").unwrap_or_default(),
+        cpu_usage_ns: read_number("cpuacct", "cpuacct.usage").unwrap_or_default(),
+        memory_usage_bytes: read_number("memory", "memory.usage_in_bytes").unwrap_or_default(),
+        memory_limit_bytes: if limit >= UNLIMITED_BYTES { 0 } else { limit },
+        pids: read_number("pids", "pids.current").unwrap_or_default(),
         block_read_bytes: bytes("Read"),
         block_write_bytes: bytes("Write"),
         ..ContainerStats::default()
@@ -71,34 +74,35 @@ fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
 }
 
 fn version_2(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
-    let one = |file| read("", file).and_then(|text| text.trim().parse::<u64>().ok()).unwrap_or_default();
+    let read_number =
+        |file| read("", file).and_then(|text| text.trim().parse::<u64>().ok()).unwrap_or_default();
     let cpu = read("", "cpu.stat").unwrap_or_default();
     let usage_us = cpu.lines().find_map(|line| line.strip_prefix("usage_usec ")?.trim().parse::<u64>().ok());
     let blocks = read("", "io.stat").unwrap_or_default();
-    let bytes = |word: &str| {
-        blocks.split_whitespace().filter_map(|field| field.strip_prefix(word)?.parse::<u64>().ok()).sum()
+    let bytes = |key: &str| {
+        blocks.split_whitespace().filter_map(|field| field.strip_prefix(key)?.parse::<u64>().ok()).sum()
     };
     ContainerStats {
         cpu_usage_ns: usage_us.unwrap_or_default() * 1000,
-        memory_usage_bytes: one("memory.current"),
-        // "max" is no number, and no bound.
-        memory_limit_bytes: one("memory.max"),
-        pids: one("pids.current"),
+        memory_usage_bytes: read_number("memory.current"),
+        // "max" does not parse and becomes 0, which means unlimited.
+        memory_limit_bytes: read_number("memory.max"),
+        pids: read_number("pids.current"),
         block_read_bytes: bytes("rbytes="),
         block_write_bytes: bytes("wbytes="),
         ..ContainerStats::default()
     }
 }
 
-/// From `/proc/stat`: what all processors have spent, whatever with.
-fn machine_cpu_ns(text: &str) -> u64 {
+/// Returns the total time of all CPUs from `/proc/stat`.
+fn host_cpu_ns(text: &str) -> u64 {
     let line = text.lines().find_map(|line| line.strip_prefix("cpu ")).unwrap_or_default();
-    // Time of guests, in the last two columns, is counted in the first two already.
+    // Guest time, in the last two columns, is already included in the first two.
     let ticks: u64 = line.split_whitespace().take(8).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
     ticks * NS_PER_TICK
 }
 
-/// From `/proc/PID/net/dev`.
+/// Parses `/proc/PID/net/dev`.
 fn networks(interfaces: InterfaceDeviceStatus) -> BTreeMap<String, NetworkStats> {
     let convert = |device: DeviceStatus| NetworkStats {
         rx_bytes: device.recv_bytes,
@@ -123,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernels_tables_are_read() {
+    fn parses_network_and_cpu_counters() {
         let interfaces = "Inter-|   Receive                |  Transmit\n \
             face |bytes packets errs drop fifo frame compressed multicast|bytes packets errs drop fifo colls carrier compressed\n    \
             lo:       5       1    0    0    0     0          0         0        5       1    0    0    0     0       0          0\n  \
@@ -139,11 +143,11 @@ mod tests {
         };
         let interfaces = InterfaceDeviceStatus::from_read(interfaces.as_bytes()).unwrap();
         assert_eq!(networks(interfaces), BTreeMap::from([("eth0".to_owned(), eth0)]));
-        assert_eq!(machine_cpu_ns("cpu  1 2 3 4 0 0 0 0 100 100\ncpu0 1 2 3 4\n"), 10 * NS_PER_TICK);
+        assert_eq!(host_cpu_ns("cpu  1 2 3 4 0 0 0 0 100 100\ncpu0 1 2 3 4\n"), 10 * NS_PER_TICK);
     }
 
     #[test]
-    fn both_versions_say_the_same() {
+    fn cgroup_v1_and_v2_report_same_stats() {
         let version_1_files = |controller: &str, file: &str| {
             let text = match (controller, file) {
                 ("cpuacct", "cpuacct.usage") => "7000\n",
@@ -172,13 +176,13 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_found_in_its_groups() {
+    fn finds_cgroup_of_process() {
         let groups = "12:cpu,cpuacct:/docker/a\n4:memory:/docker/a\n0::/b\n";
-        let setup = Setup::V1(Vec::new());
-        assert_eq!(group_of(groups, &setup, "cpuacct"), Some("/docker/a"));
-        assert_eq!(group_of(groups, &setup, "pids"), None);
-        assert_eq!(group_of(groups, &Setup::V2, "memory"), Some("/b"));
-        assert!(of_process(&setup, std::process::id()).is_some());
-        assert_eq!(of_process(&setup, u32::MAX), None);
+        let cgroups = CgroupLayout::V1(Vec::new());
+        assert_eq!(group_of(groups, &cgroups, "cpuacct"), Some("/docker/a"));
+        assert_eq!(group_of(groups, &cgroups, "pids"), None);
+        assert_eq!(group_of(groups, &CgroupLayout::V2, "memory"), Some("/b"));
+        assert!(for_process(&cgroups, std::process::id()).is_some());
+        assert_eq!(for_process(&cgroups, u32::MAX), None);
     }
 }

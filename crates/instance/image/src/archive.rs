@@ -1,6 +1,7 @@
-//! Images from files: `docker save` archives and OCI image layouts, both as tar, both also compressed.
+//! Loads images from `docker save` archives and OCI image layouts, given as optionally compressed tar files.
 //!
-//! The archive is spread into numbered files of a staging directory, so that its names never become paths.
+//! Entries are extracted to numbered files in a staging directory, so names from the archive are never used
+//! as paths.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,13 +11,13 @@ use std::path::{Path, PathBuf};
 use barque_runtime::ImageInfo;
 use serde::Deserialize;
 
-use super::config::{ImageConfig, machine_architecture};
+use super::config::{ImageConfig, host_architecture};
 use super::store::{Origin, RefRecord};
 use super::{ImageError, ImageStore, digest, layer, reference};
 
-/// Manifests and configurations are read into memory; beyond this they are none.
+/// Maximum size of a manifest or configuration, which is read into memory.
 const DOCUMENT_BYTES_MAX: u64 = 8 << 20;
-/// An index may name indexes, but not endlessly.
+/// Maximum nesting depth of image indexes.
 const INDEX_DEPTH_MAX: u32 = 4;
 
 /// One element of `manifest.json` in a `docker save` archive.
@@ -29,7 +30,7 @@ struct DockerManifest {
     layers: Vec<String>,
 }
 
-/// An OCI index, or a manifest: whichever fields are there.
+/// An OCI index or manifest, distinguished by the fields present.
 #[derive(Debug, Deserialize)]
 struct OciDocument {
     #[serde(default)]
@@ -55,21 +56,24 @@ struct Platform {
 }
 
 impl ImageStore {
-    /// Loads every image of an archive file. `name` names the image where the archive does not, or overrides it if
-    /// there is one image only. Blocks. Answers with one entry per name.
+    /// Loads every image in an archive file and returns one entry per image name. If the archive holds a
+    /// single image, `name` provides or overrides its name. This call blocks.
     ///
     /// # Errors
-    /// [`ImageError::Malformed`] if it is no image archive; [`ImageError::Io`] if it cannot be read or stored.
+    ///
+    /// Returns [`ImageError::Malformed`] if the file is not an image archive, or [`ImageError::Io`] if it
+    /// cannot be read or stored.
     pub fn load_archive(&self, file: &Path, name: Option<&str>) -> Result<Vec<ImageInfo>, ImageError> {
-        let _hold = self.hold()?;
-        let stream = File::open(file).map_err(ImageError::io("cannot open", file))?;
-        let staging = self.staging()?;
-        let result = Staged::spread(stream, &staging).and_then(|staged| self.load_staged(&staged, name));
+        let _lock = self.lock_shared()?;
+        let stream = File::open(file).map_err(ImageError::io("failed to open", file))?;
+        let staging = self.create_staging_dir()?;
+        let result =
+            StagedArchive::extract(stream, &staging).and_then(|staged| self.load_staged(&staged, name));
         let _ = fs::remove_dir_all(&staging);
         result
     }
 
-    fn load_staged(&self, staged: &Staged, name: Option<&str>) -> Result<Vec<ImageInfo>, ImageError> {
+    fn load_staged(&self, staged: &StagedArchive, name: Option<&str>) -> Result<Vec<ImageInfo>, ImageError> {
         let found = if staged.has("manifest.json") {
             staged.docker_images()?
         } else if staged.has("index.json") {
@@ -78,22 +82,22 @@ impl ImageStore {
             let reason = "it has neither manifest.json (`docker save`) nor index.json (OCI layout)";
             return Err(ImageError::malformed("not an image archive", reason));
         };
-        let single = found.len() == 1;
+        let is_single_image = found.len() == 1;
         let mut loaded = Vec::new();
         for image in found {
             let names = match name {
-                Some(name) if single => vec![name.to_owned()],
+                Some(name) if is_single_image => vec![name.to_owned()],
                 _ => image.names.clone(),
             };
             if names.is_empty() {
-                let reason = "the archive does not name it: say which name it gets";
+                let reason = "the archive does not name the image: specify a name";
                 return Err(ImageError::malformed("image without a name", reason));
             }
             let (config_bytes, size_bytes) = self.add_layers(staged, &image)?;
             for name in names {
                 let record = RefRecord {
                     reference: reference::normalize(&name)?,
-                    image_id: digest::of(&config_bytes),
+                    image_id: digest::sha256(&config_bytes),
                     manifest_digest: image.manifest_digest.clone(),
                     size_bytes,
                     origin: Origin::Local,
@@ -106,13 +110,13 @@ impl ImageStore {
         Ok(loaded)
     }
 
-    fn add_layers(&self, staged: &Staged, image: &ArchiveImage) -> Result<(Vec<u8>, u64), ImageError> {
+    fn add_layers(&self, staged: &StagedArchive, image: &ArchiveImage) -> Result<(Vec<u8>, u64), ImageError> {
         let config_bytes = staged.document(&image.config)?;
         let config = ImageConfig::parse(&config_bytes)?;
         if config.rootfs.diff_ids.len() != image.layers.len() {
             return Err(ImageError::malformed(
                 "image",
-                "its configuration and its manifest differ in their layers",
+                "its configuration and manifest list different numbers of layers",
             ));
         }
         let mut size_bytes = 0;
@@ -125,7 +129,7 @@ impl ImageStore {
     }
 }
 
-/// An image as an archive describes it; paths are names inside the archive.
+/// An image described by an archive. Paths are entry names within the archive.
 struct ArchiveImage {
     names: Vec<String>,
     config: String,
@@ -133,33 +137,35 @@ struct ArchiveImage {
     manifest_digest: String,
 }
 
-/// The regular files of an archive by their names.
-struct Staged {
+/// The extracted files of an archive, by entry name.
+struct StagedArchive {
     files: BTreeMap<String, PathBuf>,
     links: BTreeMap<String, String>,
 }
 
-impl Staged {
-    fn spread(stream: impl Read, directory: &Path) -> Result<Self, ImageError> {
+impl StagedArchive {
+    fn extract(stream: impl Read, directory: &Path) -> Result<Self, ImageError> {
         let malformed = |err: io::Error| ImageError::malformed("not an image archive", err);
         let stream = layer::decompress(stream).map_err(malformed)?;
         let mut staged = Self { files: BTreeMap::new(), links: BTreeMap::new() };
         let mut number = 0_u64;
-        let refuse = |error| ImageError::malformed("not an image archive", error);
-        barque_files::entries(stream, refuse, |entry| {
+        let reject = |error| ImageError::malformed("not an image archive", error);
+        barque_files::entries(stream, reject, |entry| {
             number += 1;
-            let Ok(name) = entry.path().map(|path| plain_name(&path)) else { return Ok(()) };
+            let Ok(name) = entry.path().map(|path| normalize_name(&path)) else { return Ok(()) };
             let kind = entry.header().entry_type();
             if kind.is_file() {
                 let path = directory.join(number.to_string());
-                let mut file = File::create(&path).map_err(ImageError::io("cannot make", &path))?;
+                let mut file = File::create(&path).map_err(ImageError::io("failed to create", &path))?;
                 io::copy(entry, &mut file).map_err(malformed)?;
                 staged.files.insert(name, path);
             } else if kind.is_symlink() || kind.is_hard_link() {
-                // Older `docker save` writes a layer that comes twice as a link to its first copy.
+                // Older versions of `docker save` write a repeated layer as a link to its first copy.
                 let target = entry.link_name().map_err(malformed)?.unwrap_or_default().into_owned();
                 let base = if kind.is_symlink() { Path::new(&name).parent() } else { None };
-                staged.links.insert(name.clone(), plain_name(&base.unwrap_or(Path::new("")).join(target)));
+                staged
+                    .links
+                    .insert(name.clone(), normalize_name(&base.unwrap_or(Path::new("")).join(target)));
             }
             Ok(())
         })?;
@@ -175,9 +181,9 @@ impl Staged {
     }
 
     fn open(&self, name: &str) -> Result<File, ImageError> {
-        let missing = || ImageError::malformed("image archive", format!("it has no file \"{name}\""));
+        let missing = || ImageError::malformed("image archive", format!("file \"{name}\" is missing"));
         let path = self.path(name).ok_or_else(missing)?;
-        File::open(path).map_err(ImageError::io("cannot open", path))
+        File::open(path).map_err(ImageError::io("failed to open", path))
     }
 
     fn document(&self, name: &str) -> Result<Vec<u8>, ImageError> {
@@ -207,7 +213,7 @@ impl Staged {
             let names: Vec<String> = ["io.containerd.image.name", "org.opencontainers.image.ref.name"]
                 .iter()
                 .filter_map(|key| descriptor.annotations.get(*key).cloned())
-                // Some writers put only the tag here, which names nothing.
+                // Some tools put only the tag here, which is not a usable name.
                 .filter(|name| name.contains(['/', ':']))
                 .take(1)
                 .collect();
@@ -224,14 +230,14 @@ impl Staged {
         names: &[String],
         depth: u32,
     ) -> Result<Option<ArchiveImage>, ImageError> {
-        if depth > INDEX_DEPTH_MAX || !fits(descriptor) {
+        if depth > INDEX_DEPTH_MAX || !matches_platform(descriptor) {
             return Ok(None);
         }
         let bytes = self.document(&blob_name(&descriptor.digest)?)?;
-        if digest::of(&bytes) != descriptor.digest {
+        if digest::sha256(&bytes) != descriptor.digest {
             return Err(ImageError::malformed(
                 "manifest",
-                format!("its content is not {}", descriptor.digest),
+                format!("content does not match digest {}", descriptor.digest),
             ));
         }
         let document: OciDocument = parse(&bytes)?;
@@ -254,12 +260,12 @@ impl Staged {
     }
 }
 
-fn fits(descriptor: &Descriptor) -> bool {
-    let machine = machine_architecture();
+fn matches_platform(descriptor: &Descriptor) -> bool {
+    let architecture = host_architecture();
     descriptor
         .platform
         .as_ref()
-        .is_none_or(|platform| platform.os == "linux" && platform.architecture == machine)
+        .is_none_or(|platform| platform.os == "linux" && platform.architecture == architecture)
 }
 
 fn blob_name(digest: &str) -> Result<String, ImageError> {
@@ -268,8 +274,8 @@ fn blob_name(digest: &str) -> Result<String, ImageError> {
     Ok(format!("blobs/sha256/{hex}"))
 }
 
-/// A name with `.` and `..` resolved by its letters alone; only ever a key.
-fn plain_name(path: &Path) -> String {
+/// Resolves `.` and `..` lexically. The result is used only as a map key.
+fn normalize_name(path: &Path) -> String {
     let mut parts: Vec<String> = Vec::new();
     for component in path.components() {
         match component {

@@ -1,4 +1,4 @@
-//! Images made on the spot from a few files, without a network.
+//! Builds single-layer images from in-memory files, without network access.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,48 +9,49 @@ use super::config::{self, ImageConfig, ProcessDefaults, RootFs};
 use super::store::{Origin, RefRecord};
 use super::{ImageError, ImageStore, digest, reference};
 
-/// A file of an image.
+/// A file in an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageFile {
-    /// Path inside the image; directories above it are made.
+    /// Path inside the image. Parent directories are created.
     pub path: String,
-    /// Its bytes.
+    /// The file contents.
     pub contents: Vec<u8>,
     /// Permission bits, such as `0o755`.
     pub mode: u32,
 }
 
-/// What an image is made of. Equal recipes give equal images, byte for byte.
+/// The contents and configuration of an image. Equal recipes produce byte-identical images.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageRecipe {
-    /// The only layer.
+    /// The files of the image's single layer.
     pub files: Vec<ImageFile>,
-    /// Stands before the command.
+    /// The entry point, which precedes the command.
     pub entry_point: Vec<String>,
     /// The command.
     pub command: Vec<String>,
-    /// Environment.
+    /// Environment variables.
     pub environment: BTreeMap<String, String>,
-    /// Where to start; empty means `/`.
+    /// The working directory; empty means `/`.
     pub working_directory: String,
-    /// Who runs it; empty means root.
+    /// The user to run as; empty means root.
     pub user: String,
 }
 
 impl ImageStore {
-    /// Makes an image of one layer and gives it a name.
+    /// Builds a single-layer image and stores it under `name`.
     ///
     /// # Errors
-    /// [`ImageError::Reference`] if `name` is none; [`ImageError::Escape`] if a file's path leads outside;
-    /// [`ImageError::Io`] if the store cannot be written.
+    ///
+    /// Returns [`ImageError::Reference`] if `name` is invalid, [`ImageError::Escape`] if a file's path
+    /// escapes the layer, or [`ImageError::Io`] if the store cannot be written.
     pub fn build(&self, name: &str, recipe: &ImageRecipe) -> Result<ImageInfo, ImageError> {
-        let _hold = self.hold()?;
+        let _lock = self.lock_shared()?;
         let full_name = reference::normalize(name)?;
-        let archive = layer(&recipe.files).map_err(|err| ImageError::malformed("recipe", err))?;
-        let diff_id = digest::of(&archive);
+        let archive = build_layer(&recipe.files).map_err(|err| ImageError::malformed("recipe", err))?;
+        let diff_id = digest::sha256(&archive);
         self.add_layer(&diff_id, archive.as_slice())?;
         let config = ImageConfig {
-            architecture: config::machine_architecture().to_owned(),
+            architecture: config::host_architecture().to_owned(),
             os: "linux".to_owned(),
             config: ProcessDefaults {
                 user: recipe.user.clone(),
@@ -65,7 +66,7 @@ impl ImageStore {
         let config = serde_json::to_vec(&config).map_err(|err| ImageError::malformed("recipe", err))?;
         let record = RefRecord {
             reference: full_name,
-            image_id: digest::of(&config),
+            image_id: digest::sha256(&config),
             manifest_digest: String::new(),
             size_bytes: archive.len() as u64,
             origin: Origin::Local,
@@ -76,9 +77,9 @@ impl ImageStore {
     }
 }
 
-fn layer(files: &[ImageFile]) -> io::Result<Vec<u8>> {
+fn build_layer(files: &[ImageFile]) -> io::Result<Vec<u8>> {
     let mut builder = tar::Builder::new(Vec::new());
-    // Everybody may write here, as in any Unix.
+    // `/tmp` is world-writable, as on any Unix system.
     append(&mut builder, "tmp/", 0o1777, tar::EntryType::Directory, &[])?;
     for file in files {
         let path = file.path.trim_start_matches('/');

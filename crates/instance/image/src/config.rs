@@ -1,4 +1,4 @@
-//! What an image says about the program it holds.
+//! The OCI image configuration.
 
 use std::collections::BTreeMap;
 
@@ -6,52 +6,53 @@ use serde::{Deserialize, Serialize};
 
 use super::ImageError;
 
-/// The part of an image configuration that running it needs. Everything else is kept as bytes in the store.
+/// The fields of an image configuration that are needed to run the image. The store keeps the full
+/// configuration as raw bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageConfig {
-    /// `amd64`, `arm64`, ...
+    /// CPU architecture, such as `amd64` or `arm64`.
     #[serde(default)]
     pub architecture: String,
-    /// `linux`.
+    /// Operating system; only `linux` is supported.
     #[serde(default)]
     pub os: String,
-    /// How to start it.
+    /// Defaults for the container's process.
     #[serde(default, deserialize_with = "null_is_default")]
     pub config: ProcessDefaults,
     /// Layers, lowest first.
     pub rootfs: RootFs,
 }
 
-/// How an image wants to be started.
+/// An image's defaults for the container's process.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ProcessDefaults {
     /// `user`, `uid`, `user:group` or `uid:gid`.
     #[serde(deserialize_with = "null_is_default")]
     pub user: String,
-    /// `NAME=value`.
+    /// Environment variables as `NAME=value`.
     #[serde(deserialize_with = "null_is_default")]
     pub env: Vec<String>,
-    /// Stands before the command.
+    /// The entry point, which precedes the command.
     #[serde(deserialize_with = "null_is_default")]
     pub entrypoint: Vec<String>,
     /// The command.
     #[serde(deserialize_with = "null_is_default")]
     pub cmd: Vec<String>,
-    /// Where to start; empty means `/`.
+    /// The working directory; empty means `/`.
     #[serde(deserialize_with = "null_is_default")]
     pub working_dir: String,
-    /// Paths whose contents outlive the image's own layers.
+    /// Paths that the image declares as volumes.
     #[serde(deserialize_with = "null_is_default", skip_serializing_if = "BTreeMap::is_empty")]
-    pub volumes: BTreeMap<String, Nothing>,
-    /// Asks it to end, such as `SIGQUIT`; empty means SIGTERM.
+    pub volumes: BTreeMap<String, EmptyObject>,
+    /// The stop signal, such as `SIGQUIT`; empty means SIGTERM.
     #[serde(deserialize_with = "null_is_default", skip_serializing_if = "String::is_empty")]
     pub stop_signal: String,
 }
 
-/// What stands beside a name in a set that is written as a map.
+/// The empty value of a set that is serialized as a JSON object.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Nothing {}
+pub struct EmptyObject {}
 
 /// Layers of an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +60,7 @@ pub struct RootFs {
     /// Always `layers`.
     #[serde(rename = "type", default)]
     pub kind: String,
-    /// `sha256:...` of each unpacked layer archive, lowest first.
+    /// The `sha256:` digest of each uncompressed layer archive, lowest first.
     pub diff_ids: Vec<String>,
 }
 
@@ -71,37 +72,37 @@ where
     Ok(Option::<T>::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// More layers than this do not fit into one overlay mount (Docker's bound, too).
+/// Maximum number of layers in one overlay mount. Docker has the same limit.
 const LAYERS_MAX: usize = 125;
 
 impl ImageConfig {
-    /// Reads a configuration and checks that this machine can run it.
+    /// Parses a configuration and checks that this host can run the image.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, ImageError> {
         let config: Self =
             serde_json::from_slice(bytes).map_err(|err| ImageError::malformed("image configuration", err))?;
-        let machine = machine_architecture();
-        if !config.architecture.is_empty() && config.architecture != machine {
-            let reason = format!("made for {}, this machine is {machine}", config.architecture);
+        let host = host_architecture();
+        if !config.architecture.is_empty() && config.architecture != host {
+            let reason = format!("built for {}, but this host is {host}", config.architecture);
             return Err(ImageError::malformed("image", reason));
         }
         if !config.os.is_empty() && config.os != "linux" {
-            return Err(ImageError::malformed("image", format!("made for {}, not linux", config.os)));
+            return Err(ImageError::malformed("image", format!("built for {}, not linux", config.os)));
         }
         if config.rootfs.diff_ids.len() > LAYERS_MAX {
             return Err(ImageError::malformed("image", format!("has more than {LAYERS_MAX} layers")));
         }
-        if let Some(bad) = config.rootfs.diff_ids.iter().find(|id| super::digest::hex_of(id).is_none()) {
+        if let Some(invalid) = config.rootfs.diff_ids.iter().find(|id| super::digest::hex_of(id).is_none()) {
             return Err(ImageError::malformed(
                 "image configuration",
-                format!("\"{bad}\" is not a sha256 digest"),
+                format!("\"{invalid}\" is not a sha256 digest"),
             ));
         }
         Ok(config)
     }
 }
 
-/// This machine in the names that images use.
-pub(crate) fn machine_architecture() -> &'static str {
+/// Returns this host's CPU architecture as image configurations name it.
+pub(crate) fn host_architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

@@ -1,4 +1,4 @@
-//! Why an image could not be had, in words that say what to do.
+//! Image store errors.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,42 +6,43 @@ use std::path::{Path, PathBuf};
 use barque_runtime::{RuntimeError, RuntimeErrorKind};
 use thiserror::Error;
 
-/// A failure of the image store.
+/// An error from the image store.
 #[derive(Debug, Error)]
 pub enum ImageError {
-    /// Not an image reference.
+    /// The image reference is invalid.
     #[error("\"{reference}\" is not an image reference: {reason}")]
     Reference {
         reference: String,
         #[source]
         reason: ReferenceError,
     },
-    /// There is no such image here and nobody was asked.
+    /// The image is not stored locally, and no registry was queried.
     #[error(
         "no image \"{0}\" on this machine; load it with `barque image load FILE` or pull it from a registry"
     )]
     NotFound(String),
-    /// The content is not what its digest says, or breaks the format.
-    #[error("{what}: {reason}")]
-    Malformed { what: String, reason: String },
-    /// An entry of a layer would leave the layer's directory.
-    #[error("a layer holds the entry \"{0}\", which leads outside of it: the image is refused")]
+    /// The content does not match its digest or is not in the expected format.
+    #[error("{subject}: {reason}")]
+    Malformed { subject: String, reason: String },
+    /// A layer entry would escape the layer's directory.
+    #[error("image rejected: layer entry \"{0}\" escapes the layer directory")]
     Escape(String),
-    /// The registry's answer.
+    /// The request to the registry failed.
     #[error("{0}")]
     Registry(String),
-    /// The registry took too long.
-    #[error("the registry {registry} did not answer for \"{reference}\" within {seconds} s")]
+    /// The request to the registry timed out.
+    #[error("the registry {registry} did not respond for \"{reference}\" within {seconds} s")]
     TimedOut { registry: String, reference: String, seconds: u64 },
-    /// The store of another user.
+    /// The store belongs to another user.
     #[error(
-        "the images in {} belong to the user with id {owner}: use another data directory, or be that user",
+        "the images in {} belong to the user with id {owner}: use another data directory, or run as \
+         that user",
         path.display()
     )]
     Owner { path: PathBuf, owner: u32 },
-    /// The disk.
-    #[error("{what} {}: {source}", path.display())]
-    Io { what: &'static str, path: PathBuf, source: io::Error },
+    /// A file system operation failed.
+    #[error("{operation} {}: {source}", path.display())]
+    Io { operation: &'static str, path: PathBuf, source: io::Error },
 }
 
 /// The part of an image reference that violates Docker's grammar.
@@ -68,14 +69,14 @@ pub enum ReferenceError {
 }
 
 impl ImageError {
-    /// For `map_err`: what was being done, and to what.
-    pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    /// Returns a `map_err` adapter that records the operation and the path.
+    pub(crate) fn io(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
-        move |source| Self::Io { what, path, source }
+        move |source| Self::Io { operation, path, source }
     }
 
-    pub(crate) fn malformed(what: impl Into<String>, reason: impl ToString) -> Self {
-        Self::Malformed { what: what.into(), reason: reason.to_string() }
+    pub(crate) fn malformed(subject: impl Into<String>, reason: impl ToString) -> Self {
+        Self::Malformed { subject: subject.into(), reason: reason.to_string() }
     }
 }
 

@@ -1,12 +1,13 @@
-//! Unpacks one layer into one directory, in the form overlayfs wants: whiteouts as devices 0:0, opaque directories
-//! by an extended attribute.
+//! Unpacks a layer into a directory in overlayfs format: whiteouts become 0:0 character devices, and opaque
+//! directories get an extended attribute.
 //!
-//! Every path is resolved by the kernel below the layer's directory (`openat2` with `RESOLVE_IN_ROOT`), so that
-//! neither `..` nor a symbolic link of the same layer leads outside.
+//! The kernel resolves every path beneath the layer's directory (`openat2` with `RESOLVE_IN_ROOT`), so
+//! neither `..` nor a symlink in the same layer can escape it.
 //!
-//! A plain user ([`Rights::User`]) cannot give files away: all belong to the user, who is root in the containers. There
-//! are no devices then, no capabilities of programs, and directories stay open to their owner, so that they can be filled
-//! and removed. Overlayfs reads its own attributes as `user.overlay.*` (mount option `userxattr`).
+//! An unprivileged user ([`Privileges::User`]) cannot change file ownership, so all files belong to that
+//! user, who is root inside the containers. Devices and file capabilities are skipped, and directories stay
+//! writable by their owner so that they can be populated and removed. Overlayfs then reads its attributes
+//! from `user.overlay.*` (mount option `userxattr`).
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Read};
@@ -14,7 +15,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use barque_files::{entries, number, open_in_root, parts_inside};
+use barque_files::{confined_components, entries, header_number, open_in_root};
 use rustix::fs::{
     self as rfs, AtFlags, Dev, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid, XattrFlags,
 };
@@ -24,26 +25,26 @@ use super::ImageError;
 
 const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &[u8] = b".wh..wh..opq";
-/// Unpacked layers beyond this are taken for a decompression bomb.
+/// Maximum unpacked size of a layer, to guard against decompression bombs.
 const LAYER_BYTES_MAX: u64 = 64 << 30;
 
-/// Who unpacks, and so what can be kept of what an archive says.
+/// The privileges of the unpacking process, which determine what archive metadata is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rights {
-    /// Everything.
+pub(crate) enum Privileges {
+    /// All metadata is preserved.
     Root,
-    /// What a plain user may set.
+    /// Only metadata that an unprivileged user can set is preserved.
     User,
 }
 
-impl Rights {
-    /// This process's.
-    pub(crate) fn ours() -> Self {
+impl Privileges {
+    /// Returns the privileges of this process.
+    pub(crate) fn current() -> Self {
         if rustix::process::geteuid().is_root() { Self::Root } else { Self::User }
     }
 }
 
-/// Undoes the compression of a layer, known by its first bytes: gzip, zstd or none.
+/// Decompresses a layer, detecting gzip, zstd or no compression from its magic bytes.
 pub(crate) fn decompress<'a>(stream: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut stream = BufReader::with_capacity(64 << 10, stream);
     let head = stream.fill_buf()?;
@@ -56,11 +57,12 @@ pub(crate) fn decompress<'a>(stream: impl Read + 'a) -> io::Result<Box<dyn Read 
     })
 }
 
-/// Unpacks an uncompressed layer archive into the directory `root`. Answers with the bytes of its files.
-pub(crate) fn unpack(root: &Path, stream: impl Read, rights: Rights) -> Result<u64, ImageError> {
+/// Unpacks an uncompressed layer archive into the directory `root` and returns the total size of its files in
+/// bytes.
+pub(crate) fn unpack(root: &Path, stream: impl Read, privileges: Privileges) -> Result<u64, ImageError> {
     let root_fd = rfs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-        .map_err(|err| ImageError::io("cannot open", root)(err.into()))?;
-    let mut unpacker = Unpacker { root: root_fd, rights, directory_times: Vec::new(), bytes: 0 };
+        .map_err(|err| ImageError::io("failed to open", root)(err.into()))?;
+    let mut unpacker = Unpacker { root: root_fd, privileges, directory_times: Vec::new(), bytes: 0 };
     entries(stream, |error| ImageError::malformed("layer", error), |entry| unpacker.entry(entry))?;
     unpacker.finish();
     Ok(unpacker.bytes)
@@ -68,15 +70,15 @@ pub(crate) fn unpack(root: &Path, stream: impl Read, rights: Rights) -> Result<u
 
 struct Unpacker {
     root: OwnedFd,
-    rights: Rights,
-    /// Set at the end, for making entries inside changes them.
+    privileges: Privileges,
+    /// Applied last, because creating entries in a directory updates its timestamps.
     directory_times: Vec<(OwnedFd, Timestamps)>,
     bytes: u64,
 }
 
 struct Attributes {
     mode: Mode,
-    /// `None` for nobody but us.
+    /// `None` keeps the current user as the owner.
     uid: Option<Uid>,
     gid: Option<Gid>,
     times: Timestamps,
@@ -84,14 +86,16 @@ struct Attributes {
 }
 
 impl Unpacker {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "what the format may add is refused")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "entry types added in the future are rejected")]
     fn entry<R: Read>(&mut self, entry: &mut Entry<'_, R>) -> Result<(), ImageError> {
         let kind = entry.header().entry_type();
-        let shown = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let display_path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let path = entry.path().map_err(|err| ImageError::malformed("layer", err))?.into_owned();
-        let components = parts_inside(&path).ok_or_else(|| ImageError::Escape(shown.clone()))?;
-        let failed = |err: io::Error| ImageError::malformed(format!("cannot unpack \"{shown}\""), err);
-        let attributes = attributes(entry, self.rights).map_err(failed)?;
+        let components =
+            confined_components(&path).ok_or_else(|| ImageError::Escape(display_path.clone()))?;
+        let failed =
+            |err: io::Error| ImageError::malformed(format!("failed to unpack \"{display_path}\""), err);
+        let attributes = attributes(entry, self.privileges).map_err(failed)?;
         let Some((name, parents)) = components.split_last() else {
             let root = self.root.try_clone().map_err(failed)?;
             return self.set_directory(root, attributes).map_err(failed);
@@ -99,48 +103,52 @@ impl Unpacker {
         let parent = self.parent(parents).map_err(failed)?;
         if let Some(hidden) = name.as_bytes().strip_prefix(WHITEOUT) {
             if !matches!(hidden, b"." | b".." | b"") {
-                return whiteout(&parent, name, self.rights).map_err(failed);
+                return whiteout(&parent, name, self.privileges).map_err(failed);
             }
-            return Err(ImageError::Escape(shown));
+            return Err(ImageError::Escape(display_path));
         }
         match kind {
             EntryType::Directory => self.directory(&parent, name, attributes).map_err(failed),
             EntryType::Link => {
                 let target = entry.link_name().map_err(failed)?.unwrap_or_default().into_owned();
-                let target_parts = parts_inside(&target).ok_or_else(|| ImageError::Escape(shown.clone()))?;
+                let target_parts =
+                    confined_components(&target).ok_or_else(|| ImageError::Escape(display_path.clone()))?;
                 self.hard_link(&parent, name, &target_parts).map_err(failed)
             }
             EntryType::Symlink => {
                 let target = entry.link_name_bytes().unwrap_or_default().into_owned();
                 symlink(&parent, name, &target, &attributes).map_err(failed)
             }
-            // Nobody could open it: what containers mount has no devices.
-            EntryType::Char | EntryType::Block if self.rights == Rights::User => Ok(()),
+            // Container mounts are `nodev`, so the device could not be opened anyway.
+            EntryType::Char | EntryType::Block if self.privileges == Privileges::User => Ok(()),
             EntryType::Char | EntryType::Block | EntryType::Fifo => {
                 device(&parent, name, kind, entry.header(), &attributes).map_err(failed)
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
                 self.file(&parent, name, entry, &attributes).map_err(failed)
             }
-            other => Err(ImageError::malformed("layer", format!("\"{shown}\" is of unknown kind {other:?}"))),
+            other => Err(ImageError::malformed(
+                "layer",
+                format!("\"{display_path}\" has unknown entry type {other:?}"),
+            )),
         }
     }
 
-    /// Opens the directory of an entry below the root, making what is missing.
+    /// Opens an entry's parent directory beneath the root, creating missing directories.
     fn parent(&self, parents: &[OsString]) -> io::Result<OwnedFd> {
         let path: PathBuf = parents.iter().collect();
         match open_in_root(&self.root, &path) {
             Err(rustix::io::Errno::NOENT) => {}
             other => return Ok(other?),
         }
-        let mut known = PathBuf::new();
+        let mut prefix = PathBuf::new();
         for name in parents {
-            let directory = open_in_root(&self.root, &known)?;
+            let directory = open_in_root(&self.root, &prefix)?;
             match rfs::mkdirat(&directory, name.as_os_str(), Mode::from_raw_mode(0o755)) {
                 Ok(()) | Err(rustix::io::Errno::EXIST) => {}
                 Err(err) => return Err(err.into()),
             }
-            known.push(name);
+            prefix.push(name);
         }
         Ok(open_in_root(&self.root, &path)?)
     }
@@ -161,13 +169,13 @@ impl Unpacker {
 
     fn set_directory(&mut self, directory: OwnedFd, attributes: Attributes) -> io::Result<()> {
         let mut mode = attributes.mode;
-        if self.rights == Rights::User {
+        if self.privileges == Privileges::User {
             mode |= Mode::RWXU;
         }
         rfs::fchown(&directory, attributes.uid, attributes.gid)?;
         rfs::fchmod(&directory, mode)?;
         set_xattrs(&directory, &attributes.xattrs)?;
-        // Descriptors are bounded; a layer with more directories than this keeps the later ones' time of unpacking.
+        // Limit the number of open descriptors. Further directories keep the time of unpacking.
         if self.directory_times.len() < 256 {
             self.directory_times.push((directory, attributes.times));
         }
@@ -176,9 +184,9 @@ impl Unpacker {
 
     fn hard_link(&self, parent: &OwnedFd, name: &OsStr, target: &[OsString]) -> io::Result<()> {
         let (target_name, target_parents) =
-            target.split_last().ok_or_else(|| io::Error::other("a hard link to the root"))?;
+            target.split_last().ok_or_else(|| io::Error::other("hard link targets the root directory"))?;
         let target_parent = open_in_root(&self.root, &target_parents.iter().collect::<PathBuf>())?;
-        clear(parent, name)?;
+        remove_existing(parent, name)?;
         Ok(rfs::linkat(&target_parent, target_name.as_os_str(), parent, name, AtFlags::empty())?)
     }
 
@@ -189,17 +197,17 @@ impl Unpacker {
         entry: &mut Entry<'_, R>,
         attributes: &Attributes,
     ) -> io::Result<()> {
-        clear(parent, name)?;
+        remove_existing(parent, name)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mut file = std::fs::File::from(rfs::openat(parent, name, flags, Mode::from_raw_mode(0o600))?);
-        let left = LAYER_BYTES_MAX.saturating_sub(self.bytes);
-        let copied = io::copy(&mut entry.take(left.saturating_add(1)), &mut file)?;
-        if copied > left {
+        let remaining = LAYER_BYTES_MAX.saturating_sub(self.bytes);
+        let copied = io::copy(&mut entry.take(remaining.saturating_add(1)), &mut file)?;
+        if copied > remaining {
             return Err(io::Error::other("the layer unpacks to more than 64 GiB"));
         }
         self.bytes += copied;
         rfs::fchown(&file, attributes.uid, attributes.gid)?;
-        // While it may still be written.
+        // Set the attributes while the file is still writable.
         set_xattrs(file.as_fd(), &attributes.xattrs)?;
         rfs::fchmod(&file, attributes.mode)?;
         Ok(rfs::futimens(&file, &attributes.times)?)
@@ -207,22 +215,22 @@ impl Unpacker {
 
     fn finish(&mut self) {
         for (directory, times) in self.directory_times.drain(..).rev() {
-            // Only the time shown by `ls`: not worth refusing an image.
+            // Directory timestamps are cosmetic, so a failure does not reject the image.
             let _ = rfs::futimens(&directory, &times);
         }
     }
 }
 
-fn attributes<R: Read>(entry: &mut Entry<'_, R>, rights: Rights) -> io::Result<Attributes> {
+fn attributes<R: Read>(entry: &mut Entry<'_, R>, privileges: Privileges) -> io::Result<Attributes> {
     let header = entry.header();
-    let root = rights == Rights::Root;
+    let is_root = privileges == Privileges::Root;
     let mode = Mode::from_raw_mode(header.mode()? & 0o7777);
     let fields = header.as_old();
-    let uid = number(header.uid(), &fields.uid)?;
+    let uid = header_number(header.uid(), &fields.uid)?;
     let uid = Uid::from_raw(u32::try_from(uid).map_err(io::Error::other)?);
-    let gid = number(header.gid(), &fields.gid)?;
+    let gid = header_number(header.gid(), &fields.gid)?;
     let gid = Gid::from_raw(u32::try_from(gid).map_err(io::Error::other)?);
-    let seconds = i64::try_from(number(header.mtime(), &fields.mtime)?).unwrap_or(0);
+    let seconds = i64::try_from(header_number(header.mtime(), &fields.mtime)?).unwrap_or(0);
     let time = Timespec { tv_sec: seconds, tv_nsec: 0 };
     let mut xattrs = Vec::new();
     if let Some(extensions) = entry.pax_extensions()? {
@@ -231,17 +239,18 @@ fn attributes<R: Read>(entry: &mut Entry<'_, R>, rights: Rights) -> io::Result<A
             let Some(name) = extension.key().ok().and_then(|key| key.strip_prefix("SCHILY.xattr.")) else {
                 continue;
             };
-            // `trusted.overlay.*` and `user.overlay.*` from an image would let it redirect the overlay's lookups.
-            let own = name.starts_with("user.") && !name.starts_with("user.overlay.");
-            if own || (root && name == "security.capability") {
+            // `trusted.overlay.*` and `user.overlay.*` attributes would let an image redirect overlayfs
+            // lookups.
+            let is_user_xattr = name.starts_with("user.") && !name.starts_with("user.overlay.");
+            if is_user_xattr || (is_root && name == "security.capability") {
                 xattrs.push((name.to_owned(), extension.value_bytes().to_owned()));
             }
         }
     }
     Ok(Attributes {
         mode,
-        uid: root.then_some(uid),
-        gid: root.then_some(gid),
+        uid: is_root.then_some(uid),
+        gid: is_root.then_some(gid),
         times: Timestamps { last_access: time, last_modification: time },
         xattrs,
     })
@@ -257,8 +266,8 @@ fn set_xattrs(file: impl AsFd, xattrs: &[(String, Vec<u8>)]) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes what an earlier entry of the same layer left under this name.
-fn clear(parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
+/// Removes an earlier entry with the same name in this layer.
+fn remove_existing(parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
     match rfs::unlinkat(parent, name, AtFlags::empty()) {
         Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
         Err(rustix::io::Errno::ISDIR) => {
@@ -268,29 +277,29 @@ fn clear(parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
     }
 }
 
-fn whiteout(parent: &OwnedFd, name: &OsStr, rights: Rights) -> io::Result<()> {
+fn whiteout(parent: &OwnedFd, name: &OsStr, privileges: Privileges) -> io::Result<()> {
     if name.as_bytes() == OPAQUE {
-        let attribute = match rights {
-            Rights::Root => "trusted.overlay.opaque",
-            Rights::User => "user.overlay.opaque",
+        let attribute = match privileges {
+            Privileges::Root => "trusted.overlay.opaque",
+            Privileges::User => "user.overlay.opaque",
         };
         return Ok(rfs::fsetxattr(parent, attribute, b"y", XattrFlags::empty())?);
     }
     if name.as_bytes().starts_with(b".wh..wh.") {
-        // Bookkeeping of aufs that no runtime uses.
+        // aufs metadata, which no runtime uses.
         return Ok(());
     }
     let hidden = OsStr::from_bytes(&name.as_bytes()[WHITEOUT.len()..]);
-    // The one device that anybody may make.
+    // A whiteout is the only device that an unprivileged user may create.
     match rfs::mknodat(parent, hidden, FileType::CharacterDevice, Mode::empty(), 0) {
-        // The same layer brings its own entry of this name, which hides the lower one anyway.
+        // This layer has its own entry with that name, which already hides the lower one.
         Ok(()) | Err(rustix::io::Errno::EXIST) => Ok(()),
         Err(err) => Err(err.into()),
     }
 }
 
 fn symlink(parent: &OwnedFd, name: &OsStr, target: &[u8], attributes: &Attributes) -> io::Result<()> {
-    clear(parent, name)?;
+    remove_existing(parent, name)?;
     rfs::symlinkat(OsStr::from_bytes(target), parent, name)?;
     rfs::chownat(parent, name, attributes.uid, attributes.gid, AtFlags::SYMLINK_NOFOLLOW)?;
     Ok(rfs::utimensat(parent, name, &attributes.times, AtFlags::SYMLINK_NOFOLLOW)?)
@@ -309,11 +318,11 @@ fn device(
         let number = rfs::makedev(header.device_major()?.unwrap_or(0), header.device_minor()?.unwrap_or(0));
         // In an overlay, a character device 0:0 is a whiteout.
         if number == 0 {
-            return Err(io::Error::other("a device 0:0"));
+            return Err(io::Error::other("device 0:0 is reserved for whiteouts"));
         }
         (if kind.is_block_special() { FileType::BlockDevice } else { FileType::CharacterDevice }, number)
     };
-    clear(parent, name)?;
+    remove_existing(parent, name)?;
     rfs::mknodat(parent, name, file_type, attributes.mode, number)?;
     Ok(rfs::chownat(parent, name, attributes.uid, attributes.gid, AtFlags::SYMLINK_NOFOLLOW)?)
 }

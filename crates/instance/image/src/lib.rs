@@ -1,26 +1,29 @@
-//! Images on this machine: a content-addressed store of configurations and unpacked layers.
+//! The local image store: content-addressed configurations and unpacked layers.
 //!
 //! ```text
 //! <root>/blobs/sha256/<hex>   image configurations
-//! <root>/refs/<hex>.json      one per name: what it stands for
-//! <root>/layers/<hex>/        one per unpacked layer, as overlayfs wants it
-//! <root>/leases/<id>.json     who uses which layers
-//! <root>/lock                 shared while something is added, exclusive while layers are collected
+//! <root>/refs/<hex>.json      one record per image reference
+//! <root>/layers/<hex>/        one directory per unpacked layer, in overlayfs format
+//! <root>/leases/<id>.json     layers in use, per owner
+//! <root>/lock                 shared while adding, exclusive during garbage collection
 //! ```
 //!
 //! **Invariants**
-//! - A layer's directory is there completely or not at all: it is unpacked beside, checked against its digest,
-//!   synced and renamed. It never changes afterwards, so several agents of one machine may share a store.
-//! - A layer is known by the digest of its unpacked bytes, and unpacked by itself: whatever images share it.
-//! - A store is used by the user who made it: what a plain user can unpack differs from what root can.
-//! - Nothing that an archive says leads outside of the layer's directory.
-//! - A layer that a name or a lease of a living owner speaks of is never removed.
-//! - The time of a name's record is when the image was asked for last.
+//! - A layer directory appears atomically: it is unpacked in a staging directory, verified against its
+//!   digest, synced and renamed. It is immutable afterwards, so several agents on one host may share a store.
+//! - A layer is identified by the digest of its uncompressed content and is unpacked independently of the
+//!   images that share it.
+//! - Only the user who created a store may use it, because root and unprivileged users unpack layers
+//!   differently.
+//! - No archive entry can escape the layer's directory.
+//! - A layer is never removed while an image reference or a live owner's lease refers to it.
+//! - The modification time of a reference record is the time at which the image was last used.
 //!
-//! **Not here**: mounting layers (`oci`), when to pull (`barque-agent`).
+//! **Not here**: mounting layers (`oci`), deciding when to pull (`barque-agent`).
 //!
-//! Map: `reference` names; `config` what an image says about its program; `layer` unpacking; `archive` `docker save` and
-//! OCI archives; `registry` and `pull` registries; `build` images made on the spot; `store` the rest.
+//! Modules: `reference` parses image references; `config` parses image configurations; `layer` unpacks
+//! layers; `archive` loads `docker save` and OCI archives; `registry` and `pull` access registries; `build`
+//! builds images locally; `store` manages the files.
 
 mod archive;
 mod build;

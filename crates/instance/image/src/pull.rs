@@ -1,4 +1,4 @@
-//! Images from registries.
+//! Pulls images from registries.
 
 mod failure;
 mod session;
@@ -17,38 +17,40 @@ use super::store::{Origin, RefRecord};
 use super::{ImageError, ImageStore, digest, reference};
 use session::Session;
 
-/// How to ask registries.
+/// Timeouts and registry settings for a pull.
 #[derive(Debug, Clone)]
 pub struct PullOptions {
-    /// A pull that takes longer than this has failed.
-    pub deadline: Duration,
-    /// So long a registry may take to say what an image consists of.
-    pub manifest_deadline: Duration,
-    /// A transfer that stands still for so long has broken off.
-    pub inactivity: Duration,
-    /// How they are reached.
+    /// Timeout for the whole pull.
+    pub timeout: Duration,
+    /// Timeout for fetching the manifest and configuration.
+    pub manifest_timeout: Duration,
+    /// Time without progress after which a transfer is considered interrupted.
+    pub inactivity_timeout: Duration,
+    /// Connection settings for registries.
     pub registries: Registries,
 }
 
 impl Default for PullOptions {
     fn default() -> Self {
         Self {
-            deadline: Duration::from_secs(2 * 60 * 60),
-            manifest_deadline: Duration::from_secs(60),
-            inactivity: Duration::from_secs(60),
+            timeout: Duration::from_secs(2 * 60 * 60),
+            manifest_timeout: Duration::from_secs(60),
+            inactivity_timeout: Duration::from_secs(60),
             registries: Registries::default(),
         }
     }
 }
 
 impl ImageStore {
-    /// Makes an image available, asking its registry as `behavior` says.
+    /// Makes an image available, querying its registry according to `behavior`.
     ///
-    /// An image that a person loaded or made here stands for itself: [`PullBehavior::Default`] uses it without asking
-    /// any registry. [`PullBehavior::Always`] does ask.
+    /// With [`PullBehavior::Default`], an image that was loaded or built locally is used without querying a
+    /// registry. [`PullBehavior::Always`] always queries the registry.
     ///
     /// # Errors
-    /// [`ImageError`]; with [`PullBehavior::Default`] only if there is no local image to fall back to.
+    ///
+    /// Returns an [`ImageError`] if the reference is invalid or the pull fails. With
+    /// [`PullBehavior::Default`], a failed pull is an error only if there is no local image to fall back to.
     pub async fn pull(
         &self,
         name: &str,
@@ -58,25 +60,25 @@ impl ImageStore {
     ) -> Result<ImageInfo, ImageError> {
         let parsed = reference::parse(name)?;
         let (store, image) = (self.clone(), parsed.clone());
-        let local = blocking(move || store.record_of(&image)).await?;
-        let suffices = local.as_ref().is_some_and(|local| match behavior {
-            // What a digest names never changes.
+        let local = blocking(move || store.resolve(&image)).await?;
+        let use_local = local.as_ref().is_some_and(|local| match behavior {
+            // A digest reference is immutable.
             PullBehavior::Default => local.origin == Origin::Local || parsed.digest().is_some(),
             PullBehavior::Always => false,
             PullBehavior::Once | PullBehavior::PreferCached => true,
         });
-        if let (Some(local), true) = (&local, suffices) {
-            self.note_use(&local.reference);
+        if let (Some(local), true) = (&local, use_local) {
+            self.record_use(&local.reference);
             return Ok(local.info(name));
         }
-        let has_alternative = local.is_some() && behavior == PullBehavior::Default;
-        let session = Session::open(&parsed, credentials, options, has_alternative);
+        let has_fallback = local.is_some() && behavior == PullBehavior::Default;
+        let session = Session::open(&parsed, credentials, options, has_fallback);
         let pull = async { self.pull_from_registry(name, &parsed, &session?, options).await };
-        let pulled = within(options.deadline, &parsed, pull).await;
+        let pulled = with_timeout(options.timeout, &parsed, pull).await;
         match (pulled, local, behavior) {
             (Err(err), Some(local), PullBehavior::Default) => {
-                tracing::warn!(image = name, error = %err, "registry failed, the local image is used");
-                self.note_use(&local.reference);
+                tracing::warn!(image = name, error = %err, "failed to pull the image; using the cached image");
+                self.record_use(&local.reference);
                 Ok(local.info(name))
             }
             (pulled, _, _) => pulled,
@@ -90,31 +92,31 @@ impl ImageStore {
         session: &Session<'_>,
         options: &PullOptions,
     ) -> Result<ImageInfo, ImageError> {
-        let found = within(options.manifest_deadline, parsed, session.describe()).await?;
-        let (manifest, config) = (found.manifest, ImageConfig::parse(&found.config)?);
+        let description = with_timeout(options.manifest_timeout, parsed, session.describe()).await?;
+        let (manifest, config) = (description.manifest, ImageConfig::parse(&description.config)?);
         if config.rootfs.diff_ids.len() != manifest.layers.len() {
             return Err(ImageError::malformed(
                 "image",
-                "its configuration and its manifest differ in their layers",
+                "its configuration and manifest list different numbers of layers",
             ));
         }
         let store = self.clone();
-        let hold = blocking(move || store.hold()).await?;
-        let staging = self.staging()?;
+        let lock = blocking(move || store.lock_shared()).await?;
+        let staging = self.create_staging_dir()?;
         let fetched = self.fetch_layers(session, &manifest, &config, &staging).await;
         let _ = fs::remove_dir_all(&staging);
         fetched?;
         let record = RefRecord {
             reference: parsed.whole(),
-            image_id: digest::of(&found.config),
-            manifest_digest: found.digest,
+            image_id: digest::sha256(&description.config),
+            manifest_digest: description.digest,
             size_bytes: manifest.layers.iter().map(|layer| u64::try_from(layer.size).unwrap_or(0)).sum(),
             origin: Origin::Registry,
             diff_ids: config.rootfs.diff_ids,
         };
-        self.retire(&record)?;
-        self.put(&found.config, &record)?;
-        drop(hold);
+        self.pin_previous(&record)?;
+        self.put(&description.config, &record)?;
+        drop(lock);
         Ok(record.info(name))
     }
 
@@ -133,7 +135,7 @@ impl ImageStore {
             session.fetch(layer, &path).await?;
             let (store, diff_id, from) = (self.clone(), diff_id.clone(), path.clone());
             blocking(move || {
-                let file = File::open(&from).map_err(ImageError::io("cannot open", &from))?;
+                let file = File::open(&from).map_err(ImageError::io("failed to open", &from))?;
                 store.add_layer(&diff_id, file)
             })
             .await?;
@@ -143,17 +145,17 @@ impl ImageStore {
     }
 }
 
-/// Waits for a registry, but not for ever.
-async fn within<T>(
-    deadline: Duration,
+/// Awaits a registry operation with a timeout.
+async fn with_timeout<T>(
+    timeout: Duration,
     image: &Reference,
     work: impl Future<Output = Result<T, ImageError>>,
 ) -> Result<T, ImageError> {
-    tokio::time::timeout(deadline, work).await.unwrap_or_else(|_elapsed| {
+    tokio::time::timeout(timeout, work).await.unwrap_or_else(|_elapsed| {
         Err(ImageError::TimedOut {
             registry: image.registry().to_owned(),
             reference: image.whole(),
-            seconds: deadline.as_secs(),
+            seconds: timeout.as_secs(),
         })
     })
 }

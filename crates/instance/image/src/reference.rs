@@ -1,24 +1,25 @@
-//! Names of images, in the one form under which the store keeps them.
+//! Parses image references and normalizes them to the form that the store uses.
 
 use oci_client::Reference;
 
 use super::error::{ImageError, ReferenceError};
 
-/// Where images without a registry are.
+/// The registry of references that do not name one.
 const DOCKER_HUB: &str = "docker.io";
-const DOCKER_HUB_OF_OLD: &str = "index.docker.io";
+const DOCKER_HUB_LEGACY: &str = "index.docker.io";
 const REPOSITORY_LENGTH_MAX: usize = 255;
 
-/// The full form of a name: `nginx` becomes `docker.io/library/nginx:latest`.
+/// Returns the normalized form of a reference: `nginx` becomes `docker.io/library/nginx:latest`.
 ///
 /// # Errors
-/// [`ImageError::Reference`] if it is no reference.
+///
+/// Returns [`ImageError::Reference`] if the reference is invalid.
 pub fn normalize(reference: &str) -> Result<String, ImageError> {
     parse(reference).map(|parsed| parsed.whole())
 }
 
-/// The name of what `reference` stood for when its digest was `digest`: with that in the place of its tag. What has a digest
-/// already keeps it.
+/// Pins `reference` to `digest`, replacing its tag. A reference that already has a digest is returned
+/// unchanged.
 #[must_use]
 pub fn with_digest(reference: &str, digest: &str) -> String {
     if reference.contains('@') {
@@ -29,10 +30,10 @@ pub fn with_digest(reference: &str, digest: &str) -> String {
     format!("{}@{digest}", &reference[..end])
 }
 
-/// Parses a name; registry, repository, and tag or digest are all set afterwards.
+/// Parses a reference, filling in the default registry and tag.
 ///
-/// The grammar is that of Docker (`distribution/reference`). The client has a parser for it too, whose regular expression takes
-/// megabytes in each process that has used it once.
+/// The grammar is Docker's (`distribution/reference`). The registry client's own parser is avoided because
+/// its regular expression costs megabytes in every process that uses it.
 pub(crate) fn parse(reference: &str) -> Result<Reference, ImageError> {
     split(reference).map_err(|reason| ImageError::Reference { reference: reference.to_owned(), reason })
 }
@@ -42,7 +43,7 @@ fn split(reference: &str) -> Result<Reference, ReferenceError> {
         Some((name, digest)) => (name, Some(digest)),
         None => (reference, None),
     };
-    // A colon before the last slash is that of a port.
+    // A colon before the last slash introduces a port, not a tag.
     let path_at = name.rfind('/').map_or(0, |slash| slash + 1);
     let (name, tag) = match name[path_at..].split_once(':') {
         Some((last, tag)) => (&name[..path_at + last.len()], Some(tag)),
@@ -56,7 +57,7 @@ fn split(reference: &str) -> Result<Reference, ReferenceError> {
     check_repository(path)?;
     tag.map_or(Ok(()), check_tag)?;
     digest.map_or(Ok(()), check_digest)?;
-    let registry = if registry == DOCKER_HUB_OF_OLD { DOCKER_HUB } else { registry }.to_owned();
+    let registry = if registry == DOCKER_HUB_LEGACY { DOCKER_HUB } else { registry }.to_owned();
     let is_official = registry == DOCKER_HUB && !path.contains('/');
     let repository = if is_official { format!("library/{path}") } else { path.to_owned() };
     Ok(match (tag.map(str::to_owned), digest.map(str::to_owned)) {
@@ -96,12 +97,12 @@ fn check_repository(path: &str) -> Result<(), ReferenceError> {
     let is_word = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_component = |component: &str| {
         let bytes = component.as_bytes();
-        let ends_well = bytes.first().is_some_and(|byte| is_word(*byte))
+        let has_valid_ends = bytes.first().is_some_and(|byte| is_word(*byte))
             && bytes.last().is_some_and(|byte| is_word(*byte));
-        // Between two words are one dot, one or two underscores, or hyphens.
-        ends_well
-            && bytes.split(|byte| is_word(*byte)).all(|between| {
-                matches!(between, b"" | b"." | b"_" | b"__") || between.iter().all(|byte| *byte == b'-')
+        // A separator is one dot, one or two underscores, or any number of hyphens.
+        has_valid_ends
+            && bytes.split(|byte| is_word(*byte)).all(|separator| {
+                matches!(separator, b"" | b"." | b"_" | b"__") || separator.iter().all(|byte| *byte == b'-')
             })
     };
     if path.split('/').all(is_component) { Ok(()) } else { Err(ReferenceError::RepositorySyntax) }
@@ -109,8 +110,10 @@ fn check_repository(path: &str) -> Result<(), ReferenceError> {
 
 fn check_tag(tag: &str) -> Result<(), ReferenceError> {
     let is_word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    let begins_well = tag.bytes().next().is_some_and(is_word);
-    if begins_well && tag.len() <= 128 && tag.bytes().all(|byte| is_word(byte) || matches!(byte, b'.' | b'-'))
+    let has_valid_start = tag.bytes().next().is_some_and(is_word);
+    if has_valid_start
+        && tag.len() <= 128
+        && tag.bytes().all(|byte| is_word(byte) || matches!(byte, b'.' | b'-'))
     {
         Ok(())
     } else {
@@ -132,13 +135,13 @@ fn check_digest(digest: &str) -> Result<(), ReferenceError> {
     }
 }
 
-/// Whether a registry is on this very machine, and so spoken to without TLS, as Docker does.
+/// Returns whether a registry is on loopback. As in Docker, such registries are accessed without TLS.
 pub(crate) fn is_local_registry(registry: &str) -> bool {
     let host = host(registry);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The name or address in `host`, `host:port` and `[address]:port`.
+/// Returns the host name or address in `host`, `host:port` or `[address]:port`.
 pub(crate) fn host(registry: &str) -> &str {
     match registry.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((address, _port)) => address,
@@ -163,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn names_get_their_full_form() {
+    fn normalizes_references() {
         check(
             &[
                 "nginx",
@@ -191,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_takes_the_place_of_a_tag() {
+    fn digest_replaces_tag() {
         for (reference, name) in [
             ("web", "web@d"),
             ("web:v1", "web@d"),
@@ -204,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_is_refused() {
+    fn rejects_invalid_references() {
         check(
             &[
                 "",
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parser_of_the_client_is_of_the_same_opinion() {
+    fn parser_agrees_with_registry_client() {
         let digest = format!("@sha256:{}", "0f".repeat(32));
         let registries = [
             "",
@@ -254,8 +257,8 @@ mod tests {
                 for tag in tags {
                     for digest in ["", digest.as_str(), "@sha256:00", "@"] {
                         let name = format!("{registry}{path}{tag}{digest}");
-                        let theirs = Reference::try_from(name.as_str()).ok();
-                        assert_eq!(parse(&name).ok(), theirs, "{name}");
+                        let expected = Reference::try_from(name.as_str()).ok();
+                        assert_eq!(parse(&name).ok(), expected, "{name}");
                     }
                 }
             }
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn only_this_machine_is_spoken_to_in_the_clear() {
+    fn only_loopback_registries_are_local() {
         for local in ["localhost", "localhost:5000", "127.0.0.1:5000", "127.9.9.9", "[::1]:5000"] {
             assert!(is_local_registry(local), "{local}");
         }

@@ -1,4 +1,4 @@
-//! Registries: who we are to them, whom we trust, and the way there.
+//! Registry settings: credentials, trusted CAs and proxies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,74 +9,77 @@ use oci_client::{Client, Reference};
 
 use super::reference;
 
-/// A registry that does not even accept a connection is given up on after this.
+/// Timeout for establishing a connection to a registry.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How registries are reached.
+/// Connection settings for registries.
 #[derive(Debug, Clone, Default)]
 pub struct Registries {
-    /// Those that are unlike others, by `host` or `host:port`.
-    pub special: BTreeMap<String, RegistrySettings>,
-    /// The way to those that are not on this machine.
+    /// Per-registry settings, keyed by `host` or `host:port`.
+    pub overrides: BTreeMap<String, RegistrySettings>,
+    /// Proxies for registries that are not on this host.
     pub proxies: Proxies,
 }
 
-/// What is special about a registry.
+/// Settings for one registry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RegistrySettings {
-    /// It is spoken to without TLS, as one of this machine is if it has no authority of its own.
+    /// Whether to connect without TLS. A loopback registry without its own CA certificates is always accessed
+    /// without TLS.
     pub plain_http: bool,
-    /// Authorities trusted beside those that the machine trusts: certificates in DER.
-    pub authorities: Vec<Vec<u8>>,
+    /// DER-encoded CA certificates to trust in addition to the host's.
+    pub ca_certificates: Vec<Vec<u8>>,
 }
 
 /// Proxies, as `host:port` or a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Proxies {
-    /// For registries without TLS, and for all others if `https` is unset.
+    /// Proxy for plain HTTP registries, and for all registries if `https` is unset.
     pub http: Option<String>,
-    /// For registries with TLS.
+    /// Proxy for HTTPS registries.
     pub https: Option<String>,
-    /// Hosts, domains and networks reached without a proxy, with commas between.
-    pub none_for: String,
+    /// Comma-separated hosts, domains and networks that bypass the proxy.
+    pub no_proxy: String,
 }
 
 impl Registries {
-    /// A client for one pull: it remembers the first credentials that it sees for a host.
+    /// Creates a client for a single pull. Clients are not reused because they cache the first credentials
+    /// used for a host.
     pub(super) fn client(
         &self,
         image: &Reference,
-        inactivity: Duration,
+        read_timeout: Duration,
     ) -> Result<Client, OciDistributionError> {
-        // Fails only if a provider is installed already, which is as good.
+        // Fails only if a provider is already installed, which is fine.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let registry = image.resolve_registry();
-        let special = self.special.get(registry).or_else(|| self.special.get(image.registry()));
-        let settings = special.cloned().unwrap_or_default();
+        let overrides = self.overrides.get(registry).or_else(|| self.overrides.get(image.registry()));
+        let settings = overrides.cloned().unwrap_or_default();
         let is_local = reference::is_local_registry(registry);
-        let is_plain = settings.plain_http || is_local && settings.authorities.is_empty();
+        let is_plain = settings.plain_http || is_local && settings.ca_certificates.is_empty();
         let certificate = |data| Certificate { encoding: CertificateEncoding::Der, data };
-        let none_for = match self.proxies.none_for.as_str() {
+        let no_proxy = match self.proxies.no_proxy.as_str() {
             _ if is_local => reference::host(registry),
-            none_for => none_for,
+            no_proxy => no_proxy,
         };
-        let proxy = |proxy: &Option<String>| proxy.as_deref().filter(|it| !it.is_empty()).map(url);
+        let proxy =
+            |proxy: &Option<String>| proxy.as_deref().filter(|address| !address.is_empty()).map(proxy_url);
         let http_proxy = proxy(&self.proxies.http);
         Client::try_from(ClientConfig {
             protocol: if is_plain { ClientProtocol::Http } else { ClientProtocol::Https },
-            extra_root_certificates: settings.authorities.into_iter().map(certificate).collect(),
+            extra_root_certificates: settings.ca_certificates.into_iter().map(certificate).collect(),
             connect_timeout: Some(CONNECT_TIMEOUT),
-            read_timeout: Some(inactivity),
+            read_timeout: Some(read_timeout),
             user_agent: concat!("barque/", env!("CARGO_PKG_VERSION")),
             https_proxy: proxy(&self.proxies.https).or_else(|| http_proxy.clone()),
             http_proxy,
-            no_proxy: Some(none_for.to_owned()),
+            no_proxy: Some(no_proxy.to_owned()),
             ..ClientConfig::default()
         })
     }
 }
 
-/// Proxies are often written without `http://`.
-fn url(proxy: &str) -> String {
+/// Adds the `http://` scheme, which proxy settings often omit.
+fn proxy_url(proxy: &str) -> String {
     if proxy.contains("://") { proxy.to_owned() } else { format!("http://{proxy}") }
 }

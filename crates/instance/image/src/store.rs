@@ -1,6 +1,6 @@
-//! Names, layers and leases on disk.
+//! On-disk storage of image references, layers and leases.
 
-mod kept;
+mod usage;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -17,27 +17,27 @@ use super::config::ImageConfig;
 use super::digest::{self, DigestReader};
 use super::{ImageError, layer, reference};
 
-/// How many hexadecimal digits of a layer's digest name its directory: 128 bits, short enough that 125 of them fit
-/// into the one page that overlayfs takes as options.
+/// Number of hexadecimal digest digits in a layer's directory name. 128 bits are short enough for 125 layers
+/// to fit in the single page of overlayfs mount options.
 const LAYER_NAME_DIGITS: usize = 32;
 
-/// A store of images in one directory. Cheap to clone; safe to share between processes.
+/// An image store in a directory. It is cheap to clone and safe to share between processes.
 #[derive(Debug, Clone)]
 pub struct ImageStore {
     root: PathBuf,
 }
 
-/// Where an image came from.
+/// The origin of an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Origin {
-    /// A registry.
+    /// Pulled from a registry.
     Registry,
-    /// A person: loaded from an archive or made here.
+    /// Loaded from an archive or built locally.
     Local,
 }
 
-/// What a name stands for.
+/// The image that a reference resolves to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RefRecord {
     pub(crate) reference: String,
@@ -46,15 +46,15 @@ pub(crate) struct RefRecord {
     pub(crate) manifest_digest: String,
     pub(crate) size_bytes: u64,
     pub(crate) origin: Origin,
-    /// `sha256:...` of each unpacked layer, lowest first.
+    /// The `sha256:` digest of each uncompressed layer, lowest first.
     pub(crate) diff_ids: Vec<String>,
 }
 
 impl RefRecord {
-    /// As callers know it, under the name they asked by.
-    pub(crate) fn info(&self, asked: &str) -> ImageInfo {
+    /// Returns the image's description under the reference that the caller used.
+    pub(crate) fn info(&self, reference: &str) -> ImageInfo {
         ImageInfo {
-            reference: asked.to_owned(),
+            reference: reference.to_owned(),
             image_id: self.image_id.clone(),
             digest: if self.origin == Origin::Registry {
                 self.manifest_digest.clone()
@@ -66,14 +66,14 @@ impl RefRecord {
     }
 }
 
-/// An image that can be run.
+/// A stored image that is ready to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredImage {
-    /// Identity and size.
+    /// The image's ID, digest and size.
     pub info: ImageInfo,
-    /// How it wants to be started.
+    /// The image configuration.
     pub config: ImageConfig,
-    /// Directories in [`ImageStore::layers_dir`], lowest first, each once.
+    /// Directory names in [`ImageStore::layers_dir`], lowest first, without duplicates.
     pub layers: Vec<String>,
 }
 
@@ -84,19 +84,21 @@ struct Lease {
 }
 
 impl ImageStore {
-    /// Opens the store in `root`, making it if it is not there, and removes what a crash left half unpacked.
+    /// Opens or creates the store in `root`, and removes partially unpacked layers left by a crash.
     ///
     /// # Errors
-    /// [`ImageError::Io`] if the directory cannot be used; [`ImageError::Owner`] if it is another user's.
+    ///
+    /// Returns [`ImageError::Io`] if the directory is unusable, or [`ImageError::Owner`] if it belongs to
+    /// another user.
     pub fn open(root: impl Into<PathBuf>) -> Result<Self, ImageError> {
         let store = Self { root: root.into() };
         for dir in ["blobs/sha256", "refs", "layers", "leases"] {
             let dir = store.root.join(dir);
-            fs::create_dir_all(&dir).map_err(ImageError::io("cannot make", &dir))?;
+            fs::create_dir_all(&dir).map_err(ImageError::io("failed to create", &dir))?;
         }
         store.check_owner()?;
         let lock = store.lock_file()?;
-        // Half-unpacked layers are only nobody's if nobody is unpacking.
+        // Partially unpacked layers are orphans only if no other process is unpacking.
         if lock.try_lock().is_ok() {
             for entry in read_dir(&store.layers_dir())? {
                 if entry.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".tmp-")) {
@@ -107,37 +109,40 @@ impl ImageStore {
         Ok(store)
     }
 
-    /// Layers that a plain user has unpacked have no owners and other attributes: they are of no use to root.
+    /// Checks that this user owns the store. Layers unpacked by an unprivileged user lack file ownership and
+    /// use different attributes, so root cannot use them.
     fn check_owner(&self) -> Result<(), ImageError> {
         let layers = self.layers_dir();
-        let owner = fs::metadata(&layers).map_err(ImageError::io("cannot look at", &layers))?.uid();
+        let owner = fs::metadata(&layers).map_err(ImageError::io("failed to stat", &layers))?.uid();
         if owner == rustix::process::geteuid().as_raw() {
             return Ok(());
         }
         Err(ImageError::Owner { path: self.root.clone(), owner })
     }
 
-    /// Where layers are unpacked.
+    /// Returns the directory that contains the unpacked layers.
     #[must_use]
     pub fn layers_dir(&self) -> PathBuf {
         self.root.join("layers")
     }
 
-    /// The image of this name, or `None` if there is none here.
+    /// Returns the image with this name, or `None` if it is not stored.
     ///
     /// # Errors
-    /// [`ImageError::Reference`] if it is no name; [`ImageError::Io`] and [`ImageError::Malformed`] if the store is
-    /// damaged.
+    ///
+    /// Returns [`ImageError::Reference`] if the name is invalid, or [`ImageError::Io`] or
+    /// [`ImageError::Malformed`] if the store is corrupt.
     pub fn get(&self, name: &str) -> Result<Option<StoredImage>, ImageError> {
         let Some(record) = self.record(&reference::normalize(name)?)? else { return Ok(None) };
         let config = ImageConfig::parse(&self.blob(&record.image_id)?)?;
-        Ok(Some(StoredImage { info: record.info(name), config, layers: stack(&record.diff_ids) }))
+        Ok(Some(StoredImage { info: record.info(name), config, layers: layer_stack(&record.diff_ids) }))
     }
 
-    /// Every name here.
+    /// Lists all stored images, sorted by reference.
     ///
     /// # Errors
-    /// [`ImageError::Io`] if the store cannot be read.
+    ///
+    /// Returns [`ImageError::Io`] if the store cannot be read.
     pub fn list(&self) -> Result<Vec<ImageInfo>, ImageError> {
         let mut images: Vec<_> =
             self.records()?.into_iter().map(|record| record.info(&record.reference)).collect();
@@ -145,35 +150,40 @@ impl ImageStore {
         Ok(images)
     }
 
-    /// Removes a name, and every layer that no other name and no living lease speaks of. False if there was none.
+    /// Removes a reference and every layer that no other reference or live lease uses. Returns `false` if the
+    /// reference did not exist.
     ///
     /// # Errors
-    /// [`ImageError`] as of [`Self::get`].
+    ///
+    /// Returns [`ImageError::Reference`] if the name is invalid, or [`ImageError::Io`] if the store cannot be
+    /// locked or modified.
     pub fn remove(&self, name: &str) -> Result<bool, ImageError> {
         let lock = self.lock_file()?;
-        lock.lock().map_err(ImageError::io("cannot lock", &self.root))?;
-        self.remove_name(name)
+        lock.lock().map_err(ImageError::io("failed to lock", &self.root))?;
+        self.remove_locked(name)
     }
 
-    /// Removes a name and what was only its own. The lock is held.
-    fn remove_name(&self, name: &str) -> Result<bool, ImageError> {
+    /// Removes a reference and its unshared content. The caller must hold the exclusive lock.
+    fn remove_locked(&self, name: &str) -> Result<bool, ImageError> {
         let path = self.ref_path(&reference::normalize(name)?);
         let removed = match fs::remove_file(&path) {
             Ok(()) => true,
             Err(err) if err.kind() == io::ErrorKind::NotFound => false,
-            Err(err) => return Err(ImageError::io("cannot remove", &path)(err)),
+            Err(err) => return Err(ImageError::io("failed to remove", &path)(err)),
         };
-        self.collect()?;
+        self.collect_garbage()?;
         Ok(removed)
     }
 
-    /// Keeps the layers of an image for as long as the directory `owner` exists.
+    /// Protects the layers of an image from removal for as long as the directory `owner` exists.
     ///
     /// # Errors
-    /// [`ImageError::NotFound`] if a layer is gone; [`ImageError::Io`] if it cannot be written.
+    ///
+    /// Returns [`ImageError::NotFound`] if a layer has been removed, or [`ImageError::Io`] if the lease
+    /// cannot be written.
     pub fn lease(&self, id: &str, owner: &Path, image: &StoredImage) -> Result<(), ImageError> {
         let lock = self.lock_file()?;
-        lock.lock_shared().map_err(ImageError::io("cannot lock", &self.root))?;
+        lock.lock_shared().map_err(ImageError::io("failed to lock", &self.root))?;
         if image.layers.iter().any(|layer| !self.layers_dir().join(layer).is_dir()) {
             return Err(ImageError::NotFound(image.info.reference.clone()));
         }
@@ -181,12 +191,12 @@ impl ImageStore {
         self.write_json(&self.root.join("leases").join(format!("{id}.json")), &lease)
     }
 
-    /// Ends a lease. One that is not there is no error.
+    /// Releases a lease, if it exists.
     pub fn release(&self, id: &str) {
         let _ = fs::remove_file(self.root.join("leases").join(format!("{id}.json")));
     }
 
-    /// Unpacks a layer unless it is here already. `stream` may be compressed.
+    /// Unpacks a layer unless it is already stored. `stream` may be compressed.
     pub(crate) fn add_layer(&self, diff_id: &str, stream: impl Read) -> Result<(), ImageError> {
         let Some(target) = self.layer_path(diff_id) else {
             return Err(ImageError::malformed("layer", format!("\"{diff_id}\" is not a sha256 digest")));
@@ -195,47 +205,51 @@ impl ImageStore {
             return Ok(());
         }
         let temporary = self.layers_dir().join(temporary_name());
-        fs::create_dir(&temporary).map_err(ImageError::io("cannot make", &temporary))?;
-        let result = self.unpack_checked(diff_id, stream, &temporary, &target);
+        fs::create_dir(&temporary).map_err(ImageError::io("failed to create", &temporary))?;
+        let result = self.unpack_verified(diff_id, stream, &temporary, &target);
         if result.is_err() {
             let _ = fs::remove_dir_all(&temporary);
         }
         result
     }
 
-    fn unpack_checked(
+    fn unpack_verified(
         &self,
         diff_id: &str,
         stream: impl Read,
         temporary: &Path,
         target: &Path,
     ) -> Result<(), ImageError> {
-        let plain = layer::decompress(stream).map_err(|err| ImageError::malformed("layer", err))?;
-        let mut plain = DigestReader::new(plain);
-        layer::unpack(temporary, &mut plain, layer::Rights::ours())?;
-        let found = plain.finish().map_err(|err| ImageError::malformed("layer", err))?;
-        if found != diff_id {
-            return Err(ImageError::malformed("layer", format!("its content is {found}, not {diff_id}")));
+        let uncompressed = layer::decompress(stream).map_err(|err| ImageError::malformed("layer", err))?;
+        let mut uncompressed = DigestReader::new(uncompressed);
+        layer::unpack(temporary, &mut uncompressed, layer::Privileges::current())?;
+        let actual = uncompressed.finish().map_err(|err| ImageError::malformed("layer", err))?;
+        if actual != diff_id {
+            return Err(ImageError::malformed(
+                "layer",
+                format!("content digest is {actual}, expected {diff_id}"),
+            ));
         }
-        let directory = File::open(temporary).map_err(ImageError::io("cannot open", temporary))?;
-        rustix::fs::syncfs(&directory).map_err(|err| ImageError::io("cannot sync", temporary)(err.into()))?;
+        let directory = File::open(temporary).map_err(ImageError::io("failed to open", temporary))?;
+        rustix::fs::syncfs(&directory)
+            .map_err(|err| ImageError::io("failed to sync", temporary)(err.into()))?;
         match fs::rename(temporary, target) {
             Ok(()) => Ok(()),
-            // Another process was faster with the same bytes.
+            // Another process stored the same layer first.
             Err(_) if target.is_dir() => {
                 let _ = fs::remove_dir_all(temporary);
                 Ok(())
             }
-            Err(err) => Err(ImageError::io("cannot rename", temporary)(err)),
+            Err(err) => Err(ImageError::io("failed to rename", temporary)(err)),
         }
     }
 
-    /// Whether a layer is unpacked.
+    /// Returns whether a layer is stored.
     pub(crate) fn has_layer(&self, diff_id: &str) -> bool {
         self.layer_path(diff_id).is_some_and(|path| path.is_dir())
     }
 
-    /// Stores a configuration and the name of an image whose layers are all here.
+    /// Stores the configuration and reference record of an image whose layers are all present.
     pub(crate) fn put(&self, config: &[u8], record: &RefRecord) -> Result<(), ImageError> {
         if let Some(missing) = record.diff_ids.iter().find(|diff_id| !self.has_layer(diff_id)) {
             return Err(ImageError::malformed("image", format!("layer {missing} is missing")));
@@ -245,33 +259,35 @@ impl ImageStore {
         self.write_json(&self.ref_path(&record.reference), record)
     }
 
-    /// What a full name stands for.
+    /// Reads the record of a normalized reference.
     pub(crate) fn record(&self, full_name: &str) -> Result<Option<RefRecord>, ImageError> {
         let path = self.ref_path(full_name);
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
-                .map_err(|err| ImageError::malformed("image name", err)),
+                .map_err(|err| ImageError::malformed("image reference record", err)),
             Err(err) if err.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(err) => Err(ImageError::io("cannot read", &path)(err)),
+            Err(err) => Err(ImageError::io("failed to read", &path)(err)),
         }
     }
 
-    /// What a name stands for. A digest that came here by a tag of the same repository is known by itself from then on.
-    pub(crate) fn record_of(&self, image: &Reference) -> Result<Option<RefRecord>, ImageError> {
+    /// Resolves a reference. If a digest reference matches an image that was pulled by tag from the same
+    /// repository, it gets its own record.
+    pub(crate) fn resolve(&self, image: &Reference) -> Result<Option<RefRecord>, ImageError> {
         let name = image.whole();
-        let known = self.record(&name)?;
-        let Some(digest) = image.digest().filter(|_| known.is_none()) else { return Ok(known) };
-        // Nobody may collect its layers before they have this name, too.
-        let _hold = self.hold()?;
+        let existing = self.record(&name)?;
+        let Some(digest) = image.digest().filter(|_| existing.is_none()) else { return Ok(existing) };
+        // Prevent garbage collection of the layers until the new record is written.
+        let _lock = self.lock_shared()?;
         let repository = |name: &str| {
-            reference::parse(name).map(|it| (it.registry().to_owned(), it.repository().to_owned()))
+            reference::parse(name)
+                .map(|parsed| (parsed.registry().to_owned(), parsed.repository().to_owned()))
         };
-        let wanted = repository(&name)?;
+        let target_repository = repository(&name)?;
         let is_same = |record: &RefRecord| {
             record.origin == Origin::Registry
                 && record.manifest_digest == digest
-                && repository(&record.reference).is_ok_and(|known| known == wanted)
+                && repository(&record.reference).is_ok_and(|existing| existing == target_repository)
         };
         let found =
             self.records()?.into_iter().find(is_same).map(|record| RefRecord { reference: name, ..record });
@@ -281,43 +297,45 @@ impl ImageStore {
         Ok(found)
     }
 
-    /// A tag is about to stand for something else. What it stood for stays here by its digest, for tasks that want the same as others
-    /// of their service.
-    pub(crate) fn retire(&self, next: &RefRecord) -> Result<(), ImageError> {
-        let former = self.record(&next.reference)?;
-        let has_moved = |former: &RefRecord| {
-            former.origin == Origin::Registry && former.manifest_digest != next.manifest_digest
+    /// Records a tag's current image under its digest before the tag moves to `next`. Tasks that are pinned
+    /// to the same digest as the rest of their service still need it.
+    pub(crate) fn pin_previous(&self, next: &RefRecord) -> Result<(), ImageError> {
+        let previous = self.record(&next.reference)?;
+        let has_moved = |previous: &RefRecord| {
+            previous.origin == Origin::Registry && previous.manifest_digest != next.manifest_digest
         };
-        let Some(former) = former.filter(has_moved) else { return Ok(()) };
-        let name = reference::with_digest(&former.reference, &former.manifest_digest);
-        self.write_json(&self.ref_path(&name), &RefRecord { reference: name.clone(), ..former })
+        let Some(previous) = previous.filter(has_moved) else { return Ok(()) };
+        let name = reference::with_digest(&previous.reference, &previous.manifest_digest);
+        self.write_json(&self.ref_path(&name), &RefRecord { reference: name.clone(), ..previous })
     }
 
-    /// Held while layers are added, so that none of them is collected before its name is written.
-    pub(crate) fn hold(&self) -> Result<File, ImageError> {
+    /// Takes the shared lock, which prevents garbage collection of new layers before their reference is
+    /// written.
+    pub(crate) fn lock_shared(&self) -> Result<File, ImageError> {
         let lock = self.lock_file()?;
-        lock.lock_shared().map_err(ImageError::io("cannot lock", &self.root))?;
+        lock.lock_shared().map_err(ImageError::io("failed to lock", &self.root))?;
         Ok(lock)
     }
 
-    /// A new directory that the next [`Self::open`] clears if it is left behind.
-    pub(crate) fn staging(&self) -> Result<PathBuf, ImageError> {
+    /// Creates a staging directory. If it is left behind, the next [`Self::open`] removes it.
+    pub(crate) fn create_staging_dir(&self) -> Result<PathBuf, ImageError> {
         let path = self.layers_dir().join(temporary_name());
-        fs::create_dir(&path).map_err(ImageError::io("cannot make", &path))?;
+        fs::create_dir(&path).map_err(ImageError::io("failed to create", &path))?;
         Ok(path)
     }
 
-    fn collect(&self) -> Result<(), ImageError> {
+    fn collect_garbage(&self) -> Result<(), ImageError> {
         let records = self.records()?;
-        let mut used: BTreeSet<String> = records.iter().flat_map(|record| stack(&record.diff_ids)).collect();
+        let mut used: BTreeSet<String> =
+            records.iter().flat_map(|record| layer_stack(&record.diff_ids)).collect();
         used.extend(self.leases()?.into_iter().flat_map(|lease| lease.layers));
         for path in read_dir(&self.layers_dir())? {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             if !used.contains(&name) {
-                // First out of sight, so that a crash leaves no layer half there.
-                let doomed = self.layers_dir().join(temporary_name());
-                fs::rename(&path, &doomed).map_err(ImageError::io("cannot rename", &path))?;
-                fs::remove_dir_all(&doomed).map_err(ImageError::io("cannot remove", &doomed))?;
+                // Rename first so that a crash cannot leave a partially deleted layer.
+                let trash = self.layers_dir().join(temporary_name());
+                fs::rename(&path, &trash).map_err(ImageError::io("failed to rename", &path))?;
+                fs::remove_dir_all(&trash).map_err(ImageError::io("failed to remove", &trash))?;
             }
         }
         let configs: BTreeSet<PathBuf> =
@@ -330,7 +348,7 @@ impl ImageStore {
         Ok(())
     }
 
-    /// Leases of living owners. Those of others are removed.
+    /// Returns the leases whose owners still exist, and removes the others.
     fn leases(&self) -> Result<Vec<Lease>, ImageError> {
         let mut leases = Vec::new();
         for path in read_dir(&self.root.join("leases"))? {
@@ -354,7 +372,7 @@ impl ImageStore {
 
     fn blob(&self, digest: &str) -> Result<Vec<u8>, ImageError> {
         let path = self.blob_path(digest)?;
-        fs::read(&path).map_err(ImageError::io("cannot read", &path))
+        fs::read(&path).map_err(ImageError::io("failed to read", &path))
     }
 
     fn blob_path(&self, digest: &str) -> Result<PathBuf, ImageError> {
@@ -368,7 +386,7 @@ impl ImageStore {
     }
 
     fn ref_path(&self, full_name: &str) -> PathBuf {
-        let digest = digest::of(full_name.as_bytes());
+        let digest = digest::sha256(full_name.as_bytes());
         self.root.join("refs").join(format!("{}.json", digest.trim_start_matches("sha256:")))
     }
 
@@ -379,7 +397,7 @@ impl ImageStore {
             .truncate(false)
             .write(true)
             .open(&path)
-            .map_err(ImageError::io("cannot open", &path))
+            .map_err(ImageError::io("failed to open", &path))
     }
 
     fn write_json(&self, path: &Path, value: &impl Serialize) -> Result<(), ImageError> {
@@ -395,18 +413,18 @@ impl ImageStore {
             file.sync_data()?;
             fs::rename(&temporary, path)
         };
-        write().map_err(ImageError::io("cannot write", path))
+        write().map_err(ImageError::io("failed to write", path))
     }
 }
 
-/// Directory of a layer.
+/// Returns the directory name of a layer.
 fn layer_name(diff_id: &str) -> Option<&str> {
     digest::hex_of(diff_id).map(|hex| &hex[..LAYER_NAME_DIGITS])
 }
 
-/// The directories of an image, lowest first. A layer that comes twice is kept where it comes last: there it hides
-/// all that it put below, and overlayfs takes no directory twice.
-fn stack(diff_ids: &[String]) -> Vec<String> {
+/// Returns the layer directories of an image, lowest first. overlayfs rejects duplicate directories, so only
+/// the last occurrence of a repeated layer is kept; it shadows everything in the earlier ones.
+fn layer_stack(diff_ids: &[String]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut layers: Vec<String> = diff_ids
         .iter()
@@ -424,7 +442,7 @@ fn temporary_name() -> String {
 }
 
 fn read_dir(path: &Path) -> Result<Vec<PathBuf>, ImageError> {
-    let entries = fs::read_dir(path).map_err(ImageError::io("cannot list", path))?;
+    let entries = fs::read_dir(path).map_err(ImageError::io("failed to list", path))?;
     Ok(entries.filter_map(|entry| entry.ok().map(|entry| entry.path())).collect())
 }
 

@@ -1,4 +1,4 @@
-//! The driver `awslogs`: CloudWatch Logs, at Amazon or wherever something speaks like it.
+//! The `awslogs` driver, for Amazon CloudWatch Logs and compatible services.
 
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
@@ -11,65 +11,67 @@ use serde_json::{Value, json};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-/// What `PutLogEvents` takes: so many events, so many bytes with these for each event, so much time from the first to the last.
+/// Limits of `PutLogEvents`: events and bytes per batch, overhead and bytes per event, and the time span of a
+/// batch.
 const EVENTS_MAX: usize = 10_000;
 const BATCH_BYTES_MAX: usize = 1_048_576;
 const EVENT_OVERHEAD_BYTES: usize = 26;
 const EVENT_BYTES_MAX: usize = 262_144;
 const SPAN_MS_MAX: u64 = 24 * 60 * 60 * 1000;
-/// Events wait so long for others: a stream takes only some calls a second.
-const GATHER: Duration = Duration::from_secs(1);
+/// How long events wait to be batched, because a log stream accepts only a few calls per second.
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 
-const CALL_TIME_MAX: Duration = Duration::from_secs(20);
-/// Answers that nobody understands are shown up to so many characters.
-const ANSWER_LENGTH_MAX: usize = 200;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of characters to quote from an unrecognized response.
+const RESPONSE_LENGTH_MAX: usize = 200;
 
-/// Where CloudWatch Logs is, and who calls it.
+/// The endpoint and credentials for CloudWatch Logs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CloudWatch {
-    /// Address of what speaks CloudWatch Logs, such as `http://10.0.1.10:4566`; Amazon's own of the region if it is `None`.
+    /// URL of a compatible service, such as `http://10.0.1.10:4566`. With `None`, AWS's regional endpoint is
+    /// used.
     pub endpoint: Option<String>,
-    /// Signs with this.
+    /// The access key ID for signing requests.
     pub access_key_id: String,
-    /// Its secret.
+    /// The secret access key.
     pub secret_access_key: String,
-    /// The session token that goes with them; may be empty.
+    /// The session token; may be empty.
     pub session_token: String,
 }
 
 impl fmt::Debug for CloudWatch {
-    /// Without the secrets.
+    /// Omits the secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("CloudWatch");
-        shown
+        let mut debug = f.debug_struct("CloudWatch");
+        debug
             .field("endpoint", &self.endpoint)
             .field("access_key_id", &self.access_key_id)
             .finish_non_exhaustive()
     }
 }
 
-/// One log stream.
+/// A destination for one log stream.
 pub(crate) struct Awslogs {
     client: reqwest::Client,
     credentials: Credentials,
     endpoint: String,
     region: String,
     group: String,
-    /// Empty as long as the container has no id that it could be named after.
+    /// Empty while the container has no ID from which to derive the name.
     stream: String,
     creates_group: bool,
 }
 
-/// What a call was answered instead of a result.
+/// An error from a CloudWatch Logs call.
 #[derive(Debug)]
-struct Refusal {
-    /// The exception, without its namespace; empty if there was no answer.
+struct ApiError {
+    /// The exception name without its namespace, or empty if there was no structured error response.
     code: String,
     message: String,
 }
 
 #[derive(Deserialize)]
-struct Fault {
+struct ErrorBody {
     #[serde(rename = "__type", default)]
     kind: String,
     #[serde(default, alias = "Message")]
@@ -78,20 +80,20 @@ struct Fault {
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct Put {
-    rejected_log_events_info: Option<Rejected>,
+struct PutResponse {
+    rejected_log_events_info: Option<RejectedEvents>,
 }
 
-/// Events that are too old or from the future, by their places in the batch.
+/// Batch indexes of events that were rejected as too old or too new.
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct Rejected {
+struct RejectedEvents {
     too_new_log_event_start_index: Option<usize>,
     too_old_log_event_end_index: Option<usize>,
     expired_log_event_end_index: Option<usize>,
 }
 
-impl Rejected {
+impl RejectedEvents {
     fn count(&self, events: usize) -> usize {
         let old = self.too_old_log_event_end_index.max(self.expired_log_event_end_index).unwrap_or(0);
         let new = self.too_new_log_event_start_index.map_or(0, |start| events.saturating_sub(start));
@@ -106,14 +108,12 @@ impl Awslogs {
         cloud_watch: Option<&CloudWatch>,
     ) -> Result<Self, LogDriverError> {
         let no_credentials = || {
-            LogDriverError::Options(
-                "this machine has no credentials to sign calls of CloudWatch Logs with".into(),
-            )
+            LogDriverError::Options("this host has no credentials to sign CloudWatch Logs requests".into())
         };
         let access = cloud_watch.ok_or_else(no_credentials)?;
         let region = options.take_required("awslogs-region")?;
-        let named = options.take("awslogs-endpoint").or_else(|| access.endpoint.clone());
-        let endpoint = named.unwrap_or_else(|| {
+        let configured = options.take("awslogs-endpoint").or_else(|| access.endpoint.clone());
+        let endpoint = configured.unwrap_or_else(|| {
             let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
             format!("https://logs.{region}.{domain}")
         });
@@ -121,9 +121,9 @@ impl Awslogs {
         let prefix = options.take("awslogs-stream-prefix");
         let by_prefix = prefix.map(|prefix| format!("{prefix}/{}/{}", container.name, container.task));
         let token = Some(access.session_token.clone()).filter(|token| !token.is_empty());
-        // Another part of this program may have chosen it already.
+        // Another part of this process may have installed the provider already.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = reqwest::Client::builder().timeout(CALL_TIME_MAX).build();
+        let client = reqwest::Client::builder().timeout(REQUEST_TIMEOUT).build();
         Ok(Self {
             client: client.map_err(|error| LogDriverError::Unavailable(error.to_string()))?,
             credentials: Credentials::new(
@@ -136,28 +136,30 @@ impl Awslogs {
             endpoint: format!("{}/", endpoint.trim_end_matches('/')),
             region,
             group: options.take_required("awslogs-group")?,
-            // `:` and `*` cannot be in a name.
+            // Stream names cannot contain `:` or `*`.
             stream: options.take("awslogs-stream").or(by_prefix).unwrap_or(tag).replace([':', '*'], "_"),
             creates_group: options.take_flag("awslogs-create-group")?,
         })
     }
 
-    /// Makes the stream, and its group if that is wanted. What is there already is well.
-    async fn create(&self) -> Result<(), Refusal> {
+    /// Creates the stream and, if configured, its group. Existing ones are not an error.
+    async fn create(&self) -> Result<(), ApiError> {
         let stream = json!({ "logGroupName": self.group, "logStreamName": self.stream });
         match self.call("CreateLogStream", &stream).await {
-            Err(refusal) if refusal.code == "ResourceNotFoundException" && self.creates_group => {
-                already(self.call("CreateLogGroup", &json!({ "logGroupName": self.group })).await)?;
-                already(self.call("CreateLogStream", &stream).await)
+            Err(error) if error.code == "ResourceNotFoundException" && self.creates_group => {
+                ignore_already_exists(
+                    self.call("CreateLogGroup", &json!({ "logGroupName": self.group })).await,
+                )?;
+                ignore_already_exists(self.call("CreateLogStream", &stream).await)
             }
-            created => already(created),
+            created => ignore_already_exists(created),
         }
     }
 
-    async fn call(&self, operation: &str, input: &Value) -> Result<Vec<u8>, Refusal> {
-        let unanswered = |error: &dyn std::error::Error| Refusal {
+    async fn call(&self, operation: &str, input: &Value) -> Result<Vec<u8>, ApiError> {
+        let request_error = |error: &dyn std::error::Error| ApiError {
             code: String::new(),
-            message: format!("{}: {}", self.endpoint, causes(error)),
+            message: format!("{}: {}", self.endpoint, root_cause(error)),
         };
         let body = input.to_string().into_bytes();
         let target = format!("Logs_20140328.{operation}");
@@ -170,58 +172,59 @@ impl Awslogs {
             .time(SystemTime::now())
             .settings(SigningSettings::default())
             .build()
-            .map_err(|error| unanswered(&error))?
+            .map_err(|error| request_error(&error))?
             .into();
         let request =
             SignableRequest::new("POST", &self.endpoint, headers.into_iter(), SignableBody::Bytes(&body));
         let signed =
-            request.and_then(|request| sign(request, &params)).map_err(|error| unanswered(&error))?;
+            request.and_then(|request| sign(request, &params)).map_err(|error| request_error(&error))?;
         let (signature, _) = signed.into_parts();
         let mut call = self.client.post(&self.endpoint);
         for (name, value) in headers.into_iter().chain(signature.headers()) {
             call = call.header(name, value);
         }
-        let answer = call.body(body).send().await.map_err(|error| unanswered(&error))?;
-        let status = answer.status();
-        let body = answer.bytes().await.map_err(|error| unanswered(&error))?;
+        let response = call.body(body).send().await.map_err(|error| request_error(&error))?;
+        let status = response.status();
+        let body = response.bytes().await.map_err(|error| request_error(&error))?;
         if status.is_success() {
             return Ok(body.into());
         }
-        let fault = serde_json::from_slice::<Fault>(&body).ok().filter(|fault| !fault.kind.is_empty());
+        let fault = serde_json::from_slice::<ErrorBody>(&body).ok().filter(|fault| !fault.kind.is_empty());
         Err(match fault {
-            Some(Fault { kind, message }) => {
-                Refusal { code: kind.rsplit('#').next().unwrap_or_default().to_owned(), message }
+            Some(ErrorBody { kind, message }) => {
+                ApiError { code: kind.rsplit('#').next().unwrap_or_default().to_owned(), message }
             }
             None => {
                 let text = String::from_utf8_lossy(&body);
-                let text: String = text.trim().chars().take(ANSWER_LENGTH_MAX).collect();
-                Refusal { code: String::new(), message: format!("{}: {status}: {text}", self.endpoint) }
+                let text: String = text.trim().chars().take(RESPONSE_LENGTH_MAX).collect();
+                ApiError { code: String::new(), message: format!("{}: {status}: {text}", self.endpoint) }
             }
         })
     }
 
-    /// In the words by which users of ECS know it.
-    fn failed(&self, what: &str, refusal: &Refusal) -> LogDriverError {
-        let Refusal { code, message } = refusal;
-        let why = if code.is_empty() { message.clone() } else { format!("{code}: {message}") };
-        let why = format!("failed to {what} Cloudwatch log stream {}/{}: {why}", self.group, self.stream);
+    /// Converts an API error, using the wording that ECS users know.
+    fn to_driver_error(&self, operation: &str, error: &ApiError) -> LogDriverError {
+        let ApiError { code, message } = error;
+        let reason = if code.is_empty() { message.clone() } else { format!("{code}: {message}") };
+        let reason =
+            format!("failed to {operation} Cloudwatch log stream {}/{}: {reason}", self.group, self.stream);
         match code.as_str() {
-            "InvalidParameterException" | "SerializationException" => LogDriverError::Refused(why),
-            _ => LogDriverError::Unavailable(why),
+            "InvalidParameterException" | "SerializationException" => LogDriverError::Rejected(reason),
+            _ => LogDriverError::Unavailable(reason),
         }
     }
 }
 
-/// What exists already was not to be created, and what was taken already not to be sent.
-fn already(answer: Result<Vec<u8>, Refusal>) -> Result<(), Refusal> {
-    match answer {
-        Err(refusal) if refusal.code != "ResourceAlreadyExistsException" => Err(refusal),
+/// Treats `ResourceAlreadyExistsException` as success.
+fn ignore_already_exists(response: Result<Vec<u8>, ApiError>) -> Result<(), ApiError> {
+    match response {
+        Err(error) if error.code != "ResourceAlreadyExistsException" => Err(error),
         _ => Ok(()),
     }
 }
 
-/// An error with its causes, the innermost of which says most.
-fn causes(error: &dyn std::error::Error) -> String {
+/// Returns the message of the innermost cause, which is the most informative.
+fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;
@@ -238,7 +241,7 @@ impl Destination for Awslogs {
             overhead_bytes: EVENT_OVERHEAD_BYTES,
             text_bytes_max: EVENT_BYTES_MAX - EVENT_OVERHEAD_BYTES,
             span_ms_max: SPAN_MS_MAX,
-            gather: GATHER,
+            batch_delay: BATCH_DELAY,
         }
     }
 
@@ -246,11 +249,11 @@ impl Destination for Awslogs {
         if self.stream.is_empty() {
             return Ok(());
         }
-        self.create().await.map_err(|refusal| self.failed("create", &refusal))
+        self.create().await.map_err(|error| self.to_driver_error("create", &error))
     }
 
     async fn send(&mut self, batch: &[Message]) -> Result<u64, LogDriverError> {
-        // A clock that was set back would make them unordered, which is refused.
+        // CloudWatch Logs rejects unordered events, which occur if the clock was set back.
         let mut in_order: Vec<&Message> = batch.iter().collect();
         in_order.sort_by_key(|message| message.at_ms);
         let events: Vec<Value> = in_order
@@ -258,20 +261,20 @@ impl Destination for Awslogs {
             .map(|message| json!({ "timestamp": message.at_ms, "message": message.text }))
             .collect();
         let input = json!({ "logGroupName": self.group, "logStreamName": self.stream, "logEvents": events });
-        let mut answer = self.call("PutLogEvents", &input).await;
-        if answer.as_ref().is_err_and(|refusal| refusal.code == "ResourceNotFoundException") {
+        let mut response = self.call("PutLogEvents", &input).await;
+        if response.as_ref().is_err_and(|error| error.code == "ResourceNotFoundException") {
             self.prepare().await?;
-            answer = self.call("PutLogEvents", &input).await;
+            response = self.call("PutLogEvents", &input).await;
         }
-        match answer {
+        match response {
             Ok(body) => {
-                let put: Put = serde_json::from_slice(&body).unwrap_or_default();
+                let put: PutResponse = serde_json::from_slice(&body).unwrap_or_default();
                 let rejected = put.rejected_log_events_info.map_or(0, |info| info.count(batch.len()));
                 Ok(rejected as u64)
             }
-            // The answer to an earlier attempt was lost.
-            Err(refusal) if refusal.code == "DataAlreadyAcceptedException" => Ok(0),
-            Err(refusal) => Err(self.failed("write to", &refusal)),
+            // The response to an earlier attempt was lost.
+            Err(error) if error.code == "DataAlreadyAcceptedException" => Ok(0),
+            Err(error) => Err(self.to_driver_error("write to", &error)),
         }
     }
 }
@@ -281,8 +284,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejected_events_are_counted_from_both_ends() {
-        let rejected = |text: &str| serde_json::from_str::<Put>(text).unwrap().rejected_log_events_info;
+    fn counts_rejected_events_at_both_ends() {
+        let rejected =
+            |text: &str| serde_json::from_str::<PutResponse>(text).unwrap().rejected_log_events_info;
         let info = r#"{"rejectedLogEventsInfo":{"tooOldLogEventEndIndex":2,"tooNewLogEventStartIndex":9}}"#;
         assert_eq!(rejected(info).unwrap().count(10), 3);
         assert!(rejected("{}").is_none());

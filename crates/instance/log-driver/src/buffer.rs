@@ -1,4 +1,4 @@
-//! What waits for a destination: bounded, and counted where it is too much.
+//! A bounded buffer of messages awaiting delivery, which counts the lines that it drops.
 
 use crate::destination::{Limits, Message};
 use crate::options::Buffering;
@@ -8,25 +8,25 @@ use std::collections::VecDeque;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// Messages between one who brings them and one who takes them away.
+/// A message buffer between one producer and one consumer.
 pub(crate) struct Buffer {
     buffering: Buffering,
     state: Mutex<State>,
     has_more: Notify,
-    has_room: Notify,
+    has_capacity: Notify,
 }
 
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Message>,
     waiting_bytes: usize,
-    /// Bytes that were taken and are on their way, and of how many messages.
-    sent_bytes: usize,
-    sent_messages: usize,
+    /// Size and count of the messages that are in flight.
+    in_flight_bytes: usize,
+    in_flight_messages: usize,
     dropped_lines: u64,
-    /// Stands for what was dropped since a message told of it: so many lines, where they would have been.
-    untold: Option<Message>,
-    /// Nothing more comes.
+    /// A placeholder for lines dropped since the last marker, with their count and position.
+    unreported_drops: Option<Message>,
+    /// Whether the producer has finished.
     is_complete: bool,
 }
 
@@ -36,22 +36,25 @@ impl State {
         self.waiting.push_back(message);
     }
 
-    fn lose(&mut self, message: Message) {
+    fn drop_message(&mut self, message: Message) {
         self.dropped_lines += message.lines;
-        let lines = self.untold.take().map_or(0, |untold| untold.lines) + message.lines;
-        self.untold = Some(Message { source: LogSource::Stderr, text: String::new(), lines, ..message });
+        let lines =
+            self.unreported_drops.take().map_or(0, |unreported_drops| unreported_drops.lines) + message.lines;
+        self.unreported_drops =
+            Some(Message { source: LogSource::Stderr, text: String::new(), lines, ..message });
     }
 
-    /// Says what is missing in the log, where it is missing.
-    fn tell_dropped(&mut self, room: Buffering) {
-        if let Some(untold) = self.untold.take() {
-            let lines = untold.lines;
-            let text = format!("barque: {lines} lines are missing here: more than {room} were waiting");
-            self.push(Message { text, lines: 0, ..untold });
+    /// Inserts a marker message where lines were dropped.
+    fn report_dropped(&mut self, capacity: Buffering) {
+        if let Some(unreported_drops) = self.unreported_drops.take() {
+            let lines = unreported_drops.lines;
+            let text =
+                format!("barque: {lines} log lines were dropped because the buffer exceeded {capacity}");
+            self.push(Message { text, lines: 0, ..unreported_drops });
         }
     }
 
-    fn is_batch(&self, limits: &Limits) -> bool {
+    fn has_full_batch(&self, limits: &Limits) -> bool {
         let overhead = self.waiting.len() * limits.overhead_bytes;
         self.waiting.len() >= limits.messages_max || self.waiting_bytes + overhead >= limits.batch_bytes_max
     }
@@ -59,48 +62,49 @@ impl State {
 
 impl Buffer {
     pub(crate) fn new(buffering: Buffering) -> Self {
-        Self { buffering, state: Mutex::default(), has_more: Notify::new(), has_room: Notify::new() }
+        Self { buffering, state: Mutex::default(), has_more: Notify::new(), has_capacity: Notify::new() }
     }
 
-    /// Takes a message in, or drops it. Waits for room only in mode `blocking`.
+    /// Adds a message. If the buffer is full, waits in `blocking` mode and drops the message otherwise.
     pub(crate) async fn put(&self, message: Message) {
-        let room = self.buffering;
+        let capacity = self.buffering;
         loop {
             {
                 let mut state = self.state.lock();
-                let held = state.waiting_bytes + state.sent_bytes;
-                let fits = (held + message.text.len()) as u64 <= room.bytes_max
-                    && state.waiting.len() + state.sent_messages < room.messages_max;
-                // One that is larger than all the room has to go as well.
-                if held == 0 || fits {
-                    state.tell_dropped(room);
+                let used_bytes = state.waiting_bytes + state.in_flight_bytes;
+                let fits = (used_bytes + message.text.len()) as u64 <= capacity.bytes_max
+                    && state.waiting.len() + state.in_flight_messages < capacity.messages_max;
+                // An empty buffer accepts any message, even one that exceeds the limit.
+                if used_bytes == 0 || fits {
+                    state.report_dropped(capacity);
                     state.push(message);
                     self.has_more.notify_one();
                     return;
                 }
-                if !room.is_blocking {
-                    state.lose(message);
+                if !capacity.is_blocking {
+                    state.drop_message(message);
                     return;
                 }
             }
-            self.has_room.notified().await;
+            self.has_capacity.notified().await;
         }
     }
 
-    /// Nothing more comes.
+    /// Marks the end of the input.
     pub(crate) fn complete(&self) {
         let mut state = self.state.lock();
         state.is_complete = true;
-        state.tell_dropped(self.buffering);
+        state.report_dropped(self.buffering);
         self.has_more.notify_one();
     }
 
-    /// How many lines found no room.
+    /// Returns the number of lines dropped because the buffer was full.
     pub(crate) fn dropped_lines(&self) -> u64 {
         self.state.lock().dropped_lines
     }
 
-    /// Waits until there is something to send, and a moment for more of it. Empty once all has been taken and nothing more comes.
+    /// Waits for a message, then briefly for more, and returns a batch. The batch is empty once the input has
+    /// ended and the buffer is drained.
     pub(crate) async fn take(&self, limits: &Limits) -> Vec<Message> {
         loop {
             {
@@ -113,19 +117,19 @@ impl Buffer {
         }
         let is_due = || {
             let state = self.state.lock();
-            state.is_complete || state.is_batch(limits)
+            state.is_complete || state.has_full_batch(limits)
         };
         let gather = async {
             while !is_due() {
                 self.has_more.notified().await;
             }
         };
-        // Whether it became a full batch does not matter.
-        let _ = timeout_at(Instant::now() + limits.gather, gather).await;
+        // The batch is sent after the delay even if it is not full.
+        let _ = timeout_at(Instant::now() + limits.batch_delay, gather).await;
         self.batch(limits)
     }
 
-    /// The first messages that go together.
+    /// Removes the longest prefix of messages that fits in one batch.
     fn batch(&self, limits: &Limits) -> Vec<Message> {
         let mut state = self.state.lock();
         let mut batch: Vec<Message> = Vec::new();
@@ -144,16 +148,16 @@ impl Buffer {
         }
         let text_bytes: usize = batch.iter().map(|message| message.text.len()).sum();
         state.waiting_bytes -= text_bytes;
-        state.sent_bytes += text_bytes;
-        state.sent_messages += batch.len();
+        state.in_flight_bytes += text_bytes;
+        state.in_flight_messages += batch.len();
         batch
     }
 
-    /// What was taken has been delivered.
+    /// Releases the capacity of the in-flight batch after it has been delivered.
     pub(crate) fn release(&self) {
         let mut state = self.state.lock();
-        (state.sent_bytes, state.sent_messages) = (0, 0);
+        (state.in_flight_bytes, state.in_flight_messages) = (0, 0);
         drop(state);
-        self.has_room.notify_one();
+        self.has_capacity.notify_one();
     }
 }

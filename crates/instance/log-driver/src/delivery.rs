@@ -1,4 +1,4 @@
-//! The delivery of one log: from its lines to a destination, again and again until they are taken.
+//! Delivers one log to its destination, retrying until messages are accepted.
 
 use crate::awslogs::{Awslogs, CloudWatch};
 use crate::buffer::Buffer;
@@ -16,37 +16,38 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// A batch that is not taken within this is sent again.
-const SEND_TIME_MAX: Duration = Duration::from_secs(30);
-/// How often a container that waits for its driver asks whether the driver is ready.
-const PREPARE_TRIES: u32 = 3;
-/// The pause after the first failure, and the longest; it doubles.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Timeout for sending a batch, after which it is retried.
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of attempts to prepare the destination while a container is waiting to start.
+const PREPARE_ATTEMPTS: u32 = 3;
+/// The initial and maximum retry backoff. It doubles after each failure.
+const RETRY_BACKOFF_INITIAL: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(30);
 
-/// How far a delivery has come.
+/// The progress of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
-    /// Everything up to here was taken, or is lost for good.
+    /// The position up to which all lines have been accepted or permanently dropped.
     pub delivered: LogPosition,
-    /// Lines that found no room, or that the destination will never take.
+    /// Number of lines dropped because the buffer was full or the destination rejected them permanently.
     pub dropped_lines: u64,
-    /// Why nothing is taken at the moment; empty if all is well.
-    pub trouble: String,
+    /// The error that currently blocks delivery, or empty if there is none.
+    pub error: String,
 }
 
 /// The delivery of one log.
 pub struct Delivery {
     destination: Box<dyn Destination>,
     buffering: Buffering,
-    begins: Option<Regex>,
+    multiline_start: Option<Regex>,
 }
 
 impl Delivery {
-    /// A delivery as a container's log configuration asks for it. Asks nobody yet.
+    /// Creates a delivery from a container's log configuration, without contacting the destination.
     ///
     /// # Errors
-    /// [`LogDriverError::Options`] if it asks for what cannot be.
+    ///
+    /// Returns [`LogDriverError::Options`] if the driver is unknown or its options are invalid.
     pub fn new(
         driver: &str,
         options: BTreeMap<String, String>,
@@ -55,10 +56,10 @@ impl Delivery {
     ) -> Result<Self, LogDriverError> {
         let mut options = Options::new(driver, options);
         let mut buffering = options.take_buffering()?;
-        let mut begins = None;
+        let mut multiline_start = None;
         let destination: Box<dyn Destination> = match driver {
             "awslogs" => {
-                begins = pattern::take(&mut options)?;
+                multiline_start = pattern::take(&mut options)?;
                 Box::new(Awslogs::new(&mut options, container, cloud_watch)?)
             }
             "fluentd" => {
@@ -67,39 +68,40 @@ impl Delivery {
             }
             "gelf" => Box::new(Gelf::new(&mut options, container)?),
             "syslog" => Box::new(Syslog::new(&mut options, container)?),
-            other => return Err(LogDriverError::Options(format!("there is no log driver {other} here"))),
+            other => return Err(LogDriverError::Options(format!("unsupported log driver {other}"))),
         };
         options.finish()?;
-        Ok(Self { destination, buffering, begins })
+        Ok(Self { destination, buffering, multiline_start })
     }
 
-    /// Makes sure that the destination is there and takes something from us.
+    /// Verifies that the destination is reachable and accepts logs.
     ///
     /// # Errors
-    /// Why not.
+    ///
+    /// Returns the last error if all attempts fail.
     pub async fn prepare(&mut self) -> Result<(), LogDriverError> {
-        let mut pause = PAUSE_MIN;
-        for _ in 1..PREPARE_TRIES {
+        let mut backoff = RETRY_BACKOFF_INITIAL;
+        for _ in 1..PREPARE_ATTEMPTS {
             if prepare(self.destination.as_mut()).await.is_ok() {
                 return Ok(());
             }
-            tokio::time::sleep(pause).await;
-            pause *= 2;
+            tokio::time::sleep(backoff).await;
+            backoff *= 2;
         }
         prepare(self.destination.as_mut()).await
     }
 
-    /// Delivers lines until no more come and all have been taken. Says in `progress` how far it is.
+    /// Delivers lines until the input ends and all have been sent, publishing its state to `progress`.
     pub async fn run(self, lines: mpsc::Receiver<LogLine>, progress: &watch::Sender<Progress>) {
         let buffer = Buffer::new(self.buffering);
-        let joiner = Joiner::new(self.begins, self.destination.limits().text_bytes_max);
+        let joiner = Joiner::new(self.multiline_start, self.destination.limits().text_bytes_max);
         tokio::join!(collect(lines, joiner, &buffer), ship(self.destination, &buffer, progress));
     }
 }
 
 async fn prepare(destination: &mut dyn Destination) -> Result<(), LogDriverError> {
-    let prepared = tokio::time::timeout(SEND_TIME_MAX, destination.prepare()).await;
-    prepared.unwrap_or_else(|_| Err(silent()))
+    let prepared = tokio::time::timeout(SEND_TIMEOUT, destination.prepare()).await;
+    prepared.unwrap_or_else(|_| Err(timed_out()))
 }
 
 async fn collect(mut lines: mpsc::Receiver<LogLine>, mut joiner: Joiner, buffer: &Buffer) {
@@ -131,59 +133,56 @@ async fn sleep_until(deadline: Option<tokio::time::Instant>) {
 
 async fn ship(mut destination: Box<dyn Destination>, buffer: &Buffer, progress: &watch::Sender<Progress>) {
     let limits = destination.limits();
-    let mut refused_lines = 0;
-    // Who looks for the log of a container that is silent finds an empty one. Sending makes up for what fails here.
+    let mut rejected_lines = 0;
+    // Prepare up front so that a container without output still gets an empty log stream. A failure here is
+    // retried when sending.
     if progress.borrow().delivered == LogPosition::default()
         && let Err(error) = prepare(destination.as_mut()).await
     {
-        progress.send_modify(|progress| progress.trouble = error.to_string());
+        progress.send_modify(|progress| progress.error = error.to_string());
     }
     loop {
         let batch = buffer.take(&limits).await;
         let Some(last) = batch.last() else { return };
-        refused_lines += send(destination.as_mut(), &batch, |trouble| {
-            let dropped_lines = buffer.dropped_lines() + refused_lines;
-            progress.send_modify(|progress| *progress = Progress { dropped_lines, trouble, ..*progress });
+        rejected_lines += send(destination.as_mut(), &batch, |error| {
+            let dropped_lines = buffer.dropped_lines() + rejected_lines;
+            progress.send_modify(|progress| *progress = Progress { dropped_lines, error, ..*progress });
         })
         .await;
         buffer.release();
-        let dropped_lines = buffer.dropped_lines() + refused_lines;
-        progress.send_replace(Progress {
-            delivered: last.resume_after,
-            dropped_lines,
-            trouble: String::new(),
-        });
+        let dropped_lines = buffer.dropped_lines() + rejected_lines;
+        progress.send_replace(Progress { delivered: last.resume_after, dropped_lines, error: String::new() });
     }
 }
 
-/// Sends a batch until it is taken or refused for good. Says how many lines are lost.
-async fn send(destination: &mut dyn Destination, batch: &[Message], failed: impl Fn(String)) -> u64 {
-    let mut pause = PAUSE_MIN;
+/// Sends a batch until it is accepted or permanently rejected, and returns the number of lines lost.
+async fn send(destination: &mut dyn Destination, batch: &[Message], on_error: impl Fn(String)) -> u64 {
+    let mut backoff = RETRY_BACKOFF_INITIAL;
     loop {
-        let sent = tokio::time::timeout(SEND_TIME_MAX, destination.send(batch)).await;
-        let why = match sent.unwrap_or_else(|_| Err(silent())) {
+        let sent = tokio::time::timeout(SEND_TIMEOUT, destination.send(batch)).await;
+        let reason = match sent.unwrap_or_else(|_| Err(timed_out())) {
             Ok(0) => return 0,
-            Ok(refused) => {
-                tracing::warn!(refused, "a log destination will never take some messages");
-                return refused;
+            Ok(rejected) => {
+                tracing::warn!(rejected, "the log destination permanently rejected some messages");
+                return rejected;
             }
-            Err(LogDriverError::Refused(why)) => {
-                tracing::warn!(why, messages = batch.len(), "a log destination refuses messages");
+            Err(LogDriverError::Rejected(reason)) => {
+                tracing::warn!(reason, messages = batch.len(), "the log destination rejected a batch");
                 return batch.iter().map(|message| message.lines).sum();
             }
-            Err(LogDriverError::Unavailable(why) | LogDriverError::Options(why)) => why,
+            Err(LogDriverError::Unavailable(reason) | LogDriverError::Options(reason)) => reason,
         };
-        if pause == PAUSE_MIN {
-            tracing::warn!(why, "a log cannot be delivered now and is tried again");
+        if backoff == RETRY_BACKOFF_INITIAL {
+            tracing::warn!(reason, "failed to deliver logs; retrying");
         }
-        failed(why);
-        tokio::time::sleep(pause.mul_f64(0.5 + rand::random::<f64>() / 2.0)).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        on_error(reason);
+        tokio::time::sleep(backoff.mul_f64(0.5 + rand::random::<f64>() / 2.0)).await;
+        backoff = (backoff * 2).min(RETRY_BACKOFF_MAX);
     }
 }
 
-fn silent() -> LogDriverError {
-    LogDriverError::Unavailable(format!("no answer within {} s", SEND_TIME_MAX.as_secs()))
+fn timed_out() -> LogDriverError {
+    LogDriverError::Unavailable(format!("no response within {} s", SEND_TIMEOUT.as_secs()))
 }
 
 #[cfg(test)]

@@ -1,46 +1,46 @@
-//! What a driver has to be able to do.
+//! The interface that each log driver implements.
 
 use crate::error::LogDriverError;
 use barque_runtime::{LogPosition, LogSource};
 use std::time::Duration;
 
-/// Something that a container has said: a line, or several that belong together.
+/// A log message: one line, or several related lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Message {
-    /// When it began: Unix time in milliseconds.
+    /// Unix time in milliseconds of the first line.
     pub(crate) at_ms: u64,
     pub(crate) source: LogSource,
-    /// Without the last line end; never empty.
+    /// The text without its final newline; never empty.
     pub(crate) text: String,
-    /// How many lines it is.
+    /// The number of lines in the message.
     pub(crate) lines: u64,
-    /// After this the log goes on once the message is delivered.
+    /// The position from which to resume once this message is delivered.
     pub(crate) resume_after: LogPosition,
 }
 
-/// What a destination takes at once.
+/// The batch limits of a destination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Limits {
     pub(crate) messages_max: usize,
-    /// Bytes of a batch: the texts, and `overhead_bytes` for each of them.
+    /// Maximum size of a batch: the texts plus `overhead_bytes` per message.
     pub(crate) batch_bytes_max: usize,
     pub(crate) overhead_bytes: usize,
-    /// Longer texts become several.
+    /// Maximum size of a text. Longer texts are split.
     pub(crate) text_bytes_max: usize,
-    /// Between the earliest and the latest message of a batch.
+    /// Maximum time between the earliest and latest message of a batch.
     pub(crate) span_ms_max: u64,
-    /// How long a message waits for others at most.
-    pub(crate) gather: Duration,
+    /// Maximum time that a message waits for a batch to fill.
+    pub(crate) batch_delay: Duration,
 }
 
-/// Where messages go.
+/// A destination for log messages.
 #[async_trait::async_trait]
 pub(crate) trait Destination: Send {
     fn limits(&self) -> Limits;
 
-    /// Makes what has to be there before the first message: a connection, a log stream.
+    /// Sets up what the first message needs, such as a connection or a log stream.
     async fn prepare(&mut self) -> Result<(), LogDriverError>;
 
-    /// Sends messages, never none. `Ok` when they were taken, with the number of those that will never be.
+    /// Sends a non-empty batch. On success, returns the number of messages that were permanently rejected.
     async fn send(&mut self, batch: &[Message]) -> Result<u64, LogDriverError>;
 }

@@ -1,17 +1,17 @@
-//! Why a log is not delivered.
+//! Log driver errors.
 
 use thiserror::Error;
 
-/// Why a log is not delivered.
+/// An error that prevents log delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum LogDriverError {
-    /// The log configuration of the container has to change first.
+    /// The container's log configuration is invalid.
     #[error("{0}")]
     Options(String),
-    /// It may go later: nobody answers, or the place is not ready.
+    /// The destination is unreachable or not ready; a retry may succeed.
     #[error("{0}")]
     Unavailable(String),
-    /// What was sent will never be taken; what follows may be.
+    /// The destination permanently rejected this batch; later batches may succeed.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }

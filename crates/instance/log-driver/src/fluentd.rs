@@ -1,4 +1,5 @@
-//! The driver `fluentd`: the forward protocol of Fluentd and Fluent Bit, version 1, in its mode `Forward`.
+//! The `fluentd` driver, which implements `Forward` mode of version 1 of the Fluentd and Fluent Bit forward
+//! protocol.
 
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
@@ -12,34 +13,34 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Where Fluentd listens on the machine itself.
-const LOCAL: &str = "127.0.0.1:24224";
+/// The default address of a local Fluentd.
+const DEFAULT_ADDRESS: &str = "127.0.0.1:24224";
 const PORT: u16 = 24224;
 
 pub(crate) struct Fluentd {
     socket: Socket,
-    /// Wait until it says that it has a batch.
-    asks_for_ack: bool,
+    /// Whether to wait for an acknowledgement of each batch.
+    requests_ack: bool,
     tag: String,
-    /// What all records bear.
+    /// Fields added to every record.
     fields: BTreeMap<String, String>,
-    /// Times have fractions of a second.
-    is_exact: bool,
+    /// Whether timestamps have sub-second precision.
+    has_sub_second_precision: bool,
 }
 
-/// When something was said, in milliseconds: the protocol has whole seconds as a number, and fractions in an extension of its own.
+/// A timestamp. The protocol encodes whole seconds as an integer and sub-second times as an extension type.
 struct EventTime {
     at_ms: u64,
-    is_exact: bool,
+    has_sub_second_precision: bool,
 }
 
 impl Serialize for EventTime {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let seconds = self.at_ms / 1000;
-        if !self.is_exact {
+        if !self.has_sub_second_precision {
             return serializer.serialize_u64(seconds);
         }
-        // Both 32 bits wide, the greatest byte first.
+        // Seconds and nanoseconds are each 32 bits, big-endian.
         let bytes = (seconds << 32) | (self.at_ms % 1000 * 1_000_000);
         serializer.serialize_newtype_struct(MSGPACK_EXT_STRUCT_NAME, &(0_i8, Binary(bytes.to_be_bytes())))
     }
@@ -53,9 +54,9 @@ impl Serialize for Binary {
     }
 }
 
-/// What tells Fluentd which batch it is to answer for.
+/// The options of a forward message. `chunk` identifies the batch to acknowledge.
 #[derive(Serialize)]
-struct Settings<'a> {
+struct ForwardOptions<'a> {
     size: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     chunk: Option<&'a str>,
@@ -68,23 +69,25 @@ struct Ack {
 
 impl Fluentd {
     pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
-        let address = options.take("fluentd-address").unwrap_or_else(|| LOCAL.to_owned());
+        let address = options.take("fluentd-address").unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
         let address = if address.contains("://") { address } else { format!("tcp://{address}") };
         let address = Address::parse("fluentd-address", &address, PORT)?;
         if address.is_datagram() {
-            return Err(LogDriverError::Options("fluentd-address begins with tcp:// or unix://".to_owned()));
+            return Err(LogDriverError::Options(
+                "fluentd-address must start with tcp:// or unix://".to_owned(),
+            ));
         }
-        // Nothing waits for it in mode `non-blocking`, which is what this asks for.
+        // Accept and ignore this option: `non-blocking` mode is already asynchronous.
         options.take_flag("fluentd-async")?;
         let mut fields = options.take_extra(container);
         fields.insert("container_id".to_owned(), container.id.clone());
-        fields.insert("container_name".to_owned(), format!("/{}", container.machine_name));
+        fields.insert("container_name".to_owned(), format!("/{}", container.docker_name));
         Ok(Self {
             socket: Socket::new(address),
-            asks_for_ack: options.take_flag("fluentd-request-ack")?,
+            requests_ack: options.take_flag("fluentd-request-ack")?,
             tag: options.take_tag(container, "{{.ID}}")?,
             fields,
-            is_exact: options.take_flag("fluentd-sub-second-precision")?,
+            has_sub_second_precision: options.take_flag("fluentd-sub-second-precision")?,
         })
     }
 
@@ -94,12 +97,15 @@ impl Fluentd {
             let source = if message.source == LogSource::Stderr { "stderr" } else { "stdout" };
             record.insert("source".to_owned(), source.to_owned());
             record.insert("log".to_owned(), message.text.clone());
-            (EventTime { at_ms: message.at_ms, is_exact: self.is_exact }, record)
+            (
+                EventTime { at_ms: message.at_ms, has_sub_second_precision: self.has_sub_second_precision },
+                record,
+            )
         };
         let entries: Vec<_> = batch.iter().map(entry).collect();
-        let settings = Settings { size: entries.len(), chunk };
+        let settings = ForwardOptions { size: entries.len(), chunk };
         rmp_serde::to_vec_named(&(&self.tag, entries, settings))
-            .map_err(|error| LogDriverError::Refused(error.to_string()))
+            .map_err(|error| LogDriverError::Rejected(error.to_string()))
     }
 }
 
@@ -112,7 +118,7 @@ impl Destination for Fluentd {
             overhead_bytes: 0,
             text_bytes_max: 256 << 10,
             span_ms_max: u64::MAX,
-            gather: Duration::from_millis(100),
+            batch_delay: Duration::from_millis(100),
         }
     }
 
@@ -121,15 +127,17 @@ impl Destination for Fluentd {
     }
 
     async fn send(&mut self, batch: &[Message]) -> Result<u64, LogDriverError> {
-        let chunk = self.asks_for_ack.then(|| STANDARD.encode(rand::random::<[u8; 16]>()));
+        let chunk = self.requests_ack.then(|| STANDARD.encode(rand::random::<[u8; 16]>()));
         self.socket.send(&self.request(batch, chunk.as_deref())?).await?;
         let Some(chunk) = chunk else { return Ok(0) };
-        // An answer is a map with the chunk's name in it, which comes in one piece.
-        let mut answer = [0; 256];
-        let read = self.socket.receive(&mut answer).await?;
-        match rmp_serde::from_slice::<Ack>(&answer[..read]) {
+        // The acknowledgement is a small map with the chunk ID, which arrives in one read.
+        let mut response = [0; 256];
+        let read = self.socket.receive(&mut response).await?;
+        match rmp_serde::from_slice::<Ack>(&response[..read]) {
             Ok(Ack { ack }) if ack == chunk => Ok(0),
-            _ => Err(LogDriverError::Unavailable("Fluentd answers for another batch".to_owned())),
+            _ => Err(LogDriverError::Unavailable(
+                "Fluentd did not acknowledge the batch that was sent".to_owned(),
+            )),
         }
     }
 }

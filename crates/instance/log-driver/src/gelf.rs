@@ -1,8 +1,8 @@
-//! The driver `gelf`: Graylog's format, over UDP or TCP.
+//! The `gelf` driver, which sends Graylog's format over UDP or TCP.
 
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
-use crate::options::{Container, Options, wrong};
+use crate::options::{Container, Options, invalid_value};
 use crate::socket::{Address, Socket};
 use crate::syslog::host_name;
 use barque_runtime::LogSource;
@@ -13,49 +13,49 @@ use std::io::Write;
 use std::time::Duration;
 
 const PORT: u16 = 12201;
-/// A datagram over this goes in chunks, of which there are 128 at most.
+/// Maximum datagram size. Larger messages are split into at most 128 chunks.
 const DATAGRAM_BYTES_MAX: usize = 1420;
 const CHUNKS_MAX: usize = 128;
-/// Begins a chunk.
+/// The magic bytes that start a chunk.
 const CHUNK_MAGIC: [u8; 2] = [0x1e, 0x0f];
 const CHUNK_HEADER_BYTES: usize = 12;
 
 pub(crate) struct Gelf {
     socket: Socket,
-    packing: Packing,
-    /// What all messages bear.
+    codec: Codec,
+    /// Fields added to every message.
     fields: Map<String, Value>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Packing {
+enum Codec {
     Gzip(Compression),
     Zlib(Compression),
     None,
 }
 
-impl Packing {
+impl Codec {
     fn take(options: &mut Options, is_datagram: bool) -> Result<Self, LogDriverError> {
         if !is_datagram {
-            // A stream of messages has no room for anything but their texts.
+            // GELF over TCP does not support compression.
             return Ok(Self::None);
         }
         let level = match options.take("gelf-compression-level") {
             None => Compression::fast(),
-            Some(given) => {
-                let level = given.parse().ok().filter(|level| *level <= 9);
-                Compression::new(level.ok_or_else(|| wrong("gelf-compression-level", &given))?)
+            Some(value) => {
+                let level = value.parse().ok().filter(|level| *level <= 9);
+                Compression::new(level.ok_or_else(|| invalid_value("gelf-compression-level", &value))?)
             }
         };
         match options.take("gelf-compression-type").as_deref() {
             None | Some("gzip") => Ok(Self::Gzip(level)),
             Some("zlib") => Ok(Self::Zlib(level)),
             Some("none") => Ok(Self::None),
-            Some(other) => Err(wrong("gelf-compression-type", other)),
+            Some(other) => Err(invalid_value("gelf-compression-type", other)),
         }
     }
 
-    fn pack(self, text: &[u8]) -> std::io::Result<Vec<u8>> {
+    fn compress(self, text: &[u8]) -> std::io::Result<Vec<u8>> {
         match self {
             Self::None => Ok(text.to_vec()),
             Self::Gzip(level) => {
@@ -76,22 +76,22 @@ impl Gelf {
     pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
         let address = Address::parse("gelf-address", &options.take_required("gelf-address")?, PORT)?;
         if !matches!(address, Address::Tcp(_) | Address::Udp(_)) {
-            return Err(LogDriverError::Options("gelf-address begins with udp:// or tcp://".to_owned()));
+            return Err(LogDriverError::Options("gelf-address must start with udp:// or tcp://".to_owned()));
         }
-        let own = [
+        let standard = [
             ("version", "1.1".to_owned()),
             ("host", host_name()),
             ("_container_id", container.id.clone()),
-            ("_container_name", container.machine_name.clone()),
+            ("_container_name", container.docker_name.clone()),
             ("_image_id", container.image_id.clone()),
             ("_image_name", container.image.clone()),
             ("_tag", options.take_tag(container, "{{.ID}}")?),
         ];
         let extra =
             options.take_extra(container).into_iter().map(|(name, value)| (format!("_{name}"), value));
-        let all = own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(extra);
+        let all = standard.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(extra);
         Ok(Self {
-            packing: Packing::take(options, address.is_datagram())?,
+            codec: Codec::take(options, address.is_datagram())?,
             socket: Socket::new(address),
             fields: all.map(|(name, value)| (name, Value::String(value))).collect(),
         })
@@ -106,17 +106,20 @@ impl Gelf {
     }
 }
 
-/// A packed message as datagrams; none if it is too large for them.
-fn datagrams(packed: Vec<u8>, id: [u8; 8]) -> Vec<Vec<u8>> {
-    if packed.len() <= DATAGRAM_BYTES_MAX {
-        return vec![packed];
+/// Splits an encoded message into datagrams. The result is empty if the message needs too many chunks.
+fn datagrams(compressed: Vec<u8>, id: [u8; 8]) -> Vec<Vec<u8>> {
+    if compressed.len() <= DATAGRAM_BYTES_MAX {
+        return vec![compressed];
     }
-    let chunks = packed.chunks(DATAGRAM_BYTES_MAX - CHUNK_HEADER_BYTES);
+    let chunks = compressed.chunks(DATAGRAM_BYTES_MAX - CHUNK_HEADER_BYTES);
     let Some(count) = u8::try_from(chunks.len()).ok().filter(|count| usize::from(*count) <= CHUNKS_MAX)
     else {
         return Vec::new();
     };
-    (0..count).zip(chunks).map(|(at, chunk)| [&CHUNK_MAGIC, &id[..], &[at, count], chunk].concat()).collect()
+    (0..count)
+        .zip(chunks)
+        .map(|(index, chunk)| [&CHUNK_MAGIC, &id[..], &[index, count], chunk].concat())
+        .collect()
 }
 
 #[async_trait::async_trait]
@@ -126,10 +129,10 @@ impl Destination for Gelf {
             messages_max: 1000,
             batch_bytes_max: 1 << 20,
             overhead_bytes: 0,
-            // Chunks hold it even where it does not get smaller.
+            // This fits in the chunk limit even if the text does not compress.
             text_bytes_max: 64 << 10,
             span_ms_max: u64::MAX,
-            gather: Duration::ZERO,
+            batch_delay: Duration::ZERO,
         }
     }
 
@@ -138,7 +141,7 @@ impl Destination for Gelf {
     }
 
     async fn send(&mut self, batch: &[Message]) -> Result<u64, LogDriverError> {
-        let mut refused = 0;
+        let mut rejected = 0;
         for message in batch {
             let mut record = self.record(message);
             if !self.socket.address.is_datagram() {
@@ -146,15 +149,15 @@ impl Destination for Gelf {
                 self.socket.send(&record).await?;
                 continue;
             }
-            let packed =
-                self.packing.pack(&record).map_err(|error| LogDriverError::Refused(error.to_string()))?;
-            let datagrams = datagrams(packed, rand::random());
-            refused += u64::from(datagrams.is_empty());
+            let compressed =
+                self.codec.compress(&record).map_err(|error| LogDriverError::Rejected(error.to_string()))?;
+            let datagrams = datagrams(compressed, rand::random());
+            rejected += u64::from(datagrams.is_empty());
             for datagram in datagrams {
                 self.socket.send(&datagram).await?;
             }
         }
-        Ok(refused)
+        Ok(rejected)
     }
 }
 
@@ -163,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_messages_go_in_numbered_chunks() {
+    fn splits_large_messages_into_numbered_chunks() {
         assert_eq!(datagrams(vec![1; 1420], [7; 8]), [vec![1; 1420]]);
         let chunks = datagrams(vec![1; 1421], [7; 8]);
         let heads: Vec<&[u8]> = chunks.iter().map(|chunk| &chunk[..12]).collect();

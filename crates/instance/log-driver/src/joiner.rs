@@ -1,4 +1,4 @@
-//! Makes messages of lines: joins the parts of long ones, and lines that belong together.
+//! Assembles log lines into messages, joining partial lines and multiline messages.
 
 use crate::destination::Message;
 use barque_runtime::{LogLine, LogPosition, LogSource};
@@ -6,42 +6,48 @@ use regex::Regex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long something waits for the rest of it, as with Docker's driver.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+/// How long an incomplete message waits for its remainder, as in Docker's driver.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Joins lines.
+/// Assembles lines into messages.
 pub(crate) struct Joiner {
-    /// What the first line of a message looks like; every line is one of its own without it.
-    begins: Option<Regex>,
+    /// The pattern that starts a multiline message. Without it, every line is a message.
+    multiline_start: Option<Regex>,
     text_bytes_max: usize,
-    /// A line of standard output and one of standard error whose ends are still to come.
-    lines: [Option<Open>; 2],
-    /// A message to which further lines may belong.
-    message: Option<Open>,
+    /// The incomplete line of standard output and of standard error, if any.
+    lines: [Option<Pending>; 2],
+    /// The multiline message being assembled.
+    message: Option<Pending>,
     read: LogPosition,
 }
 
-/// Something that may go on.
-struct Open {
+/// An incomplete line or message.
+struct Pending {
     at_ms: u64,
     source: LogSource,
     bytes: Vec<u8>,
     lines: u64,
-    /// The position before it: from there it is read again.
+    /// The position just before it, from which it can be read again.
     before: LogPosition,
     since: Instant,
 }
 
 impl Joiner {
-    pub(crate) fn new(begins: Option<Regex>, text_bytes_max: usize) -> Self {
-        Self { begins, text_bytes_max, lines: [None, None], message: None, read: LogPosition::default() }
+    pub(crate) fn new(multiline_start: Option<Regex>, text_bytes_max: usize) -> Self {
+        Self {
+            multiline_start,
+            text_bytes_max,
+            lines: [None, None],
+            message: None,
+            read: LogPosition::default(),
+        }
     }
 
-    /// The messages that are whole with this line.
+    /// Adds a line and returns the messages that it completes.
     pub(crate) fn push(&mut self, line: LogLine) -> Vec<Message> {
         let slot = usize::from(line.source == LogSource::Stderr);
         let before = std::mem::replace(&mut self.read, line.position);
-        let mut open = self.lines[slot].take().unwrap_or_else(|| Open {
+        let mut open = self.lines[slot].take().unwrap_or_else(|| Pending {
             at_ms: line.at_ms,
             source: line.source,
             bytes: Vec::new(),
@@ -57,64 +63,64 @@ impl Joiner {
         self.join(open)
     }
 
-    /// The messages that are whole with this whole line.
-    fn join(&mut self, line: Open) -> Vec<Message> {
-        let Some(begins) = &self.begins else { return self.close(line) };
-        let is_first = begins.is_match(&String::from_utf8_lossy(&line.bytes));
-        let has_room = |message: &Open| message.bytes.len() + 1 + line.bytes.len() <= self.text_bytes_max;
+    /// Adds a complete line and returns the messages that it completes.
+    fn join(&mut self, line: Pending) -> Vec<Message> {
+        let Some(multiline_start) = &self.multiline_start else { return self.finish(line) };
+        let is_first = multiline_start.is_match(&String::from_utf8_lossy(&line.bytes));
+        let fits = |message: &Pending| message.bytes.len() + 1 + line.bytes.len() <= self.text_bytes_max;
         match &mut self.message {
-            Some(message) if !is_first && has_room(message) => {
+            Some(message) if !is_first && fits(message) => {
                 message.bytes.push(b'\n');
                 message.bytes.extend(line.bytes);
                 message.lines += 1;
-                // The first part of the line may be older than the message.
+                // The first part of the line may precede the message.
                 message.before = message.before.min(line.before);
                 Vec::new()
             }
-            message => message.replace(line).map(|former| self.close(former)).unwrap_or_default(),
+            message => message.replace(line).map(|previous| self.finish(previous)).unwrap_or_default(),
         }
     }
 
-    /// When something has waited long enough for its rest.
+    /// Returns when the oldest incomplete item must be flushed.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.open().map(|open| open.since + WAIT_MAX).min()
+        self.pending().map(|open| open.since + FLUSH_TIMEOUT).min()
     }
 
-    /// Gives up waiting for any rest.
+    /// Flushes all incomplete lines and messages.
     pub(crate) fn flush(&mut self) -> Vec<Message> {
         let mut messages = Vec::new();
         for slot in 0..self.lines.len() {
-            // One after the other: while the first is taken and the second is not, the log has to go on before the second.
+            // Take one line at a time, so that the first line's resume position stays before the second line.
             let line = self.lines.get_mut(slot).and_then(Option::take);
             messages.extend(line.map(|line| self.join(line)).unwrap_or_default());
         }
         let last = self.message.take();
-        messages.extend(last.map(|message| self.close(message)).unwrap_or_default());
+        messages.extend(last.map(|message| self.finish(message)).unwrap_or_default());
         messages
     }
 
-    fn open(&self) -> impl Iterator<Item = &Open> {
+    fn pending(&self) -> impl Iterator<Item = &Pending> {
         self.lines.iter().chain([&self.message]).flatten()
     }
 
-    /// The message, in as many parts as its size asks for. What says nothing is none.
-    fn close(&self, whole: Open) -> Vec<Message> {
-        let after = self.open().map(|open| open.before).min().unwrap_or(self.read);
-        let text = String::from_utf8_lossy(&whole.bytes);
+    /// Converts an item into messages, split at the size limit. An empty item produces none.
+    fn finish(&self, item: Pending) -> Vec<Message> {
+        let after = self.pending().map(|open| open.before).min().unwrap_or(self.read);
+        let text = String::from_utf8_lossy(&item.bytes);
         let mut rest = text.trim_end_matches(['\r', '\n']);
         let mut messages = Vec::new();
         while !rest.is_empty() {
-            let (part, left) = rest.split_at(rest.floor_char_boundary(self.text_bytes_max));
-            // Whoever has a part without the last one needs them all again.
-            let resume_after = if left.is_empty() { after } else { after.min(whole.before) };
+            let (part, remainder) = rest.split_at(rest.floor_char_boundary(self.text_bytes_max));
+            // If delivery stops before the last part, all parts must be read again.
+            let resume_after = if remainder.is_empty() { after } else { after.min(item.before) };
             messages.push(Message {
-                at_ms: whole.at_ms,
-                source: whole.source,
+                at_ms: item.at_ms,
+                source: item.source,
                 text: part.to_owned(),
-                lines: if messages.is_empty() { whole.lines } else { 0 },
+                lines: if messages.is_empty() { item.lines } else { 0 },
                 resume_after,
             });
-            rest = left;
+            rest = remainder;
         }
         messages
     }
@@ -124,11 +130,12 @@ impl Joiner {
 mod tests {
     use super::*;
 
-    /// Lines as `o text` or `e text`; a capital letter for a part, and `-` for a time in which nothing comes.
-    fn joined(begins: Option<&Regex>, text_bytes_max: usize, lines: &[&str]) -> Vec<Message> {
-        let mut joiner = Joiner::new(begins.cloned(), text_bytes_max);
+    /// Joins lines given as `o text` or `e text`. An upper-case letter marks a partial line, and `-` marks a
+    /// flush timeout.
+    fn joined(multiline_start: Option<&Regex>, text_bytes_max: usize, lines: &[&str]) -> Vec<Message> {
+        let mut joiner = Joiner::new(multiline_start.cloned(), text_bytes_max);
         let mut messages = Vec::new();
-        for (at, line) in lines.iter().enumerate() {
+        for (index, line) in lines.iter().enumerate() {
             let (letter, text) = line.split_once(' ').unwrap();
             if letter == "-" {
                 messages.extend(joiner.flush());
@@ -139,63 +146,67 @@ mod tests {
                 source: if letter.eq_ignore_ascii_case("e") { LogSource::Stderr } else { LogSource::Stdout },
                 bytes: text.into(),
                 is_partial: letter != letter.to_lowercase(),
-                position: LogPosition(at as u64 + 1, 0),
+                position: LogPosition(index as u64 + 1, 0),
             }));
         }
         messages.extend(joiner.flush());
-        assert!(joiner.deadline().is_none(), "nothing waits any more");
+        assert!(joiner.deadline().is_none(), "nothing is pending");
         messages
     }
 
-    /// The messages of such lines, each with the line after which the log goes on.
-    fn check(begins: &str, text_bytes_max: usize, lines: &[&str], expected: &[(&str, u64)]) {
-        let begins = (!begins.is_empty()).then(|| Regex::new(begins).unwrap());
-        let messages = joined(begins.as_ref(), text_bytes_max, lines);
-        let found: Vec<_> =
+    /// Checks the resulting messages, each with its resume position.
+    fn check(multiline_start: &str, text_bytes_max: usize, lines: &[&str], expected: &[(&str, u64)]) {
+        let multiline_start = (!multiline_start.is_empty()).then(|| Regex::new(multiline_start).unwrap());
+        let messages = joined(multiline_start.as_ref(), text_bytes_max, lines);
+        let actual: Vec<_> =
             messages.iter().map(|message| (message.text.as_str(), message.resume_after.0)).collect();
-        assert_eq!(found, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn parts_are_joined_by_source_and_read_again_if_they_are_not_whole() {
+    fn joins_partial_lines_per_source() {
         let lines = ["O one ", "e two", "o three", "o ", "o four"];
         check("", 100, &lines, &[("two", 0), ("one three", 3), ("four", 5)]);
         check("", 100, &["O never ends"], &[("never ends", 1)]);
     }
 
     #[test]
-    fn long_messages_are_cut_between_letters() {
+    fn splits_long_messages_at_char_boundaries() {
         check("", 5, &["o aäaäa"], &[("aäa", 0), ("äa", 1)]);
     }
 
     #[test]
-    fn lines_belong_to_the_last_that_began_a_message() {
+    fn groups_lines_by_multiline_pattern() {
         let lines = ["o rest", "o > one", "o  at a", "e  at b", "o > two"];
         check("^> ", 100, &lines, &[("rest", 1), ("> one\n at a\n at b", 4), ("> two", 5)]);
         check("^> ", 10, &["o > one", "o 12345"], &[("> one", 1), ("12345", 2)]);
     }
 
-    /// An agent that is killed while a container writes to both outputs: what was taken last says where the log goes on, and nothing
-    /// before that may be missing. Each log of five lines, of which the two that are even begin messages.
+    /// Simulates an agent being killed while a container writes to both streams: nothing before the last
+    /// delivered resume position may be missing. Covers every five-line log in which the even lines start
+    /// messages.
     #[test]
-    fn no_line_is_lost_wherever_the_delivery_breaks_off() {
+    fn resuming_at_any_message_loses_no_line() {
         const LETTERS: [&str; 5] = ["o", "O", "e", "E", "-"];
         let even = Regex::new("^[24]").unwrap();
         for number in 0..LETTERS.len().pow(5) {
-            let letter = |at: u32| LETTERS[number / LETTERS.len().pow(at) % LETTERS.len()];
-            // Such as `o 111`.
-            let lines = (0..5).map(|at| format!("{} {}", letter(at), (at + 1).to_string().repeat(3)));
+            let letter = |index: u32| LETTERS[number / LETTERS.len().pow(index) % LETTERS.len()];
+            // For example, `o 111`.
+            let lines =
+                (0..5).map(|index| format!("{} {}", letter(index), (index + 1).to_string().repeat(3)));
             let lines: Vec<String> = lines.collect();
             let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-            for (begins, text_bytes_max) in [(None, 100), (None, 2), (Some(&even), 100), (Some(&even), 5)] {
-                let mut taken = String::new();
-                for message in joined(begins, text_bytes_max, &lines) {
-                    taken.push_str(&message.text);
+            for (multiline_start, text_bytes_max) in
+                [(None, 100), (None, 2), (Some(&even), 100), (Some(&even), 5)]
+            {
+                let mut delivered = String::new();
+                for message in joined(multiline_start, text_bytes_max, &lines) {
+                    delivered.push_str(&message.text);
                     let resume_after = usize::try_from(message.resume_after.0).unwrap();
                     let passed = lines[..resume_after].iter().filter(|line| !line.starts_with('-'));
                     for line in passed {
-                        let count = taken.matches(&line[2..3]).count();
-                        assert_eq!(count, 3, "{line} of {lines:?} after {taken:?}");
+                        let count = delivered.matches(&line[2..3]).count();
+                        assert_eq!(count, 3, "{line} of {lines:?} after {delivered:?}");
                     }
                 }
             }

@@ -1,19 +1,19 @@
-//! Log drivers: take what containers write to where their task definitions want it.
+//! Log drivers, which forward container output to the destination in the task definition.
 //!
 //! ```text
-//! lines of a log --> Joiner --> Buffer --> Destination: CloudWatch Logs, syslog, GELF, Fluentd
-//!                    messages   bounded    batches, again until they are taken
+//! log lines --> Joiner --> Buffer --> Destination: CloudWatch Logs, syslog, GELF, Fluentd
+//!               messages   bounded    batches, retried until accepted
 //! ```
 //!
 //! **Invariants**
-//! - At least once: [`Progress::delivered`] moves only behind what was taken. Whoever begins a log anew after it sends some lines twice
-//!   and leaves none out.
-//! - What waits is bounded. In mode `non-blocking` a message that finds no room is dropped and counted, and a line among the others says
-//!   so; in mode `blocking` whoever gives lines waits.
-//! - An option that a driver does not know is an error.
+//! - Delivery is at least once: [`Progress::delivered`] advances only past accepted messages. Resuming from
+//!   that position may duplicate lines but never skips any.
+//! - Buffering is bounded. In `non-blocking` mode, a message that does not fit is dropped and counted, and a
+//!   marker line reports the gap. In `blocking` mode, the producer waits.
+//! - Unknown driver options are rejected.
 //!
-//! **Not here**: where lines are kept until they are delivered (`barque-runtime`), which container wants what, whose credentials sign,
-//! and where the last delivery ended (`barque-agent`).
+//! **Not here**: storing lines until they are delivered (`barque-runtime`); choosing each container's driver
+//! and credentials, and persisting the delivery position (`barque-agent`).
 
 mod awslogs;
 mod buffer;
@@ -33,5 +33,5 @@ pub use delivery::{Delivery, Progress};
 pub use error::LogDriverError;
 pub use options::{Container, is_blocking};
 
-/// The drivers that are here, by the names that Docker and ECS give them.
+/// The supported drivers, by their Docker and ECS names.
 pub const DRIVERS: [&str; 4] = ["awslogs", "fluentd", "gelf", "syslog"];

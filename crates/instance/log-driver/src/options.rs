@@ -1,53 +1,53 @@
-//! The options of a log configuration.
+//! Parsing of log driver options.
 
 use crate::error::LogDriverError;
 use barque_runtime::parse_bytes;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How much may wait for a driver: ECS's default.
+/// ECS's default buffer size.
 const BUFFER_BYTES_DEFAULT: u64 = 10 << 20;
-/// Digits of an id that people write.
+/// Number of digits in a short ID.
 const SHORT_ID_LENGTH: usize = 12;
 
-/// Whose log it is, as options can ask for it.
+/// The container metadata that log options can refer to.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Container {
-    /// The runtime's id of it.
+    /// The runtime's ID for the container.
     pub id: String,
-    /// What it is called on its machine.
-    pub machine_name: String,
-    /// What its task definition calls it.
+    /// The container's name on its host.
+    pub docker_name: String,
+    /// The container's name in the task definition.
     pub name: String,
-    /// Id of its task.
+    /// The task ID.
     pub task: String,
-    /// Its image, as the task definition names it.
+    /// The image reference in the task definition.
     pub image: String,
-    /// `sha256:...` of its image.
+    /// The `sha256:` ID of the image.
     pub image_id: String,
-    /// Its labels.
+    /// The container's labels.
     pub labels: BTreeMap<String, String>,
-    /// Its environment, as its task definition says it.
+    /// The environment variables in the task definition.
     pub environment: BTreeMap<String, String>,
 }
 
-/// Whether a container with these options waits for its log driver. ECS's default is that it does not.
+/// Returns whether the options select `blocking` mode. ECS's default is `non-blocking`.
 #[must_use]
 pub fn is_blocking(options: &BTreeMap<String, String>) -> bool {
     options.get("mode").is_some_and(|mode| mode == "blocking")
 }
 
-/// What may wait for a driver, and what happens beyond it.
+/// The limits of a driver's buffer and its overflow behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Buffering {
-    /// Whoever brings more waits; otherwise what is too much is dropped.
+    /// Whether the producer waits when the buffer is full, instead of messages being dropped.
     pub(crate) is_blocking: bool,
     pub(crate) bytes_max: u64,
     pub(crate) messages_max: usize,
 }
 
 impl fmt::Display for Buffering {
-    /// What may wait.
+    /// Formats the limits.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.messages_max < usize::MAX {
             write!(f, "{} messages or ", self.messages_max)?;
@@ -56,33 +56,33 @@ impl fmt::Display for Buffering {
     }
 }
 
-/// Options that no driver has taken yet.
+/// The options that a driver has not consumed yet.
 #[derive(Debug)]
 pub(crate) struct Options {
     driver: String,
-    left: BTreeMap<String, String>,
+    remaining: BTreeMap<String, String>,
 }
 
 impl Options {
     pub(crate) fn new(driver: &str, options: BTreeMap<String, String>) -> Self {
-        Self { driver: driver.to_owned(), left: options }
+        Self { driver: driver.to_owned(), remaining: options }
     }
 
     pub(crate) fn take(&mut self, name: &str) -> Option<String> {
-        self.left.remove(name).filter(|value| !value.is_empty())
+        self.remaining.remove(name).filter(|value| !value.is_empty())
     }
 
     pub(crate) fn take_required(&mut self, name: &str) -> Result<String, LogDriverError> {
         let missing =
             || LogDriverError::Options(format!("log driver {} needs the option {name}", self.driver));
-        self.left.remove(name).filter(|value| !value.is_empty()).ok_or_else(missing)
+        self.remaining.remove(name).filter(|value| !value.is_empty()).ok_or_else(missing)
     }
 
-    /// `true` or `false`; false if it is not given.
+    /// Takes a boolean option, which defaults to `false`.
     pub(crate) fn take_flag(&mut self, name: &str) -> Result<bool, LogDriverError> {
         match self.take(name) {
             None => Ok(false),
-            Some(value) => value.parse().map_err(|_| wrong(name, &value)),
+            Some(value) => value.parse().map_err(|_| invalid_value(name, &value)),
         }
     }
 
@@ -90,53 +90,53 @@ impl Options {
         let is_blocking = match self.take("mode").as_deref() {
             None | Some("non-blocking") => false,
             Some("blocking") => true,
-            Some(other) => return Err(wrong("mode", other)),
+            Some(other) => return Err(invalid_value("mode", other)),
         };
         let bytes_max = match self.take("max-buffer-size") {
             None => BUFFER_BYTES_DEFAULT,
             Some(_) if is_blocking => {
-                let message = "the log option max-buffer-size goes with the mode non-blocking";
+                let message = "the log option max-buffer-size requires the mode non-blocking";
                 return Err(LogDriverError::Options(message.to_owned()));
             }
-            Some(value) => parse_bytes(&value).ok_or_else(|| wrong("max-buffer-size", &value))?,
+            Some(value) => parse_bytes(&value).ok_or_else(|| invalid_value("max-buffer-size", &value))?,
         };
         Ok(Buffering { is_blocking, bytes_max, messages_max: usize::MAX })
     }
 
-    /// A number of messages; `None` if it is not given, or 0, which sets no bound.
+    /// Takes a message count. Returns `None` (unlimited) if it is absent or 0.
     pub(crate) fn take_count(&mut self, name: &str) -> Result<Option<usize>, LogDriverError> {
         let Some(value) = self.take(name) else { return Ok(None) };
-        let count: usize = value.parse().map_err(|_| wrong(name, &value))?;
+        let count: usize = value.parse().map_err(|_| invalid_value(name, &value))?;
         Ok(Some(count).filter(|count| *count > 0))
     }
 
-    /// What messages are marked with: a text with Docker's names for parts of the container. Empty if it is to hold the id of one that
-    /// has none yet.
+    /// Takes the `tag` option and expands Docker's template fields. Returns an empty tag if the template
+    /// needs the ID of a container that has none yet.
     pub(crate) fn take_tag(
         &mut self,
         container: &Container,
         default: &str,
     ) -> Result<String, LogDriverError> {
-        let wanted = self.take("tag").unwrap_or_else(|| default.to_owned());
+        let template = self.take("tag").unwrap_or_else(|| default.to_owned());
         let short =
             |id: &str| id.trim_start_matches("sha256:").chars().take(SHORT_ID_LENGTH).collect::<String>();
         let parts = [
             ("{{.ID}}", short(&container.id)),
             ("{{.FullID}}", container.id.clone()),
-            ("{{.Name}}", container.machine_name.clone()),
+            ("{{.Name}}", container.docker_name.clone()),
             ("{{.ImageName}}", container.image.clone()),
             ("{{.ImageID}}", short(&container.image_id)),
             ("{{.ImageFullID}}", container.image_id.clone()),
         ];
-        let tag = parts.iter().fold(wanted.clone(), |text, (name, value)| text.replace(name, value));
+        let tag = parts.iter().fold(template.clone(), |text, (name, value)| text.replace(name, value));
         if tag.contains("{{") {
-            return Err(wrong("tag", &wanted));
+            return Err(invalid_value("tag", &template));
         }
-        let names_id = ["{{.ID}}", "{{.FullID}}"].into_iter().any(|part| wanted.contains(part));
-        Ok(if names_id && container.id.is_empty() { String::new() } else { tag })
+        let needs_id = ["{{.ID}}", "{{.FullID}}"].into_iter().any(|part| template.contains(part));
+        Ok(if needs_id && container.id.is_empty() { String::new() } else { tag })
     }
 
-    /// Labels and variables of the container that messages should bear (`labels`, `env`: names with commas between).
+    /// Takes the comma-separated `labels` and `env` options and returns the selected labels and variables.
     pub(crate) fn take_extra(&mut self, container: &Container) -> BTreeMap<String, String> {
         let mut extra = BTreeMap::new();
         for (option, from) in [("labels", &container.labels), ("env", &container.environment)] {
@@ -147,41 +147,41 @@ impl Options {
         extra
     }
 
-    /// Nothing may be left: what nobody has taken would be a wish that is dropped.
+    /// Rejects any option that was not consumed, so that none is silently ignored.
     pub(crate) fn finish(self) -> Result<(), LogDriverError> {
-        match self.left.into_keys().next() {
+        match self.remaining.into_keys().next() {
             None => Ok(()),
             Some(name) => Err(LogDriverError::Options(format!(
-                "the log driver {} does not know the option {name} here",
+                "the log driver {} does not support the option {name}",
                 self.driver
             ))),
         }
     }
 }
 
-pub(crate) fn wrong(name: &str, value: &str) -> LogDriverError {
-    LogDriverError::Options(format!("\"{value}\" is nothing for the log option {name}"))
+pub(crate) fn invalid_value(name: &str, value: &str) -> LogDriverError {
+    LogDriverError::Options(format!("invalid value \"{value}\" for the log option {name}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn options(given: &[(&str, &str)]) -> Options {
-        Options::new("test", given.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect())
+    fn options(pairs: &[(&str, &str)]) -> Options {
+        Options::new("test", pairs.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect())
     }
 
     #[test]
-    fn what_nobody_knows_is_refused() {
-        let mut given = options(&[("mode", "blocking"), ("colour", "red")]);
-        assert!(given.take_buffering().unwrap().is_blocking);
-        let refusal = given.finish().unwrap_err().to_string();
-        assert_eq!(refusal, "the log driver test does not know the option colour here");
+    fn rejects_unknown_option() {
+        let mut parsed = options(&[("mode", "blocking"), ("colour", "red")]);
+        assert!(parsed.take_buffering().unwrap().is_blocking);
+        let error = parsed.finish().unwrap_err().to_string();
+        assert_eq!(error, "the log driver test does not support the option colour");
     }
 
     #[test]
-    fn a_buffer_is_bounded_as_docker_says_it() {
-        let buffering = |given: &[(&str, &str)]| options(given).take_buffering();
+    fn parses_buffer_options() {
+        let buffering = |pairs: &[(&str, &str)]| options(pairs).take_buffering();
         let default = Buffering { is_blocking: false, bytes_max: 10 << 20, messages_max: usize::MAX };
         assert_eq!(buffering(&[]).unwrap(), default);
         assert_eq!(buffering(&[("max-buffer-size", "4m")]).unwrap().bytes_max, 4 << 20);
@@ -192,10 +192,10 @@ mod tests {
     }
 
     #[test]
-    fn tags_name_the_container() {
+    fn expands_tag_template() {
         let container = Container {
             id: "0123456789abcdef".into(),
-            machine_name: "ecs-web-1-main".into(),
+            docker_name: "ecs-web-1-main".into(),
             ..Container::default()
         };
         let tag = |text: &str| options(&[("tag", text)]).take_tag(&container, "{{.ID}}");

@@ -1,14 +1,14 @@
-//! How the first line of a message of several lines is known (`awslogs-multiline-pattern`, `awslogs-datetime-format`).
+//! The pattern that starts a multiline message (`awslogs-multiline-pattern` or `awslogs-datetime-format`).
 
 use crate::error::LogDriverError;
-use crate::options::{Options, wrong};
+use crate::options::{Options, invalid_value};
 use regex::{Regex, RegexBuilder};
 
-/// A pattern comes from a task definition: it may take so much memory.
+/// Size limit of a compiled pattern, which comes from a user's task definition.
 const PROGRAM_BYTES_MAX: usize = 1 << 20;
 
-/// What stands for a part of a time, as in `strftime`.
-const TIME_PARTS: [(char, &str); 19] = [
+/// Regular expressions for the `strftime` directives.
+const DIRECTIVES: [(char, &str); 19] = [
     ('A', "(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day"),
     ('a', "(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)"),
     ('B', "(?:January|February|March|April|May|June|July|August|September|October|November|December)"),
@@ -30,26 +30,27 @@ const TIME_PARTS: [(char, &str); 19] = [
     ('z', r"[+-]\d{4}"),
 ];
 
-/// The pattern of a first line, if one is given.
+/// Takes and compiles the multiline start pattern, if one is configured.
 pub(crate) fn take(options: &mut Options) -> Result<Option<Regex>, LogDriverError> {
     let (format_name, pattern_name) = ("awslogs-datetime-format", "awslogs-multiline-pattern");
-    let (name, given, pattern) = match (options.take(format_name), options.take(pattern_name)) {
+    let (name, value, pattern) = match (options.take(format_name), options.take(pattern_name)) {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => {
             return Err(LogDriverError::Options(format!(
-                "{format_name} and {pattern_name} do not go together"
+                "{format_name} and {pattern_name} cannot be combined"
             )));
         }
-        (Some(format), None) => (format_name, format.clone(), of_time(&format)),
+        (Some(format), None) => (format_name, format.clone(), from_strftime(&format)),
         (None, Some(pattern)) => (pattern_name, pattern.clone(), Some(pattern)),
     };
     let compiled =
         pattern.and_then(|pattern| RegexBuilder::new(&pattern).size_limit(PROGRAM_BYTES_MAX).build().ok());
-    compiled.map(Some).ok_or_else(|| wrong(name, &given))
+    compiled.map(Some).ok_or_else(|| invalid_value(name, &value))
 }
 
-/// The pattern for a time that is written so; what is no part of a time is a pattern itself. `None` if a part is unknown.
-fn of_time(format: &str) -> Option<String> {
+/// Converts a `strftime` format to a regular expression, passing other characters through unescaped. Returns
+/// `None` for an unknown directive.
+fn from_strftime(format: &str) -> Option<String> {
     let mut pattern = String::new();
     let mut letters = format.chars();
     while let Some(letter) = letters.next() {
@@ -59,7 +60,7 @@ fn of_time(format: &str) -> Option<String> {
         }
         match letters.next()? {
             '%' => pattern.push('%'),
-            part => pattern.push_str(TIME_PARTS.iter().find(|(known, _)| *known == part)?.1),
+            part => pattern.push_str(DIRECTIVES.iter().find(|(known, _)| *known == part)?.1),
         }
     }
     Some(pattern)
@@ -70,12 +71,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_format_of_times_finds_times() {
-        let finds = |format: &str, line: &str| Regex::new(&of_time(format).unwrap()).unwrap().is_match(line);
+    fn datetime_format_matches_timestamps() {
+        let finds =
+            |format: &str, line: &str| Regex::new(&from_strftime(format).unwrap()).unwrap().is_match(line);
         assert!(finds("%Y-%m-%d %H:%M:%S%L", "at 2026-11-23 10:00:00.123 it began"));
         assert!(!finds("%Y-%m-%d", "at 26-11-23 it began"));
         assert!(finds(r"^\[%b %d, %Y %I:%M %p\]", "[Nov 23, 2026 10:00 AM] it began"));
-        assert_eq!(of_time("%q"), None);
-        assert_eq!(of_time("100%%").unwrap(), "100%");
+        assert_eq!(from_strftime("%q"), None);
+        assert_eq!(from_strftime("100%%").unwrap(), "100%");
     }
 }

@@ -1,8 +1,8 @@
-//! Sockets to destinations, by the addresses that Docker's options have: `tcp://host:port`, `udp://host:port`, `unix://path`,
-//! `unixgram://path`.
+//! Sockets for the address formats in Docker's log options: `tcp://host:port`, `udp://host:port`,
+//! `unix://path` and `unixgram://path`.
 
 use crate::error::LogDriverError;
-use crate::options::wrong;
+use crate::options::invalid_value;
 use rustix::fs::{FileType, Mode, OFlags};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -11,7 +11,7 @@ use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket, UnixDatagram, UnixStream};
 
-/// Where something listens.
+/// The address of a destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {
     Tcp(String),
@@ -21,36 +21,36 @@ pub(crate) enum Address {
 }
 
 impl Address {
-    /// Reads the value of the option `name`.
+    /// Parses the value of the option `name`.
     pub(crate) fn parse(name: &str, value: &str, port_default: u16) -> Result<Self, LogDriverError> {
-        let (scheme, place) = value.split_once("://").ok_or_else(|| wrong(name, value))?;
+        let (scheme, location) = value.split_once("://").ok_or_else(|| invalid_value(name, value))?;
         let with_port = || {
-            let has_port = place.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-            if has_port { place.to_owned() } else { format!("{place}:{port_default}") }
+            let has_port = location.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+            if has_port { location.to_owned() } else { format!("{location}:{port_default}") }
         };
         match scheme {
-            _ if place.is_empty() => Err(wrong(name, value)),
+            _ if location.is_empty() => Err(invalid_value(name, value)),
             "tcp" => Ok(Self::Tcp(with_port())),
             "udp" => Ok(Self::Udp(with_port())),
-            "unix" => Ok(Self::Unix(place.to_owned())),
-            "unixgram" => Ok(Self::UnixDatagram(place.to_owned())),
-            _ => Err(wrong(name, value)),
+            "unix" => Ok(Self::Unix(location.to_owned())),
+            "unixgram" => Ok(Self::UnixDatagram(location.to_owned())),
+            _ => Err(invalid_value(name, value)),
         }
     }
 
-    /// Whether messages stay apart by themselves.
+    /// Returns whether the transport preserves message boundaries.
     pub(crate) const fn is_datagram(&self) -> bool {
         matches!(self, Self::Udp(_) | Self::UnixDatagram(_))
     }
 }
 
-/// A socket that is connected when it is first needed, and anew after a failure.
+/// A socket that connects on first use and reconnects after a failure.
 pub(crate) struct Socket {
     pub(crate) address: Address,
-    connected: Option<Connected>,
+    connection: Option<Connection>,
 }
 
-enum Connected {
+enum Connection {
     Tcp(TcpStream),
     Udp(UdpSocket),
     Unix(UnixStream),
@@ -59,39 +59,40 @@ enum Connected {
 
 impl Socket {
     pub(crate) const fn new(address: Address) -> Self {
-        Self { address, connected: None }
+        Self { address, connection: None }
     }
 
     pub(crate) async fn connect(&mut self) -> Result<(), LogDriverError> {
-        if self.connected.as_ref().is_some_and(Connected::is_closed) {
-            self.connected = None;
+        if self.connection.as_ref().is_some_and(Connection::is_closed) {
+            self.connection = None;
         }
-        if self.connected.is_none() {
-            self.connected = Some(Connected::to(&self.address).await.map_err(|error| self.failed(&error))?);
+        if self.connection.is_none() {
+            self.connection =
+                Some(Connection::open(&self.address).await.map_err(|error| self.failed(&error))?);
         }
         Ok(())
     }
 
-    /// Sends bytes: with a datagram socket, one datagram.
+    /// Sends bytes. On a datagram socket they form one datagram.
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> Result<(), LogDriverError> {
         self.connect().await?;
-        let Some(connected) = &mut self.connected else { return Ok(()) };
-        let sent = match connected {
-            Connected::Tcp(stream) => stream.write_all(bytes).await,
-            Connected::Unix(stream) => stream.write_all(bytes).await,
-            Connected::Udp(socket) => socket.send(bytes).await.map(drop),
-            Connected::UnixDatagram(socket) => socket.send(bytes).await.map(drop),
+        let Some(connection) = &mut self.connection else { return Ok(()) };
+        let sent = match connection {
+            Connection::Tcp(stream) => stream.write_all(bytes).await,
+            Connection::Unix(stream) => stream.write_all(bytes).await,
+            Connection::Udp(socket) => socket.send(bytes).await.map(drop),
+            Connection::UnixDatagram(socket) => socket.send(bytes).await.map(drop),
         };
         sent.map_err(|error| self.failed(&error))
     }
 
-    /// Some bytes of an answer.
+    /// Reads part of a response.
     pub(crate) async fn receive(&mut self, buffer: &mut [u8]) -> Result<usize, LogDriverError> {
-        let received = match &mut self.connected {
-            Some(Connected::Tcp(stream)) => stream.read(buffer).await,
-            Some(Connected::Unix(stream)) => stream.read(buffer).await,
-            Some(Connected::Udp(socket)) => socket.recv(buffer).await,
-            Some(Connected::UnixDatagram(socket)) => socket.recv(buffer).await,
+        let received = match &mut self.connection {
+            Some(Connection::Tcp(stream)) => stream.read(buffer).await,
+            Some(Connection::Unix(stream)) => stream.read(buffer).await,
+            Some(Connection::Udp(socket)) => socket.recv(buffer).await,
+            Some(Connection::UnixDatagram(socket)) => socket.recv(buffer).await,
             None => Err(io::ErrorKind::NotConnected.into()),
         };
         match received {
@@ -102,34 +103,37 @@ impl Socket {
     }
 
     fn failed(&mut self, error: &io::Error) -> LogDriverError {
-        self.connected = None;
-        let (Address::Tcp(place) | Address::Udp(place) | Address::Unix(place) | Address::UnixDatagram(place)) =
-            &self.address;
-        LogDriverError::Unavailable(format!("{place}: {error}"))
+        self.connection = None;
+        let (Address::Tcp(location)
+        | Address::Udp(location)
+        | Address::Unix(location)
+        | Address::UnixDatagram(location)) = &self.address;
+        LogDriverError::Unavailable(format!("{location}: {error}"))
     }
 }
 
-impl Connected {
-    async fn to(address: &Address) -> io::Result<Self> {
+impl Connection {
+    async fn open(address: &Address) -> io::Result<Self> {
         match address {
-            Address::Tcp(place) => TcpStream::connect(place).await.map(Self::Tcp),
-            Address::Udp(place) => {
-                let target = tokio::net::lookup_host(place).await?.next().ok_or(io::ErrorKind::NotFound)?;
+            Address::Tcp(location) => TcpStream::connect(location).await.map(Self::Tcp),
+            Address::Udp(location) => {
+                let target =
+                    tokio::net::lookup_host(location).await?.next().ok_or(io::ErrorKind::NotFound)?;
                 let any = if target.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
                 let socket = UdpSocket::bind(any).await?;
                 socket.connect(target).await?;
                 Ok(Self::Udp(socket))
             }
-            Address::Unix(place) => connect_unix(Path::new(place)).await.map(Self::Unix),
-            Address::UnixDatagram(place) => {
+            Address::Unix(location) => connect_unix(Path::new(location)).await.map(Self::Unix),
+            Address::UnixDatagram(location) => {
                 let socket = UnixDatagram::unbound()?;
-                socket.connect(place)?;
+                socket.connect(location)?;
                 Ok(Self::UnixDatagram(socket))
             }
         }
     }
 
-    /// A stream whose other end has gone takes one more write as if nothing were; it is found out before that.
+    /// Detects a closed peer before writing, because the first write to a closed stream appears to succeed.
     fn is_closed(&self) -> bool {
         let mut byte = [0];
         match self {
@@ -140,22 +144,23 @@ impl Connected {
     }
 }
 
-/// Connects to the socket of that name. A link is followed only if it lies where not everybody may write: a log router that puts one
-/// in the place of its socket could else have the agent, which is root, speak to any other.
-async fn connect_unix(place: &Path) -> io::Result<UnixStream> {
-    let found = rustix::fs::open(place, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
-    if FileType::from_raw_mode(rustix::fs::fstat(&found)?.st_mode) != FileType::Symlink {
-        // By what was looked at, whatever has the name by now.
-        return UnixStream::connect(format!("/proc/self/fd/{}", found.as_raw_fd())).await;
+/// Connects to a Unix socket. A symlink is followed only if its directory is not world-writable. Otherwise a
+/// log router could replace its socket with a link and make the agent, which runs as root, connect to any
+/// other socket.
+async fn connect_unix(location: &Path) -> io::Result<UnixStream> {
+    let file = rustix::fs::open(location, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
+    if FileType::from_raw_mode(rustix::fs::fstat(&file)?.st_mode) != FileType::Symlink {
+        // Connect through the descriptor, so that the path cannot be swapped after the check.
+        return UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await;
     }
-    let dir = place.parent().unwrap_or(Path::new("/"));
+    let dir = location.parent().unwrap_or(Path::new("/"));
     if dir.metadata()?.permissions().mode() & 0o002 != 0 {
         return Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "it is a link that anybody may have put there",
+            "the socket is a symbolic link in a world-writable directory",
         ));
     }
-    UnixStream::connect(place).await
+    UnixStream::connect(location).await
 }
 
 #[cfg(test)]
@@ -165,7 +170,7 @@ mod tests {
     use tokio::net::UnixListener;
 
     #[tokio::test]
-    async fn a_link_is_followed_only_where_not_everybody_may_write() {
+    async fn follows_symlink_only_outside_world_writable_directory() {
         let dir = tempfile::tempdir().unwrap();
         let (socket, link) = (dir.path().join("socket"), dir.path().join("link"));
         let _listener = UnixListener::bind(&socket).unwrap();

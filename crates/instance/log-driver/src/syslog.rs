@@ -1,18 +1,18 @@
-//! The driver `syslog`: one record for each message, in the formats that Docker's driver has.
+//! The `syslog` driver, which sends one record per message in the formats of Docker's driver.
 
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
-use crate::options::{Container, Options, wrong};
+use crate::options::{Container, Options, invalid_value};
 use crate::socket::{Address, Socket};
 use barque_runtime::LogSource;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::time::Duration;
 
-/// Where the machine's own syslog listens.
-const LOCAL: &str = "unixgram:///dev/log";
+/// The address of the host's syslog.
+const DEFAULT_ADDRESS: &str = "unixgram:///dev/log";
 const PORT: u16 = 514;
-/// By their numbers.
+/// Facility names, indexed by number.
 const FACILITIES: [&str; 24] = [
     "kern",
     "user",
@@ -39,10 +39,11 @@ const FACILITIES: [&str; 24] = [
     "local6",
     "local7",
 ];
-/// Severities of what comes from standard error and standard output.
+/// Severities for standard error and standard output.
 const ERROR: usize = 3;
 const INFORMATIONAL: usize = 6;
-/// What receivers have to take at least, by RFC 5426, is less; what they take is more.
+/// Larger than the minimum that RFC 5426 requires receivers to accept, but smaller than what they accept in
+/// practice.
 const TEXT_BYTES_MAX: usize = 32 << 10;
 
 pub(crate) struct Syslog {
@@ -53,10 +54,10 @@ pub(crate) struct Syslog {
     tag: String,
 }
 
-/// How a record is written.
+/// The record format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
-    /// What the machine's own syslog expects: no host.
+    /// The format of the local syslog, without a hostname.
     Local,
     Rfc3164,
     Rfc5424 {
@@ -66,7 +67,7 @@ enum Format {
 
 impl Syslog {
     pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
-        let address = options.take("syslog-address").unwrap_or_else(|| LOCAL.to_owned());
+        let address = options.take("syslog-address").unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
         let facility = options.take("syslog-facility").unwrap_or_else(|| "daemon".to_owned());
         let by_name = FACILITIES.iter().position(|name| *name == facility);
         let by_number = || facility.parse().ok().filter(|number| *number < FACILITIES.len());
@@ -75,11 +76,13 @@ impl Syslog {
             Some("rfc3164") => Format::Rfc3164,
             Some("rfc5424") => Format::Rfc5424 { has_micros: false },
             Some("rfc5424micro") => Format::Rfc5424 { has_micros: true },
-            Some(other) => return Err(wrong("syslog-format", other)),
+            Some(other) => return Err(invalid_value("syslog-format", other)),
         };
         Ok(Self {
             socket: Socket::new(Address::parse("syslog-address", &address, PORT)?),
-            facility: by_name.or_else(by_number).ok_or_else(|| wrong("syslog-facility", &facility))?,
+            facility: by_name
+                .or_else(by_number)
+                .ok_or_else(|| invalid_value("syslog-facility", &facility))?,
             format,
             host: host_name(),
             tag: options.take_tag(container, "{{.ID}}")?,
@@ -108,7 +111,7 @@ impl Syslog {
     }
 }
 
-/// What the machine is called.
+/// Returns the hostname, or `-` if it is unknown.
 pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if name.trim().is_empty() { "-".to_owned() } else { name.trim().to_owned() }
@@ -123,7 +126,7 @@ impl Destination for Syslog {
             overhead_bytes: 0,
             text_bytes_max: TEXT_BYTES_MAX,
             span_ms_max: u64::MAX,
-            gather: Duration::ZERO,
+            batch_delay: Duration::ZERO,
         }
     }
 
@@ -136,7 +139,7 @@ impl Destination for Syslog {
         for message in batch {
             let mut record = self.record(message, &zone);
             if !self.socket.address.is_datagram() {
-                // A record ends with its line, so it can have only one.
+                // Records on a stream are newline-delimited, so they cannot contain newlines.
                 record = record.replace('\n', " ");
                 record.push('\n');
             }
@@ -152,9 +155,9 @@ mod tests {
     use barque_runtime::LogPosition;
 
     fn check(format: &str, expected: &str) {
-        let given = [("syslog-format", format), ("syslog-facility", "local1"), ("tag", "web")];
-        let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let mut options = Options::new("syslog", given.into());
+        let pairs = [("syslog-format", format), ("syslog-facility", "local1"), ("tag", "web")];
+        let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let mut options = Options::new("syslog", pairs.into());
         let mut driver = Syslog::new(&mut options, &Container::default()).unwrap();
         driver.host = "ship".to_owned();
         let message = Message {
@@ -169,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_those_of_docker() {
+    fn record_formats_match_docker() {
         check("", "<139>Dec 10 10:53:20 web[PID]: ahoy");
         check("rfc3164", "<139>Dec 10 10:53:20 ship web[PID]: ahoy");
         check("rfc5424", "<139>1 2026-12-10T10:53:20+00:00 ship web PID web - ahoy");

@@ -1,4 +1,4 @@
-//! Where the Engine is and how long it may take.
+//! Configuration of the Docker runtime.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,26 +7,27 @@ use barque_host::network::BridgeConfig;
 
 use super::error::ProbeError;
 
-/// How to reach a Docker Engine, and as whom.
+/// Connection settings and directories of the Docker runtime.
 #[derive(Debug, Clone)]
 pub struct DockerConfig {
-    /// Unix socket of the Engine.
+    /// Unix socket of the Docker Engine.
     pub socket: PathBuf,
-    /// Who owns the containers: several agents may share one Engine, and each sees only its own.
+    /// Owner label for containers. Agents that share a Docker Engine each see only their own containers.
     pub owner: String,
-    /// Directory that keeps the logs of removed containers until their sandbox is removed.
+    /// Directory that retains the logs of removed containers until their sandbox is removed.
     pub log_dir: PathBuf,
-    /// Directory that remembers which images tasks have asked for.
+    /// Directory that records which images tasks have used.
     pub image_dir: PathBuf,
-    /// Directory where paths of the machine are mounted for containers. Agents may share it. It goes with the machine's end: nobody who
-    /// removes an agent's own directory should find others' files in it.
+    /// Directory where host paths are staged as mounts for containers. Agents may share it. It does not
+    /// survive a reboot and is separate from the agent's data directory, so that deleting the data directory
+    /// cannot delete mounted host files.
     pub mount_dir: PathBuf,
-    /// Where dynamic host ports come from, both ends included; `None` leaves that to the Engine.
+    /// Inclusive range of dynamic host ports. With `None`, the Docker Engine chooses.
     pub dynamic_ports: Option<(u16, u16)>,
-    /// How tasks with interfaces of their own are connected. Agents of one machine should have this in common.
+    /// Bridge settings for `awsvpc` tasks. Agents on the same host should use the same settings.
     pub bridge: BridgeConfig,
-    /// Longest time of each call.
-    pub deadlines: Deadlines,
+    /// Timeouts for Docker API calls.
+    pub timeouts: Timeouts,
 }
 
 impl Default for DockerConfig {
@@ -39,32 +40,34 @@ impl Default for DockerConfig {
             mount_dir: PathBuf::from("/run/barque/mounts"),
             dynamic_ports: None,
             bridge: BridgeConfig::default(),
-            deadlines: Deadlines::default(),
+            timeouts: Timeouts::default(),
         }
     }
 }
 
 impl DockerConfig {
-    /// With the Engine that Docker's own commands would ask here: that of `DOCKER_HOST`, or the usual one.
+    /// Returns the default configuration with the socket that the Docker CLI would use: `DOCKER_HOST` if set,
+    /// otherwise the default socket.
     ///
     /// # Errors
-    /// In words: it is on another machine.
-    pub fn of_environment() -> Result<Self, ProbeError> {
+    ///
+    /// Returns a message if `DOCKER_HOST` is not a local Unix socket.
+    pub fn from_env() -> Result<Self, ProbeError> {
         let host = std::env::var("DOCKER_HOST").unwrap_or_default();
         let mut config = Self::default();
         if !host.is_empty() {
             let socket = host.strip_prefix("unix://").filter(|path| path.starts_with('/'));
-            let elsewhere = || ProbeError::UnsupportedHost(host.clone());
-            config.socket = socket.ok_or_else(elsewhere)?.into();
+            let not_local = || ProbeError::UnsupportedHost(host.clone());
+            config.socket = socket.ok_or_else(not_local)?.into();
         }
         Ok(config)
     }
 }
 
-/// Longest time of each call; the values of Amazon's agent where it has one.
+/// Timeouts for Docker API calls. The defaults match the Amazon ECS agent where it defines one.
 #[derive(Debug, Clone, Copy)]
-pub struct Deadlines {
-    /// Questions: inspect, list, version.
+pub struct Timeouts {
+    /// Queries: inspect, list and version.
     pub inspect: Duration,
     /// Creating a container.
     pub create: Duration,
@@ -74,13 +77,13 @@ pub struct Deadlines {
     pub signal: Duration,
     /// Removing a container.
     pub remove: Duration,
-    /// A whole pull or load.
+    /// Total duration of an image pull or load.
     pub pull: Duration,
-    /// A pull or load without any progress.
+    /// Time that an image pull or load may make no progress.
     pub pull_inactivity: Duration,
 }
 
-impl Default for Deadlines {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             inspect: Duration::from_secs(30),

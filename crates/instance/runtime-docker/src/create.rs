@@ -1,4 +1,4 @@
-//! A container specification as the Engine wants it.
+//! Converts a container specification into a Docker create request.
 
 use std::collections::HashMap;
 
@@ -11,29 +11,29 @@ use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Port
 use super::engine::GPU_RUNTIME;
 use super::{linux, naming, volumes};
 
-/// The driver that writes files.
+/// Docker's file-based log driver.
 const JSON_FILE: &str = "json-file";
 const MIB: i64 = 1024 * 1024;
-/// The least weight that Linux knows, and what ECS gives to a container without CPU units.
+/// The minimum CPU weight on Linux, which ECS also assigns to containers without CPU units.
 const CPU_SHARES_MIN: i64 = 2;
 
-/// The request that creates `spec` in `sandbox`.
-pub(super) fn body(
+/// Builds the request that creates `spec` in `sandbox`.
+pub(super) fn request_body(
     owner: &str,
     sandbox: &SandboxSpec,
     spec: &ContainerSpec,
 ) -> Result<ContainerCreateBody, RuntimeError> {
     let network_mode = if spec.disable_networking { NetworkMode::None } else { sandbox.network_mode };
-    let users = spec.labels.iter().map(|(key, value)| (key.clone(), value.clone()));
-    let is_joined = matches!(network_mode, NetworkMode::Awsvpc(_));
-    let publishes = matches!(network_mode, NetworkMode::Bridge | NetworkMode::Host);
-    let ports = if publishes { spec.port_mappings.as_slice() } else { &[] };
+    let user_labels = spec.labels.iter().map(|(key, value)| (key.clone(), value.clone()));
+    let is_awsvpc = matches!(network_mode, NetworkMode::Awsvpc(_));
+    let publishes_ports = matches!(network_mode, NetworkMode::Bridge | NetworkMode::Host);
+    let ports = if publishes_ports { spec.port_mappings.as_slice() } else { &[] };
     let mut host_config = host_config(sandbox, spec, network_mode, ports);
     host_config.binds =
         Some(spec.mounts.iter().map(|mount| volumes::bind(sandbox, mount)).collect::<Result<_, _>>()?);
     linux::apply(&mut host_config, sandbox, spec);
     if spec.logs.waits_for_delivery {
-        let message = "a Docker Engine lets no container wait for its log files";
+        let message = "the Docker Engine does not support blocking a container until its logs are delivered";
         return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
     }
     if spec.limits.swap_mib.is_some() && host_config.memory.is_none() {
@@ -42,15 +42,20 @@ pub(super) fn body(
     }
     Ok(ContainerCreateBody {
         image: Some(spec.image.clone()),
-        entrypoint: given(&spec.entry_point),
-        cmd: given(&spec.command),
+        entrypoint: non_empty_list(&spec.entry_point),
+        cmd: non_empty_list(&spec.command),
         env: Some(spec.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         working_dir: non_empty(&spec.working_directory),
         user: non_empty(&spec.user),
-        // With a network come the names of whoever has it.
-        hostname: non_empty(&spec.hostname).filter(|_| !is_joined),
-        labels: Some(naming::labels(owner, sandbox, &spec.id.name, users.chain(naming::rows(ports)))),
-        exposed_ports: Some(ports.iter().flat_map(each).map(|port| port_name(&port)).collect()),
+        // A container that joins another's network namespace inherits its hostname.
+        hostname: non_empty(&spec.hostname).filter(|_| !is_awsvpc),
+        labels: Some(naming::labels(
+            owner,
+            sandbox,
+            &spec.id.name,
+            user_labels.chain(naming::port_ranges(ports)),
+        )),
+        exposed_ports: Some(ports.iter().flat_map(expand_range).map(|port| port_name(&port)).collect()),
         host_config: Some(host_config),
         open_stdin: spec.interactive.then_some(true),
         tty: spec.pseudo_terminal.then_some(true),
@@ -65,12 +70,12 @@ fn host_config(
     ports: &[PortMapping],
 ) -> HostConfig {
     let limits = effective_limits(&sandbox.limits, &spec.limits);
-    let memory = bytes(limits.memory_mib);
+    let memory = mib_to_bytes(limits.memory_mib);
     let extra_hosts = spec.names.extra_hosts.iter();
     let link = |link: &Link| format!("{}:{}", naming::container_name(sandbox, &link.container), link.alias);
     HostConfig {
         network_mode: Some(match network_mode {
-            NetworkMode::Awsvpc(_) => naming::with_holder(sandbox),
+            NetworkMode::Awsvpc(_) => naming::join_pause(sandbox),
             NetworkMode::Bridge | NetworkMode::Host | NetworkMode::None => {
                 naming::network_name(network_mode).to_owned()
             }
@@ -79,11 +84,11 @@ fn host_config(
         cpu_shares: Some(i64::from(limits.cpu_units).max(CPU_SHARES_MIN)),
         nano_cpus: positive(i64::from(limits.cpu_quota_millis) * 1_000_000),
         memory,
-        // Equal to the memory limit without a wish: no swap on top of it, so the limit is the limit.
+        // Without an explicit swap limit this equals the memory limit, which disables swap.
         memory_swap: memory
-            .map(|memory| memory + bytes(limits.swap_mib.unwrap_or_default()).unwrap_or_default()),
+            .map(|memory| memory + mib_to_bytes(limits.swap_mib.unwrap_or_default()).unwrap_or_default()),
         memory_swappiness: limits.swappiness.map(i64::from),
-        memory_reservation: bytes(limits.memory_reservation_mib),
+        memory_reservation: mib_to_bytes(limits.memory_reservation_mib),
         pids_limit: positive(i64::from(limits.pids_max)),
         readonly_rootfs: Some(spec.readonly_root_filesystem),
         privileged: Some(spec.privileged),
@@ -103,10 +108,12 @@ fn volumes_from(sandbox: &SandboxSpec, from: &VolumesFrom) -> String {
     format!("{}{access}", naming::container_name(sandbox, &from.container))
 }
 
-/// Limits of a container inside its task. The Engine knows no task, so what bounds the whole task bounds each of
-/// its containers that has no bound of its own, whether a group bounds them together (`bounds`) or not.
+/// Returns the effective limits of a container. Docker has no concept of a task, so a container without its
+/// own limit inherits the task's limit, whether or not a task cgroup also enforces it.
 fn effective_limits(task: &ResourceLimits, container: &ResourceLimits) -> ResourceLimits {
-    let or_task = |own: u32, tasks: u32| if own == 0 { tasks } else { own };
+    let or_task = |container_limit: u32, task_limit: u32| {
+        if container_limit == 0 { task_limit } else { container_limit }
+    };
     ResourceLimits {
         cpu_units: container.cpu_units,
         cpu_quota_millis: or_task(container.cpu_quota_millis, task.cpu_quota_millis),
@@ -118,7 +125,8 @@ fn effective_limits(task: &ResourceLimits, container: &ResourceLimits) -> Resour
     }
 }
 
-/// As the container wants it; files that nobody bounds cannot fill the disk either: 3 of 10 MiB.
+/// Builds the log configuration. `json-file` logs default to 3 files of 10 MiB so that they cannot fill the
+/// disk.
 fn log_config(logs: &LogSettings) -> HostConfigLogConfig {
     let driver = if logs.driver.is_empty() { JSON_FILE } else { &logs.driver };
     let mut config: HashMap<String, String> = logs.options.clone().into_iter().collect();
@@ -131,8 +139,8 @@ fn log_config(logs: &LogSettings) -> HostConfigLogConfig {
 
 fn bindings(ports: &[PortMapping]) -> PortMap {
     let mut map: HashMap<String, Option<Vec<PortBinding>>> = HashMap::new();
-    for port in ports.iter().flat_map(each) {
-        // An empty port asks for a free one; the address is the Engine's default.
+    for port in ports.iter().flat_map(expand_range) {
+        // An empty port requests a dynamic one. The address is the Docker Engine's default.
         let host_port = if port.host_port == 0 { String::new() } else { port.host_port.to_string() };
         let binding = PortBinding { host_ip: None, host_port: Some(host_port) };
         map.entry(port_name(&port)).or_default().get_or_insert_default().push(binding);
@@ -140,12 +148,12 @@ fn bindings(ports: &[PortMapping]) -> PortMap {
     map
 }
 
-/// Each port of a row by itself: an Engine knows no rows.
-fn each(port: &PortMapping) -> impl Iterator<Item = PortMapping> + use<> {
+/// Expands a port range into single ports, because the Docker API has no port ranges.
+fn expand_range(port: &PortMapping) -> impl Iterator<Item = PortMapping> + use<> {
     let port = *port;
-    (0..port.port_count).map(move |further| PortMapping {
-        container_port: port.container_port.saturating_add(further),
-        host_port: if port.host_port == 0 { 0 } else { port.host_port.saturating_add(further) },
+    (0..port.port_count).map(move |offset| PortMapping {
+        container_port: port.container_port.saturating_add(offset),
+        host_port: if port.host_port == 0 { 0 } else { port.host_port.saturating_add(offset) },
         port_count: 1,
         ..port
     })
@@ -155,7 +163,7 @@ fn port_name(port: &PortMapping) -> String {
     format!("{}/{}", port.container_port, naming::protocol(port.protocol))
 }
 
-fn given(arguments: &[String]) -> Option<Vec<String>> {
+fn non_empty_list(arguments: &[String]) -> Option<Vec<String>> {
     (!arguments.is_empty()).then(|| arguments.to_vec())
 }
 
@@ -163,7 +171,7 @@ fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn bytes(mib: u32) -> Option<i64> {
+fn mib_to_bytes(mib: u32) -> Option<i64> {
     positive(i64::from(mib) * MIB)
 }
 
@@ -177,7 +185,7 @@ mod tests {
     use barque_runtime::Protocol;
 
     #[test]
-    fn a_container_without_limits_gets_those_of_its_task() {
+    fn container_inherits_unset_limits_from_task() {
         let task =
             ResourceLimits { memory_mib: 256, pids_max: 50, cpu_quota_millis: 500, ..Default::default() };
         let own = ResourceLimits { memory_mib: 64, cpu_units: 10, ..Default::default() };
@@ -192,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn two_host_ports_of_one_container_port_are_both_bound() {
+    fn binds_multiple_host_ports_to_one_container_port() {
         let port =
             |host_port| PortMapping { container_port: 80, host_port, port_count: 1, protocol: Protocol::Tcp };
         let map = bindings(&[port(8080), port(0)]);

@@ -1,12 +1,14 @@
-//! The connection to an Engine, and the containers behind identities.
+//! The Docker Engine connection and the mapping from container IDs to Docker IDs.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
-use barque_host::door::Doors;
-use barque_host::privileges::{holds_every_capability, is_rootless};
-use barque_runtime::{ContainerId, EventHub, RuntimeError, RuntimeErrorKind, SandboxSpec, TaskKey, ability};
+use barque_host::metadata_listener::MetadataListeners;
+use barque_host::privileges::{has_all_capabilities, is_rootless};
+use barque_runtime::{
+    ContainerId, EventHub, RuntimeError, RuntimeErrorKind, SandboxSpec, TaskKey, capability,
+};
 use bollard::Docker;
 use bollard::models::{
     ContainerInspectResponse, SystemInfo, SystemInfoCgroupDriverEnum, SystemInfoCgroupVersionEnum,
@@ -19,79 +21,84 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::config::DockerConfig;
-use super::failure::{failure, status, within};
-use super::ports::Claims;
+use super::failure::{failure, status, with_timeout};
+use super::ports::PortReservations;
 use super::{images, naming, plugins};
 
-/// The client's own bound on the first byte of any answer. Above every deadline of ours except that of a pull,
-/// whose answer begins at once.
+/// The client's timeout for the first byte of a response. It exceeds every per-call timeout except the pull
+/// timeout, and a pull starts responding immediately.
 const CLIENT_TIMEOUT_S: u64 = 600;
-/// Log drivers of the Engine that ECS knows, beside files. `awslogs` is none of them: the agent knows whose credentials to use, and
-/// an Engine does not.
+/// Docker log drivers that ECS supports, other than `json-file`. `awslogs` is excluded because only the agent
+/// knows which credentials to use.
 const LOG_DRIVERS: [&str; 5] = ["fluentd", "gelf", "journald", "splunk", "syslog"];
-/// NVIDIA's own runtime for containers: it gives them the GPUs that a variable names, with all that programs need.
+/// The NVIDIA container runtime, which exposes the GPUs named in an environment variable along with their
+/// driver libraries.
 pub(super) const GPU_RUNTIME: &str = "nvidia";
-/// The header with a registry's user and password.
-const CREDENTIALS: &str = "x-registry-auth";
-/// Inspections under way at once while listing.
-const INSPECTIONS_MAX: usize = 8;
+/// The header that carries registry credentials.
+const REGISTRY_AUTH_HEADER: &str = "x-registry-auth";
+/// Maximum number of concurrent inspect calls while listing containers.
+const INSPECT_CONCURRENCY: usize = 8;
 
-/// What the runtime and its background tasks share.
+/// State shared by the runtime and its background tasks.
 pub(super) struct Engine {
     pub(super) client: Docker,
     pub(super) config: DockerConfig,
     pub(super) hub: EventHub,
-    pub(super) doors: Doors,
-    pub(super) claims: Claims,
-    /// What it said of itself when we came.
+    pub(super) metadata_listeners: MetadataListeners,
+    pub(super) claims: PortReservations,
+    /// System information that the Docker Engine reported on connect.
     info: SystemInfo,
-    /// Plugins of its own management that give volumes.
+    /// Managed volume plugins.
     volume_plugins: Vec<String>,
-    /// Ends the background tasks with the runtime.
+    /// Stops the background tasks when the runtime is dropped.
     pub(super) cancel: CancellationToken,
     pub(super) tasks: TaskTracker,
     sandboxes: Mutex<BTreeMap<TaskKey, SandboxSpec>>,
-    /// Engine ids by identity; only a shortcut, labels are the truth.
+    /// Cache of Docker IDs by container ID. Container labels are the source of truth.
     ids: Mutex<HashMap<ContainerId, String>>,
 }
 
-/// Which of our containers to look for.
-pub(super) enum Whose<'a> {
+/// Selects among the containers that this agent owns.
+pub(super) enum ContainerFilter<'a> {
     All,
-    /// Those that hold what others share.
-    Holders,
-    HolderOf(&'a TaskKey),
+    /// All pause containers.
+    PauseContainers,
+    PauseContainer(&'a TaskKey),
     Task(&'a TaskKey),
     Container(&'a ContainerId),
 }
 
 impl Engine {
-    /// Connects and agrees on an API version.
+    /// Connects to the Docker Engine and negotiates an API version.
     pub(super) async fn connect(config: DockerConfig) -> Result<Arc<Self>, RuntimeError> {
         let socket = config.socket.display().to_string();
         let client = Docker::connect_with_unix(&socket, CLIENT_TIMEOUT_S, bollard::API_DEFAULT_VERSION);
         let unavailable = |error: &bollard::errors::Error| {
             let cause = failure(RuntimeErrorKind::Unavailable, error).message;
-            RuntimeError::new(RuntimeErrorKind::Unavailable, format!("no Docker Engine at {socket}: {cause}"))
+            RuntimeError::new(
+                RuntimeErrorKind::Unavailable,
+                format!("failed to connect to the Docker Engine at {socket}: {cause}"),
+            )
         };
         let client = client.map_err(|error| unavailable(&error))?.with_request_modifier(|mut request| {
-            if let Some(credentials) = request.headers_mut().get_mut(CREDENTIALS) {
-                images::in_alphabet_of_engines(credentials);
+            if let Some(credentials) = request.headers_mut().get_mut(REGISTRY_AUTH_HEADER) {
+                images::convert_to_url_safe_base64(credentials);
             }
             request
         });
-        let negotiated = within(config.deadlines.inspect, "connected", client.negotiate_version()).await?;
+        let negotiated =
+            with_timeout(config.timeouts.inspect, "connected", client.negotiate_version()).await?;
         let client = negotiated.map_err(|error| unavailable(&error))?;
-        let volume_plugins = plugins::managed(&client, config.deadlines.inspect).await;
-        let info = within(config.deadlines.inspect, "connected", client.info()).await?;
+        let volume_plugins = plugins::managed(&client, config.timeouts.inspect).await;
+        let info = with_timeout(config.timeouts.inspect, "connected", client.info()).await?;
         Ok(Arc::new(Self {
             info: info.map_err(|error| unavailable(&error))?,
             volume_plugins,
             client,
             config,
             hub: EventHub::default(),
-            doors: Doors::default(),
-            claims: Claims::default(),
+            metadata_listeners: MetadataListeners::default(),
+            claims: PortReservations::default(),
             cancel: CancellationToken::new(),
             tasks: TaskTracker::new(),
             sandboxes: Mutex::default(),
@@ -99,16 +106,17 @@ impl Engine {
         }))
     }
 
-    /// Attributes for what this Engine has and others may not.
-    pub(super) fn abilities(&self) -> Vec<String> {
+    /// Returns the capability attributes that depend on this Docker Engine's configuration.
+    pub(super) fn capabilities(&self) -> Vec<String> {
         let info = &self.info;
-        let mut abilities: Vec<String> = plugins::abilities(info, &self.volume_plugins).into_iter().collect();
+        let mut abilities: Vec<String> =
+            plugins::capabilities(info, &self.volume_plugins).into_iter().collect();
         let logs = info.plugins.as_ref().and_then(|plugins| plugins.log.as_ref());
-        let known = |driver: &&String| LOG_DRIVERS.contains(&driver.as_str());
+        let is_supported = |driver: &&String| LOG_DRIVERS.contains(&driver.as_str());
         abilities.extend(
             logs.into_iter()
                 .flatten()
-                .filter(known)
+                .filter(is_supported)
                 .map(|driver| format!("com.amazonaws.ecs.capability.logging-driver.{driver}")),
         );
         let security = info.security_options.as_deref().unwrap_or_default();
@@ -118,173 +126,178 @@ impl Engine {
             }
         }
         if info.runtimes.as_ref().is_some_and(|runtimes| runtimes.contains_key(GPU_RUNTIME)) {
-            abilities.push(ability::barque(ability::GPU));
+            abilities.push(capability::barque(capability::GPU));
         }
         if info.swap_limit == Some(true) {
-            abilities.push(ability::barque("swap"));
+            abilities.push(capability::barque("swap"));
         }
         if info.cgroup_version == Some(SystemInfoCgroupVersionEnum::_1) {
-            abilities.push(ability::barque("swappiness"));
+            abilities.push(capability::barque("swappiness"));
         }
         abilities
     }
 
-    /// Who makes the control groups of its containers.
+    /// Returns the Docker Engine's cgroup driver.
     pub(super) fn cgroup_driver(&self) -> Option<SystemInfoCgroupDriverEnum> {
         self.info.cgroup_driver
     }
 
-    /// Whether its containers are processes that this one may look after: an Engine may be in a virtual machine, and an agent in a
-    /// container.
-    pub(super) async fn is_within_reach(&self) -> bool {
-        !is_rootless() && self.process().await.is_some()
+    /// Returns whether this process can manage the containers' processes directly. It cannot if it is
+    /// rootless, if the Docker Engine runs in a virtual machine, or if the agent runs in a container.
+    pub(super) async fn can_access_containers(&self) -> bool {
+        !is_rootless() && self.daemon_pid().await.is_some()
     }
 
-    /// Whether what this process mounts is there for it, too.
-    pub(super) async fn sees_our_mounts(&self) -> bool {
-        let Some(process) = self.process().await else { return false };
-        let mounts = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/mnt")).ok();
-        mounts("self").is_some_and(|ours| mounts(&process.to_string()) == Some(ours))
+    /// Returns whether the Docker Engine shares this process's mount namespace.
+    pub(super) async fn shares_mount_namespace(&self) -> bool {
+        let Some(pid) = self.daemon_pid().await else { return false };
+        let mount_namespace = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
+        mount_namespace("self")
+            .is_some_and(|own_namespace| mount_namespace(&pid.to_string()) == Some(own_namespace))
     }
 
-    /// Whether its privileged containers can be what their name says. One that is elsewhere is believed.
-    pub(super) async fn gives_every_capability(&self) -> bool {
-        let process = self.process().await;
-        process.is_none_or(|process| holds_every_capability(&process.to_string()))
+    /// Returns whether the Docker Engine can grant every Linux capability to privileged containers. Assumed
+    /// to be true if its process is not visible.
+    pub(super) async fn has_all_linux_capabilities(&self) -> bool {
+        let pid = self.daemon_pid().await;
+        pid.is_none_or(|pid| has_all_capabilities(&pid.to_string()))
     }
 
-    /// Its process, if that is one of this machine.
-    async fn process(&self) -> Option<i32> {
+    /// Returns the PID of the Docker Engine if it runs on this host.
+    async fn daemon_pid(&self) -> Option<i32> {
         let kernel = rustix::system::uname();
         let has_same_kernel =
             self.info.kernel_version.as_deref().map(str::as_bytes) == Some(kernel.release().to_bytes());
         let peer = UnixStream::connect(&self.config.socket).await.and_then(|socket| socket.peer_cred());
-        // The kernel has no number for a process that is out of sight.
+        // The kernel reports PID 0 for a peer outside this PID namespace.
         peer.ok().and_then(|peer| peer.pid()).filter(|pid| *pid > 0 && has_same_kernel)
     }
 
-    /// Where it keeps images and containers.
-    pub(super) fn directory(&self) -> Option<&Path> {
+    /// Returns the directory where the Docker Engine stores images and containers.
+    pub(super) fn root_dir(&self) -> Option<&Path> {
         self.info.docker_root_dir.as_deref().map(Path::new)
     }
 
-    /// Ids of the images that containers are made from, whoever's they are.
+    /// Returns the IDs of the images used by any container, regardless of owner.
     pub(super) async fn images_in_use(&self) -> Result<BTreeSet<String>, RuntimeError> {
         let options = ListContainersOptionsBuilder::new().all(true).build();
         let call = self.client.list_containers(Some(options));
-        let listed = within(self.config.deadlines.inspect, "listed", call).await?;
+        let listed = with_timeout(self.config.timeouts.inspect, "listed", call).await?;
         let listed = listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
         Ok(listed.into_iter().filter_map(|container| container.image_id).collect())
     }
 
-    /// Remembers a sandbox.
-    pub(super) fn remember_sandbox(&self, sandbox: &SandboxSpec) {
+    pub(super) fn cache_sandbox(&self, sandbox: &SandboxSpec) {
         self.sandboxes.lock().insert(sandbox.task.clone(), sandbox.clone());
     }
 
-    pub(super) fn forget_sandbox(&self, task: &TaskKey) {
+    pub(super) fn release_sandbox(&self, task: &TaskKey) {
         self.sandboxes.lock().remove(task);
         self.ids.lock().retain(|id, _| id.task != *task);
         self.claims.release_all(task);
     }
 
-    /// The sandbox of a task: remembered, or read from the labels of its containers after a restart.
+    /// Returns the sandbox of a task from the cache or, after a restart, from the labels of its containers.
     pub(super) async fn sandbox(&self, task: &TaskKey) -> Result<SandboxSpec, RuntimeError> {
-        let remembered = self.sandboxes.lock().get(task).cloned();
-        if let Some(sandbox) = remembered {
+        let cached = self.sandboxes.lock().get(task).cloned();
+        if let Some(sandbox) = cached {
             return Ok(sandbox);
         }
-        let containers = self.inspect_all(Whose::Task(task)).await?;
+        let containers = self.inspect_all(ContainerFilter::Task(task)).await?;
         let labels = containers.iter().filter_map(|container| container.config.as_ref()?.labels.as_ref());
         let found = labels.filter_map(naming::sandbox).next();
         found.ok_or_else(|| {
-            let message = format!("task {} has no sandbox here: create it first", task.0);
+            let message = format!("task {} has no sandbox: create it first", task.0);
             RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
         })
     }
 
-    pub(super) fn remember_id(&self, id: &ContainerId, runtime_id: String) {
+    pub(super) fn cache_id(&self, id: &ContainerId, runtime_id: String) {
         self.ids.lock().insert(id.clone(), runtime_id);
     }
 
-    pub(super) fn forget_id(&self, id: &ContainerId) {
+    pub(super) fn release_id(&self, id: &ContainerId) {
         self.ids.lock().remove(id);
         self.claims.release(id);
     }
 
-    /// The Engine's id of a container.
+    /// Returns the Docker ID of a container.
     pub(super) async fn runtime_id(&self, id: &ContainerId) -> Result<String, RuntimeError> {
-        let known = self.ids.lock().get(id).cloned();
-        if let Some(known) = known {
-            return Ok(known);
+        let cached = self.ids.lock().get(id).cloned();
+        if let Some(cached) = cached {
+            return Ok(cached);
         }
-        let found = self.ids_of(Whose::Container(id)).await?.into_iter().next();
+        let found = self.list_ids(ContainerFilter::Container(id)).await?.into_iter().next();
         let found = found.ok_or_else(|| not_found(id))?;
-        self.remember_id(id, found.clone());
+        self.cache_id(id, found.clone());
         Ok(found)
     }
 
-    /// What the Engine knows about a container now.
+    /// Inspects a container.
     pub(super) async fn inspect(&self, id: &ContainerId) -> Result<ContainerInspectResponse, RuntimeError> {
         let runtime_id = self.runtime_id(id).await?;
         match self.inspect_id(&runtime_id).await? {
             Some(container) => Ok(container),
             None => {
-                self.forget_id(id);
+                self.release_id(id);
                 Err(not_found(id))
             }
         }
     }
 
-    /// `None` if there is no such container any more.
+    /// Inspects a container by Docker ID. Returns `None` if it does not exist.
     pub(super) async fn inspect_id(
         &self,
         runtime_id: &str,
     ) -> Result<Option<ContainerInspectResponse>, RuntimeError> {
         let call = self.client.inspect_container(runtime_id, None);
-        match within(self.config.deadlines.inspect, "inspected", call).await? {
+        match with_timeout(self.config.timeouts.inspect, "inspected", call).await? {
             Ok(container) => Ok(Some(container)),
             Err(error) if status(&error) == Some(404) => Ok(None),
             Err(error) => Err(failure(RuntimeErrorKind::Unavailable, &error)),
         }
     }
 
-    /// Every container of ours with all that the Engine knows about it. One that goes away meanwhile is left out.
+    /// Inspects all matching containers, skipping any that are removed in the meantime.
     pub(super) async fn inspect_all(
         &self,
-        whose: Whose<'_>,
+        filter: ContainerFilter<'_>,
     ) -> Result<Vec<ContainerInspectResponse>, RuntimeError> {
-        let ids = self.ids_of(whose).await?;
+        let ids = self.list_ids(filter).await?;
         let inspections = futures::stream::iter(ids).map(|id| async move { self.inspect_id(&id).await });
-        inspections.buffered(INSPECTIONS_MAX).try_filter_map(|found| async { Ok(found) }).try_collect().await
+        inspections
+            .buffered(INSPECT_CONCURRENCY)
+            .try_filter_map(|found| async { Ok(found) })
+            .try_collect()
+            .await
     }
 
-    /// Engine ids of our containers.
-    pub(super) async fn ids_of(&self, whose: Whose<'_>) -> Result<Vec<String>, RuntimeError> {
-        let is = |label: &str, value: &str| format!("{label}={value}");
-        let mut labels = vec![is(naming::LABEL_OWNER, &self.config.owner)];
-        match whose {
-            Whose::All => {}
-            Whose::Holders => labels.push(naming::LABEL_HOLDER.to_owned()),
-            Whose::HolderOf(task) => {
-                labels.extend([is(naming::LABEL_TASK, &task.0), naming::LABEL_HOLDER.to_owned()]);
+    /// Returns the Docker IDs of all matching containers.
+    pub(super) async fn list_ids(&self, filter: ContainerFilter<'_>) -> Result<Vec<String>, RuntimeError> {
+        let label_equals = |label: &str, value: &str| format!("{label}={value}");
+        let mut labels = vec![label_equals(naming::LABEL_OWNER, &self.config.owner)];
+        match filter {
+            ContainerFilter::All => {}
+            ContainerFilter::PauseContainers => labels.push(naming::LABEL_PAUSE.to_owned()),
+            ContainerFilter::PauseContainer(task) => {
+                labels.extend([label_equals(naming::LABEL_TASK, &task.0), naming::LABEL_PAUSE.to_owned()]);
             }
-            Whose::Task(task) => labels.push(is(naming::LABEL_TASK, &task.0)),
-            Whose::Container(id) => {
-                labels.push(is(naming::LABEL_TASK, &id.task.0));
-                labels.push(is(naming::LABEL_CONTAINER, &id.name));
+            ContainerFilter::Task(task) => labels.push(label_equals(naming::LABEL_TASK, &task.0)),
+            ContainerFilter::Container(id) => {
+                labels.push(label_equals(naming::LABEL_TASK, &id.task.0));
+                labels.push(label_equals(naming::LABEL_CONTAINER, &id.name));
             }
         }
         let filters = HashMap::from([("label", labels)]);
         let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
         let call = self.client.list_containers(Some(options));
-        let listed = within(self.config.deadlines.inspect, "listed", call).await?;
+        let listed = with_timeout(self.config.timeouts.inspect, "listed", call).await?;
         let listed = listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
         Ok(listed.into_iter().filter_map(|container| container.id).collect())
     }
 }
 
-/// The failure of asking for a container that is not here.
+/// Returns the error for an unknown container.
 pub(super) fn not_found(id: &ContainerId) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::NotFound, format!("no container {id} here"))
+    RuntimeError::new(RuntimeErrorKind::NotFound, format!("container {id} not found"))
 }

@@ -15,7 +15,7 @@ pub enum ProbeError {
     #[error("DOCKER_HOST: \"{0}\" is not a local socket, such as unix:///path")]
     UnsupportedHost(String),
     /// The socket does not exist.
-    #[error("there is no Docker socket at {}", .0.display())]
+    #[error("no Docker socket at {}", .0.display())]
     MissingSocket(PathBuf),
     /// The connection failed or timed out.
     #[error("{}", .0.message)]

@@ -1,4 +1,4 @@
-//! The Engine's event stream: opened again whenever it ends, with nothing lost in between.
+//! Follows the Docker Engine's event stream and reconnects without losing events.
 
 use std::collections::HashMap;
 use std::sync::Weak;
@@ -13,27 +13,28 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
-use super::failure::within;
+use super::failure::with_timeout;
 use super::{naming, observe, oom};
 
-const RECONNECT_FIRST: Duration = Duration::from_millis(100);
-const RECONNECT_MAX: Duration = Duration::from_secs(10);
-/// How often and how long after the end of a container its out-of-memory mark is looked for where the kernel's log tells nothing: the
-/// Engine learns of the two from different sources and in any order. That delays the replacement of what was killed otherwise.
-const OOM_LOOKS: u32 = 12;
-const OOM_LOOK_EVERY: Duration = Duration::from_millis(50);
+const RECONNECT_BACKOFF_INITIAL: Duration = Duration::from_millis(100);
+const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// Number and interval of checks for a container's OOM flag after it exits, used when the kernel log is
+/// unavailable. The Docker Engine learns of the exit and the OOM kill from different sources, in either
+/// order. The checks delay the replacement of containers that were killed for other reasons.
+const OOM_CHECKS_MAX: u32 = 12;
+const OOM_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Reads events until cancelled. `since` is the Unix time in nanoseconds from which on none may be missed.
+/// Reads events until cancelled, starting at `since` (Unix time in nanoseconds).
 ///
-/// A stream that ends is opened again from the last event seen, and the listeners are told to read the list: an
-/// Engine that was restarted meanwhile has forgotten its past events.
+/// If the stream ends, it is reopened from the last event seen and subscribers are notified to list
+/// containers again, because a restarted Docker Engine has lost its past events.
 pub(super) async fn run(engine: Weak<Engine>, cancel: CancellationToken, mut since: i64) {
-    let mut ends = JoinSet::new();
-    let mut backoff = RECONNECT_FIRST;
+    let mut exit_tasks = JoinSet::new();
+    let mut backoff = RECONNECT_BACKOFF_INITIAL;
     let mut reconnected = false;
     loop {
         let Some(strong) = engine.upgrade() else { return };
-        let ping = within(strong.config.deadlines.inspect, "connected", strong.client.ping()).await;
+        let ping = with_timeout(strong.config.timeouts.inspect, "connected", strong.client.ping()).await;
         if matches!(ping, Ok(Ok(_))) {
             if reconnected {
                 strong.hub.publish(&RuntimeEvent::Lagged);
@@ -43,25 +44,26 @@ pub(super) async fn run(engine: Weak<Engine>, cancel: CancellationToken, mut sin
             loop {
                 let event = tokio::select! {
                     () = cancel.cancelled() => return,
-                    Some(_) = ends.join_next() => continue,
+                    Some(_) = exit_tasks.join_next() => continue,
                     event = events.next() => event,
                 };
                 let Some(Ok(event)) = event else {
-                    tracing::warn!(error = ?event, "the Docker Engine's events ended; they are opened again");
+                    tracing::warn!(error = ?event, "Docker event stream ended; reconnecting");
                     break;
                 };
-                backoff = RECONNECT_FIRST;
+                backoff = RECONNECT_BACKOFF_INITIAL;
                 since = event.time_nano.unwrap_or(since).max(since);
                 let Some(strong) = engine.upgrade() else { return };
-                if let Some((id, runtime_id, exit_code)) = end_of(&event, &strong.config.owner) {
+                if let Some((id, runtime_id, exit_code)) = parse_exit(&event, &strong.config.owner) {
                     let at_ms = u64::try_from(event.time_nano.unwrap_or(0) / 1_000_000).unwrap_or(0);
-                    ends.spawn(async move { publish_end(&strong, id, &runtime_id, exit_code, at_ms).await });
+                    exit_tasks
+                        .spawn(async move { publish_exit(&strong, id, &runtime_id, exit_code, at_ms).await });
                 }
             }
         }
         reconnected = true;
         let wait = backoff.mul_f64(rand::rng().random_range(0.5..1.0));
-        backoff = (backoff * 2).min(RECONNECT_MAX);
+        backoff = (backoff * 2).min(RECONNECT_BACKOFF_MAX);
         tokio::select! {
             () = cancel.cancelled() => return,
             () = tokio::time::sleep(wait) => {}
@@ -79,30 +81,30 @@ fn options(owner: &str, since: i64) -> bollard::query_parameters::EventsOptions 
     EventsOptionsBuilder::new().since(&since).filters(&filters).build()
 }
 
-/// Identity, Engine id and exit code of the container that an event tells the end of.
-fn end_of(event: &EventMessage, owner: &str) -> Option<(ContainerId, String, i32)> {
+/// Returns the container ID, Docker ID and exit code from an exit event.
+fn parse_exit(event: &EventMessage, owner: &str) -> Option<(ContainerId, String, i32)> {
     let actor = event.actor.as_ref()?;
     let attributes = actor.attributes.as_ref()?;
-    let id = observe::labelled(Some(attributes), owner)?;
+    let id = observe::owned_id(Some(attributes), owner)?;
     let exit_code = attributes.get("exitCode").and_then(|code| code.parse().ok());
     Some((id, actor.id.clone()?, observe::exit_code(exit_code)))
 }
 
-/// Tells the end of a container, with its out-of-memory mark where the Engine still knows the container.
-async fn publish_end(engine: &Engine, id: ContainerId, runtime_id: &str, exit_code: i32, at_ms: u64) {
-    let mut told = RuntimeEvent::Exited { id: id.clone(), exit_code, oom_killed: false, at_ms };
-    for look in 1..=OOM_LOOKS {
+/// Publishes a container's exit, including its OOM flag if the container can still be inspected.
+async fn publish_exit(engine: &Engine, id: ContainerId, runtime_id: &str, exit_code: i32, at_ms: u64) {
+    let mut event = RuntimeEvent::Exited { id: id.clone(), exit_code, oom_killed: false, at_ms };
+    for attempt in 1..=OOM_CHECKS_MAX {
         let Ok(Some(container)) = engine.inspect_id(runtime_id).await else { break };
         if let ContainerState::Exited { exit_code, oom_killed, finished_at_ms } = oom::state(&container).await
         {
-            told = RuntimeEvent::Exited { id: id.clone(), exit_code, oom_killed, at_ms: finished_at_ms };
-            if oom_killed || !oom::is_doubtful(&container) || oom::is_told_at_once(engine).await {
+            event = RuntimeEvent::Exited { id: id.clone(), exit_code, oom_killed, at_ms: finished_at_ms };
+            if oom_killed || !oom::may_be_oom_killed(&container) || oom::can_read_kernel_log(engine).await {
                 break;
             }
         }
-        if look < OOM_LOOKS {
-            tokio::time::sleep(OOM_LOOK_EVERY).await;
+        if attempt < OOM_CHECKS_MAX {
+            tokio::time::sleep(OOM_CHECK_INTERVAL).await;
         }
     }
-    engine.hub.publish(&told);
+    engine.hub.publish(&event);
 }

@@ -1,7 +1,7 @@
-//! Commands inside containers.
+//! Runs commands inside Docker containers.
 //!
-//! The Engine has no call that signals or ends such a command, so this module signals its process on the host,
-//! after making sure that the process still belongs to the container.
+//! The Docker API cannot signal or kill an exec process, so this module signals the process on the host after
+//! verifying that it still belongs to the container.
 
 use std::fmt::Display;
 use std::pin::Pin;
@@ -22,14 +22,15 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use super::engine::Engine;
-use super::failure::{failure, status, within};
+use super::failure::{failure, status, with_timeout};
 
 const KIND: RuntimeErrorKind = RuntimeErrorKind::CannotStartContainer;
-/// Inputs and outputs that may wait for the other side.
-const WAITING_MAX: usize = 64;
-/// How often the Engine is asked again for what it will know soon: that a command runs, that it has ended.
-const ASKS_MAX: u32 = 100;
-const ASK_EVERY: Duration = Duration::from_millis(20);
+/// Capacity of the input and output channels.
+const CHANNEL_CAPACITY: usize = 64;
+/// Maximum number of polls while waiting for the Docker Engine to report that a command has started or
+/// exited.
+const POLL_ATTEMPTS_MAX: u32 = 100;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a command inside a container.
 pub(super) async fn exec(
@@ -45,23 +46,23 @@ pub(super) async fn exec(
         tty: Some(exec.tty),
         env: Some(exec.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         cmd: Some(exec.command.clone()),
-        // Engines before API 1.42 do not know this word: they are told afterwards.
+        // Docker Engines before API 1.42 ignore this field, so the terminal is also resized after the start.
         console_size: exec.tty.then(|| vec![exec.rows.into(), exec.columns.into()]),
         ..ExecConfig::default()
     };
-    let deadlines = engine.config.deadlines;
+    let timeouts = engine.config.timeouts;
     let created =
-        within(deadlines.start, "running", engine.client.create_exec(&container_id, config)).await?;
+        with_timeout(timeouts.start, "running", engine.client.create_exec(&container_id, config)).await?;
     let exec_id = created.map_err(|error| exec_failure(id, &error))?.id;
     let options = StartExecOptions { detach: false, tty: exec.tty, output_capacity: None };
     let started =
-        within(deadlines.start, "running", engine.client.start_exec(&exec_id, Some(options))).await?;
+        with_timeout(timeouts.start, "running", engine.client.start_exec(&exec_id, Some(options))).await?;
     let StartExecResults::Attached { output, input } = started.map_err(|error| exec_failure(id, &error))?
     else {
-        return Err(RuntimeError::new(KIND, "the Engine did not attach the command"));
+        return Err(RuntimeError::new(KIND, "the Docker Engine did not attach to the command"));
     };
-    let (input_sender, inputs) = mpsc::channel(WAITING_MAX);
-    let (outputs, output_receiver) = mpsc::channel(WAITING_MAX);
+    let (input_sender, inputs) = mpsc::channel(CHANNEL_CAPACITY);
+    let (outputs, output_receiver) = mpsc::channel(CHANNEL_CAPACITY);
     let command = Command { engine: Arc::clone(engine), container_id, exec_id };
     engine.tasks.spawn(async move {
         if exec.tty && exec.columns > 0 && exec.rows > 0 {
@@ -75,7 +76,7 @@ pub(super) async fn exec(
 fn exec_failure(id: &ContainerId, error: &Error) -> RuntimeError {
     match status(error) {
         Some(404) => super::engine::not_found(id),
-        Some(409) => RuntimeError::new(KIND, format!("container {id} does not run")),
+        Some(409) => RuntimeError::new(KIND, format!("container {id} is not running")),
         _ => failure(KIND, error),
     }
 }
@@ -87,7 +88,7 @@ struct Command {
 }
 
 impl Command {
-    /// Carries bytes both ways until the command has ended or its session is gone.
+    /// Relays input and output until the command exits or its session is dropped.
     async fn run(
         self,
         mut output: Pin<Box<dyn Stream<Item = Result<LogOutput, Error>> + Send>>,
@@ -102,20 +103,20 @@ impl Command {
                 () = self.engine.cancel.cancelled() => return self.signal(Signal::SIGKILL as i32).await,
                 () = outputs.closed() => return self.signal(Signal::SIGKILL as i32).await,
                 received = inputs.recv(), if inputs_open => match received {
-                    Some(received) => self.take(received, &mut input).await,
+                    Some(received) => self.handle_input(received, &mut input).await,
                     None => {
                         inputs_open = false;
-                        self.take(ExecInput::StdinEnd, &mut input).await;
+                        self.handle_input(ExecInput::StdinEnd, &mut input).await;
                     }
                 },
                 chunk = output.next() => match chunk {
                     Some(Ok(chunk)) => {
-                        if outputs.send(told(chunk)).await.is_err() {
+                        if outputs.send(to_exec_output(chunk)).await.is_err() {
                             return self.signal(Signal::SIGKILL as i32).await;
                         }
                     }
                     Some(Err(error)) => {
-                        tracing::warn!(%error, "a command's output broke off");
+                        tracing::warn!(%error, "failed to read exec output");
                         break;
                     }
                     None => break,
@@ -123,11 +124,11 @@ impl Command {
             }
         }
         let exit_code = self.exit_code().await;
-        // Whoever asked may have gone; the command has ended either way.
-        let _gone = outputs.send(ExecOutput::Exited { exit_code }).await;
+        // The caller may have dropped the session; the command has exited either way.
+        let _ignored = outputs.send(ExecOutput::Exited { exit_code }).await;
     }
 
-    async fn take(&self, received: ExecInput, input: &mut Option<Pin<Box<dyn AsyncWrite + Send>>>) {
+    async fn handle_input(&self, received: ExecInput, input: &mut Option<Pin<Box<dyn AsyncWrite + Send>>>) {
         match received {
             ExecInput::Stdin(bytes) => {
                 let Some(open) = input.as_mut() else { return };
@@ -137,8 +138,8 @@ impl Command {
             }
             ExecInput::StdinEnd => {
                 if let Some(mut input) = input.take() {
-                    // An end that has gone already needs no closing.
-                    let _gone = input.shutdown().await;
+                    // Shutdown fails only if the stream is already closed.
+                    let _ignored = input.shutdown().await;
                 }
             }
             ExecInput::Resize { columns, rows } => self.resize(columns, rows).await,
@@ -146,35 +147,35 @@ impl Command {
         }
     }
 
-    /// Sets the size of the terminal. The Engine refuses until the command really runs, so it is asked again.
+    /// Resizes the terminal. Retries because the Docker Engine rejects the call until the command is running.
     async fn resize(&self, columns: u16, rows: u16) {
-        for _ in 0..ASKS_MAX {
+        for _ in 0..POLL_ATTEMPTS_MAX {
             let options = ResizeExecOptions { height: rows, width: columns };
             let call = self.engine.client.resize_exec(&self.exec_id, options);
-            let Ok(resized) = within(self.engine.config.deadlines.inspect, "resized", call).await else {
+            let Ok(resized) = with_timeout(self.engine.config.timeouts.inspect, "resized", call).await else {
                 return;
             };
-            if resized.is_ok() || !self.may_start_yet().await {
+            if resized.is_ok() || !self.is_pending_or_running().await {
                 return;
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn may_start_yet(&self) -> bool {
-        let asked = self.engine.client.inspect_exec(&self.exec_id).await;
-        asked.is_ok_and(|command| command.running == Some(true) || command.exit_code.is_none())
+    async fn is_pending_or_running(&self) -> bool {
+        let inspected = self.engine.client.inspect_exec(&self.exec_id).await;
+        inspected.is_ok_and(|command| command.running == Some(true) || command.exit_code.is_none())
     }
 
     async fn exit_code(&self) -> i32 {
-        for _ in 0..ASKS_MAX {
+        for _ in 0..POLL_ATTEMPTS_MAX {
             match self.engine.client.inspect_exec(&self.exec_id).await {
                 Ok(command) if command.running == Some(false) => {
                     return super::observe::exit_code(command.exit_code);
                 }
-                Ok(_) => tokio::time::sleep(ASK_EVERY).await,
+                Ok(_) => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(error) => {
-                    tracing::warn!(%error, "the exit code of a command is lost");
+                    tracing::warn!(%error, "failed to fetch the exec exit code");
                     return -1;
                 }
             }
@@ -184,7 +185,7 @@ impl Command {
 
     async fn signal(&self, signal: i32) {
         let Ok(signal) = Signal::try_from(signal) else { return };
-        for _ in 0..ASKS_MAX {
+        for _ in 0..POLL_ATTEMPTS_MAX {
             let Ok(command) = self.engine.client.inspect_exec(&self.exec_id).await else { return };
             let pid = command.pid.and_then(|pid| i32::try_from(pid).ok()).unwrap_or(0);
             if command.running != Some(true) && pid != 0 {
@@ -192,27 +193,30 @@ impl Command {
             }
             if pid > 0 {
                 if belongs_to(pid, &self.container_id).await {
-                    // It may have ended since the check; then there is nobody left to signal.
-                    let _gone = kill(Pid::from_raw(pid), signal);
+                    // The process may have exited since the check.
+                    let _ignored = kill(Pid::from_raw(pid), signal);
                 } else {
-                    tracing::warn!(pid, "a command cannot be signalled: its process is not seen from here");
+                    tracing::warn!(
+                        pid,
+                        "failed to signal the exec process: it is not visible from this host"
+                    );
                 }
                 return;
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Whether a process of this host runs in the container: the Engine may be on another machine, or the number may
-/// have been given to somebody else.
+/// Returns whether a host process belongs to the container. The Docker Engine may run on another host, or the
+/// PID may have been reused.
 pub(super) async fn belongs_to(pid: impl Display, container_id: &str) -> bool {
     tokio::fs::read_to_string(format!("/proc/{pid}/cgroup"))
         .await
         .is_ok_and(|groups| groups.contains(container_id))
 }
 
-fn told(output: LogOutput) -> ExecOutput {
+fn to_exec_output(output: LogOutput) -> ExecOutput {
     match output {
         LogOutput::StdErr { message } => ExecOutput::Stderr(message.to_vec()),
         LogOutput::StdOut { message } | LogOutput::StdIn { message } | LogOutput::Console { message } => {

@@ -1,4 +1,4 @@
-//! Images: pulled from registries, loaded from archives, made from a root file system.
+//! Pulls images from registries, loads them from archives and imports them from root file systems.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use http::HeaderValue;
 use tokio_util::io::ReaderStream;
 
 use super::engine::Engine;
-use super::failure::{failure, status, timed_out, within};
+use super::failure::{failure, status, timed_out, with_timeout};
 use super::naming::split_reference;
 
 const KIND: RuntimeErrorKind = RuntimeErrorKind::CannotPullContainer;
 
-/// Makes `reference` available as `behavior` says.
+/// Makes `reference` available according to `behavior`.
 pub(super) async fn pull(
     engine: &Engine,
     reference: &str,
@@ -30,14 +30,14 @@ pub(super) async fn pull(
     let local = find(engine, reference).await?;
     match (behavior, local) {
         (PullBehavior::PreferCached, Some(image)) => Ok(image),
-        // An image that came from a registry has a digest there; a loaded one has none and was never pulled.
+        // A pulled image has a repository digest; a loaded image has none.
         (PullBehavior::Once, Some(image)) if !image.digest.is_empty() => Ok(image),
-        // What a digest names never changes.
+        // A digest reference is immutable.
         (PullBehavior::Default, Some(image)) if reference.contains('@') => Ok(image),
         (PullBehavior::Default, Some(image)) => match fetch(engine, reference, credentials).await {
             Ok(pulled) => Ok(pulled),
             Err(error) => {
-                tracing::info!(reference, %error, "the registry did not give the image; the local one is used");
+                tracing::info!(reference, %error, "failed to pull the image; using the cached image");
                 Ok(image)
             }
         },
@@ -46,25 +46,27 @@ pub(super) async fn pull(
     }
 }
 
-/// Loads the images of a `docker save` archive; answers with what the Engine says it loaded, such as `web:1`.
+/// Loads the images in a `docker save` archive and returns the references that the Docker Engine reports,
+/// such as `web:1`.
 pub(super) async fn load(engine: &Engine, archive: &Path) -> Result<Vec<String>, RuntimeError> {
-    let cannot_read = |error| RuntimeError::new(KIND, format!("cannot read {}: {error}", archive.display()));
+    let cannot_read =
+        |error| RuntimeError::new(KIND, format!("failed to read {}: {error}", archive.display()));
     let file = tokio::fs::File::open(archive).await.map_err(cannot_read)?;
     let body = bollard::body_try_stream(ReaderStream::new(file));
     let options = ImportImageOptionsBuilder::new().quiet(true).build();
-    let answers = engine.client.import_image(options, body, None);
-    let lines = drain(engine, "loaded", answers.map_ok(|info| info.stream.unwrap_or_default())).await?;
+    let progress = engine.client.import_image(options, body, None);
+    let lines = drain(engine, "loaded", progress.map_ok(|info| info.stream.unwrap_or_default())).await?;
     let name = |line: &str| {
         line.trim()
             .strip_prefix("Loaded image")
             .and_then(|rest| rest.split_once(": "))
-            .map(|it| it.1.to_owned())
+            .map(|parts| parts.1.to_owned())
     };
     Ok(lines.iter().filter_map(|line| name(line)).collect())
 }
 
-/// Makes an image named `reference` from a tar of a root file system. `changes` are lines of a Dockerfile
-/// (`ENTRYPOINT ["/app"]`).
+/// Imports a root file system tar as the image `reference`. `changes` are Dockerfile instructions such as
+/// `ENTRYPOINT ["/app"]`.
 pub(super) async fn import(
     engine: &Engine,
     reference: &str,
@@ -78,21 +80,21 @@ pub(super) async fn import(
         .tag(tag)
         .changes(changes.to_vec())
         .build();
-    let answers = engine.client.create_image(Some(options), Some(bollard::body_full(rootfs_tar)), None);
-    drain(engine, "imported", answers.map_ok(|info| info.status.unwrap_or_default())).await?;
+    let progress = engine.client.create_image(Some(options), Some(bollard::body_full(rootfs_tar)), None);
+    drain(engine, "imported", progress.map_ok(|info| info.status.unwrap_or_default())).await?;
     find(engine, reference)
         .await?
-        .ok_or_else(|| RuntimeError::new(KIND, format!("{reference} is gone again")))
+        .ok_or_else(|| RuntimeError::new(KIND, format!("image {reference} was not found after import")))
 }
 
-/// Takes the name from an image, and removes it if that was its last one. An unknown image is no error. One that a container
-/// uses is kept: the failure is transient.
+/// Untags an image and removes it if that was its last tag. Removing an unknown image succeeds. An image that
+/// a container uses is kept, and the error is transient.
 pub(super) async fn remove(engine: &Engine, reference: &str) -> Result<(), RuntimeError> {
     let call = engine.client.remove_image(reference, None::<RemoveImageOptions>, None);
-    match within(engine.config.deadlines.remove, "removed", call).await? {
+    match with_timeout(engine.config.timeouts.remove, "removed", call).await? {
         Ok(_) => Ok(()),
         Err(error) if status(&error) == Some(404) => Ok(()),
-        // Most of all: a container still uses it. That passes.
+        // Usually a container still uses the image, which is temporary.
         Err(error) => Err(failure(RuntimeErrorKind::Unavailable, &error)),
     }
 }
@@ -104,20 +106,22 @@ async fn fetch(
 ) -> Result<ImageInfo, RuntimeError> {
     let (repository, tag) = split_reference(reference);
     let options = CreateImageOptionsBuilder::new().from_image(repository).tag(tag).build();
-    let login = credentials.map(|known| DockerCredentials {
-        username: Some(known.user.clone()),
-        password: Some(known.password.clone()),
+    let login = credentials.map(|credentials| DockerCredentials {
+        username: Some(credentials.user.clone()),
+        password: Some(credentials.password.clone()),
         ..DockerCredentials::default()
     });
-    let answers = engine.client.create_image(Some(options), None, login);
-    let pulled = drain(engine, "pulled", answers.map_ok(|info| info.status.unwrap_or_default())).await;
-    pulled.map_err(|error| advised(error, credentials))?;
-    let missing = || RuntimeError::new(KIND, format!("the Engine pulled {reference} but does not have it"));
+    let progress = engine.client.create_image(Some(options), None, login);
+    let pulled = drain(engine, "pulled", progress.map_ok(|info| info.status.unwrap_or_default())).await;
+    pulled.map_err(|error| with_hint(error, credentials))?;
+    let missing =
+        || RuntimeError::new(KIND, format!("the Docker Engine pulled {reference} but cannot find it"));
     find(engine, reference).await?.ok_or_else(missing)
 }
 
-/// Engines read credentials in the base64 of URLs only, and take any others for none. The client writes the other one.
-pub(super) fn in_alphabet_of_engines(credentials: &mut HeaderValue) {
+/// Converts the credentials header to URL-safe base64. The client writes standard base64, which the Docker
+/// Engine treats as missing credentials.
+pub(super) fn convert_to_url_safe_base64(credentials: &mut HeaderValue) {
     let text = credentials.to_str().unwrap_or_default().replace('+', "-").replace('/', "_");
     if let Ok(rewritten) = HeaderValue::from_str(&text) {
         *credentials = rewritten;
@@ -125,28 +129,30 @@ pub(super) fn in_alphabet_of_engines(credentials: &mut HeaderValue) {
     }
 }
 
-/// The Engine's words, and what to do about them.
-fn advised(mut error: RuntimeError, credentials: Option<&RegistryCredentials>) -> RuntimeError {
-    let said = error.message.to_ascii_lowercase();
-    let says = |words: &[&str]| words.iter().any(|word| said.contains(word));
-    let advice = if says(&["unauthorized", "denied", "authentication required", "no basic auth credentials"])
-    {
-        registry::advice(credentials.map(|known| known.user.as_str()))
-    } else if says(&["gave http response to https client"]) {
-        "an Engine asks such a registry only if it is among its `insecure-registries`".to_owned()
-    } else if says(&["x509: "]) {
-        "an Engine trusts the authorities in /etc/docker/certs.d/REGISTRY/ca.crt beside those of its machine"
-            .to_owned()
-    } else {
-        return error;
-    };
-    error.message = format!("{}: {advice}", error.message);
+/// Appends a remedy to a pull error from the Docker Engine, if one is known.
+fn with_hint(mut error: RuntimeError, credentials: Option<&RegistryCredentials>) -> RuntimeError {
+    let message = error.message.to_ascii_lowercase();
+    let mentions = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    let hint =
+        if mentions(&["unauthorized", "denied", "authentication required", "no basic auth credentials"]) {
+            registry::access_denied_hint(credentials.map(|credentials| credentials.user.as_str()))
+        } else if mentions(&["gave http response to https client"]) {
+            "the Docker Engine uses a plain HTTP registry only if it is listed in `insecure-registries`"
+                .to_owned()
+        } else if mentions(&["x509: "]) {
+            "the Docker Engine trusts the host's CAs and those in /etc/docker/certs.d/REGISTRY/ca.crt"
+                .to_owned()
+        } else {
+            return error;
+        };
+    error.message = format!("{}: {hint}", error.message);
     error
 }
 
 pub(super) async fn find(engine: &Engine, reference: &str) -> Result<Option<ImageInfo>, RuntimeError> {
     let inspected =
-        within(engine.config.deadlines.inspect, "inspected", engine.client.inspect_image(reference)).await?;
+        with_timeout(engine.config.timeouts.inspect, "inspected", engine.client.inspect_image(reference))
+            .await?;
     let image = match inspected {
         Ok(image) => image,
         Err(error) if status(&error) == Some(404) => return Ok(None),
@@ -163,26 +169,26 @@ pub(super) async fn find(engine: &Engine, reference: &str) -> Result<Option<Imag
     }))
 }
 
-/// Reads a progress stream to its end, under both deadlines of a pull.
+/// Reads a progress stream to its end, enforcing the total and inactivity timeouts of a pull.
 async fn drain(
     engine: &Engine,
     state: &str,
-    answers: impl Stream<Item = Result<String, Error>>,
+    progress: impl Stream<Item = Result<String, Error>>,
 ) -> Result<Vec<String>, RuntimeError> {
-    let deadlines = engine.config.deadlines;
-    let whole = drain_active(deadlines.pull_inactivity, state, answers);
-    tokio::time::timeout(deadlines.pull, whole).await.map_err(|_| timed_out(state, deadlines.pull))?
+    let timeouts = engine.config.timeouts;
+    let drained = drain_with_inactivity_timeout(timeouts.pull_inactivity, state, progress);
+    tokio::time::timeout(timeouts.pull, drained).await.map_err(|_| timed_out(state, timeouts.pull))?
 }
 
-async fn drain_active(
+async fn drain_with_inactivity_timeout(
     inactivity: Duration,
     state: &str,
-    answers: impl Stream<Item = Result<String, Error>>,
+    progress: impl Stream<Item = Result<String, Error>>,
 ) -> Result<Vec<String>, RuntimeError> {
-    let mut answers = std::pin::pin!(answers);
+    let mut progress = std::pin::pin!(progress);
     let mut lines = Vec::new();
     loop {
-        let next = tokio::time::timeout(inactivity, answers.next()).await;
+        let next = tokio::time::timeout(inactivity, progress.next()).await;
         match next.map_err(|_| timed_out(state, inactivity))? {
             Some(Ok(line)) if line.starts_with("Loaded image") => lines.push(line),
             Some(Ok(_)) => {}

@@ -1,49 +1,49 @@
-//! Containers of a Docker Engine.
+//! The `docker` runtime, which runs containers on a Docker Engine.
 //!
 //! **Invariants**
-//! - What a container is (its task, its name, its owner) stands in its labels: a restarted agent needs nothing else.
-//! - A container's name follows from its identity, so the Engine itself refuses to create one twice.
-//! - Every call has a deadline, after which it fails as ECS's `DockerTimeoutError`.
-//! - No end of a container is missed: an event stream that broke is read again from where it broke.
+//! - A container's task, name and owner are stored in its labels, so a restarted agent needs no other state.
+//! - A container's name is derived from its ID, so the Docker Engine itself rejects duplicates.
+//! - Every call has a timeout, after which it fails with ECS's `DockerTimeoutError`.
+//! - No container exit is missed: an interrupted event stream resumes from the last event.
 //!
-//! **Not here**: the life of a task (`barque-task-engine`); how tasks with interfaces of their own are connected and guarded
-//! (`oci::network`, the same for both runtimes).
+//! **Not here**: the task lifecycle (`barque-task-engine`); `awsvpc` networking and security groups
+//! (`oci::network`, shared by both runtimes).
 //!
-//! | module | what |
+//! | module | responsibility |
 //! |---|---|
-//! | `config` | socket, owner, deadlines |
-//! | `bounds`, `slice` | the control group of a whole task: made by us, or by systemd |
-//! | `engine` | connection, identities |
-//! | `naming`, `create`, `linux`, `observe` | our words to the Engine's and back |
-//! | `holder` | what containers of a task share |
-//! | `mounts` | paths of the machine, safe from links |
-//! | `images`, `kept_image`, `names`, `plugins`, `ports`, `volumes`, `logs`, `kept_log`, `exec`, `inside`, `events`, `oom` | one concern each |
-//! | `failure` | the Engine's failures in ECS's words |
+//! | `config` | socket, owner, timeouts |
+//! | `task_cgroup`, `slice` | the task-level cgroup, created directly or through systemd |
+//! | `engine` | connection, container IDs |
+//! | `naming`, `create`, `linux`, `observe` | conversion to and from Docker API types |
+//! | `pause` | namespaces shared by the containers of a task |
+//! | `mounts` | host paths, protected against symlink swaps |
+//! | `images`, `image_usage`, `endpoints`, `plugins`, `ports`, `volumes`, `logs`, `retained_log`, `exec`, `access`, `events`, `oom` | one concern each |
+//! | `failure` | mapping of Docker errors to ECS errors |
 
-mod bounds;
+mod access;
 mod config;
 mod create;
+mod endpoints;
 mod engine;
 mod error;
 mod events;
 mod exec;
 mod failure;
-mod holder;
+mod image_usage;
 mod images;
-mod inside;
-mod kept_image;
-mod kept_log;
 mod linux;
 mod logs;
 mod mounts;
-mod names;
 mod naming;
 mod observe;
 mod oom;
+mod pause;
 mod plugins;
 mod ports;
+mod retained_log;
 pub mod sleeper;
 mod slice;
+mod task_cgroup;
 mod volumes;
 
 use std::io;
@@ -58,73 +58,88 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use config::{Deadlines, DockerConfig};
+pub use config::{DockerConfig, Timeouts};
 pub use error::ProbeError;
 
-use barque_host::cgroup::Setup;
+use barque_host::cgroup::CgroupLayout;
 use barque_host::privileges::is_rootless;
 use barque_host::stats;
-use barque_runtime::ability;
+use barque_runtime::capability;
 use barque_runtime::{
-    ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, Door, ExecSession, ExecSpec, ImageInfo,
-    KeptImage, LogLine, LogQuery, NetworkMode, ObservedContainer, PortStream, PullBehavior,
-    RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec, SecurityGroups,
-    StartedContainer, TaskKey, TaskNetwork,
+    ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo,
+    LogLine, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
+    PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec,
+    SecurityGroups, StartedContainer, TaskKey, TaskNetwork,
 };
-use bounds::Bounds;
-use engine::{Engine, Whose};
-use failure::{failure, status, within};
-use holder::Holders;
+use engine::{ContainerFilter, Engine};
+use failure::{failure, status, with_timeout};
 use mounts::Mounts;
+use pause::PauseContainers;
+use task_cgroup::TaskCgroups;
 
-/// Oldest Engine API version that ECS names in an attribute.
+/// Oldest Docker API version for which ECS defines an attribute.
 const API_MINOR_MIN: usize = 17;
-/// How long published ports may take to appear after a start, and how often they are looked for.
-const PORT_LOOKS: u32 = 100;
-const PORT_LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Number and interval of polls for published ports after a container starts.
+const PORT_POLLS_MAX: u32 = 100;
+const PORT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A [`Runtime`] that drives a Docker Engine over its socket. Dropping it leaves the containers alone.
+/// A [`Runtime`] that drives a Docker Engine over its socket. Dropping it leaves the containers running.
 pub struct DockerRuntime {
     engine: Arc<Engine>,
-    holders: Holders,
-    bounds: Bounds,
+    pause_containers: PauseContainers,
+    task_cgroups: TaskCgroups,
     mounts: Mounts,
-    /// Privileged containers are what their name says.
-    gives_every_capability: bool,
+    /// Whether privileged containers receive every Linux capability.
+    has_all_linux_capabilities: bool,
     _events: AbortOnDropHandle<()>,
 }
 
-/// What answers on a socket.
+/// Version information of a reachable Docker Engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DockerProbe {
-    /// Version of the Engine, `20.10.24`.
+    /// Docker Engine version, such as `20.10.24`.
     pub engine_version: String,
-    /// API version agreed on, `1.41`.
+    /// Negotiated API version, such as `1.41`.
     pub api_version: String,
 }
 
 impl DockerRuntime {
-    /// Connects to the Engine and starts to read its events.
+    /// Connects to the Docker Engine and subscribes to its events.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the Docker Engine is unreachable, times out, or cannot list its containers and volumes.
     pub async fn connect(config: DockerConfig) -> Result<Self, RuntimeError> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let engine = Engine::connect(config).await?;
         let since = i64::try_from(since).unwrap_or(i64::MAX);
         let reader = events::run(Arc::downgrade(&engine), engine.cancel.clone(), since);
         let events = AbortOnDropHandle::new(tokio::spawn(reader));
-        let holders = Holders::open(&engine, engine.config.bridge.clone()).await?;
-        let bounds = Bounds::find(&engine).await;
+        let pause_containers = PauseContainers::open(&engine, engine.config.bridge.clone()).await?;
+        let task_cgroups = TaskCgroups::detect(&engine).await;
         let mounts = Mounts::open(&engine).await?;
-        let gives_every_capability = engine.gives_every_capability().await;
-        Ok(Self { engine, holders, bounds, mounts, gives_every_capability, _events: events })
+        let has_all_linux_capabilities = engine.has_all_linux_capabilities().await;
+        Ok(Self {
+            engine,
+            pause_containers,
+            task_cgroups,
+            mounts,
+            has_all_linux_capabilities,
+            _events: events,
+        })
     }
 
-    /// Looks whether an Engine answers; the reason for people if not.
+    /// Checks whether a Docker Engine is reachable and returns its versions.
+    ///
+    /// # Errors
+    ///
+    /// Returns a human-readable reason if the socket is missing or the Docker Engine does not respond.
     pub async fn probe(config: &DockerConfig) -> Result<DockerProbe, ProbeError> {
         if !config.socket.exists() {
             return Err(ProbeError::MissingSocket(config.socket.clone()));
         }
         let engine = Engine::connect(config.clone()).await?;
-        let version = within(config.deadlines.inspect, "connected", engine.client.version()).await;
+        let version = with_timeout(config.timeouts.inspect, "connected", engine.client.version()).await;
         let version = version?.map_err(|error| ProbeError::Version(error.into()))?;
         let api = engine.client.client_version();
         Ok(DockerProbe {
@@ -133,13 +148,21 @@ impl DockerRuntime {
         })
     }
 
-    /// Loads the images of a `docker save` archive; answers with their names (or `sha256:` ids).
+    /// Loads the images in a `docker save` archive and returns their names (or `sha256:` IDs).
+    ///
+    /// # Errors
+    ///
+    /// Fails if the archive cannot be read, or if the Docker Engine rejects it or times out.
     pub async fn load_image(&self, archive: &Path) -> Result<Vec<String>, RuntimeError> {
         images::load(&self.engine, archive).await
     }
 
-    /// Makes an image from a tar of a root file system. `changes` are lines of a Dockerfile: `ENV`, `CMD`,
-    /// `ENTRYPOINT`, `EXPOSE`, `USER`, `WORKDIR`, ...
+    /// Imports a root file system tar as an image. `changes` are Dockerfile instructions such as `ENV`,
+    /// `CMD`, `ENTRYPOINT`, `EXPOSE`, `USER` and `WORKDIR`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the Docker Engine rejects the import or times out.
     pub async fn import_image(
         &self,
         reference: &str,
@@ -149,64 +172,70 @@ impl DockerRuntime {
         images::import(&self.engine, reference, rootfs_tar, changes).await
     }
 
-    /// What starting gave, once every port that was asked for is bound or the container has ended.
-    async fn settled(&self, id: &ContainerId, ports_wanted: usize) -> Result<StartedContainer, RuntimeError> {
-        for _ in 0..PORT_LOOKS {
+    /// Waits until all requested ports are published or the container has exited, and returns the result of
+    /// the start.
+    async fn wait_for_ports(
+        &self,
+        id: &ContainerId,
+        expected_ports: usize,
+    ) -> Result<StartedContainer, RuntimeError> {
+        for _ in 0..PORT_POLLS_MAX {
             let container = self.engine.inspect(id).await?;
             let running = matches!(observe::state(&container), ContainerState::Running { .. });
             let started = observe::started(&container);
             let published: usize = started.ports.iter().map(|port| usize::from(port.port_count)).sum();
-            if !running || published >= ports_wanted {
+            if !running || published >= expected_ports {
                 return Ok(started);
             }
-            tokio::time::sleep(PORT_LOOK_EVERY).await;
+            tokio::time::sleep(PORT_POLL_INTERVAL).await;
         }
         let message = format!("the Docker Engine started {id} but did not publish its ports");
         Err(RuntimeError::new(RuntimeErrorKind::CannotStartContainer, message))
     }
 
-    /// Starts a container if its state is one to start from.
+    /// Starts a container if `should_start` accepts its current state.
     async fn start(
         &self,
         id: &ContainerId,
-        is_due: impl FnOnce(&ContainerState) -> bool + Send,
+        should_start: impl FnOnce(&ContainerState) -> bool + Send,
     ) -> Result<StartedContainer, RuntimeError> {
         let engine = &self.engine;
         let container = engine.inspect(id).await?;
-        if is_due(&observe::state(&container)) {
+        if should_start(&observe::state(&container)) {
             self.mounts.refresh(engine, id, &container).await?;
             let labels = container.config.as_ref().and_then(|config| config.labels.as_ref());
             if let Some(sandbox) = labels.and_then(naming::sandbox)
-                && let Some(holder) = self.holders.provide(engine, &sandbox).await?
-                && names::is_joined(&container)
+                && let Some(holder) = self.pause_containers.ensure(engine, &sandbox).await?
+                && endpoints::joins_other_network(&container)
             {
-                names::open_shared_door(engine, id, &sandbox, &holder).await;
+                endpoints::open_shared_listener(engine, id, &sandbox, &holder).await;
             }
             let runtime_id = engine.runtime_id(id).await?;
             let call = engine.client.start_container(&runtime_id, None);
-            if let Err(error) = within(engine.config.deadlines.start, "started", call).await? {
+            if let Err(error) = with_timeout(engine.config.timeouts.start, "started", call).await? {
                 return Err(failure(RuntimeErrorKind::CannotStartContainer, &error));
             }
         }
         let host = container.host_config.unwrap_or_default();
-        let wanted = host.port_bindings.unwrap_or_default().values().flatten().map(Vec::len).sum();
-        let started = self.settled(id, wanted).await?;
+        let expected_ports = host.port_bindings.unwrap_or_default().values().flatten().map(Vec::len).sum();
+        let started = self.wait_for_ports(id, expected_ports).await?;
         engine.claims.release(id);
-        // The Engine makes a network only as it starts the container, so its first moments are without a door.
-        names::open_door(engine, id, started.pid).await;
+        // The Docker Engine creates the network namespace only at start, so the container briefly runs
+        // without a metadata listener.
+        endpoints::open_listener(engine, id, started.pid).await;
         Ok(started)
     }
 
-    /// Sends a signal, by number or name. A container that does not run is no error.
+    /// Sends a signal, given by number or name. Succeeds if the container is not running.
     async fn kill(&self, id: &ContainerId, signal: &str) -> Result<(), RuntimeError> {
         let engine = &self.engine;
         let runtime_id = engine.runtime_id(id).await?;
         let options = KillContainerOptionsBuilder::new().signal(signal).build();
         let call = engine.client.kill_container(&runtime_id, Some(options));
-        match within(engine.config.deadlines.signal, "stopped", call).await? {
+        match with_timeout(engine.config.timeouts.signal, "stopped", call).await? {
             Ok(()) => Ok(()),
             Err(error) if status(&error) == Some(404) => {
-                engine.forget_id(id);
+                engine.release_id(id);
                 Err(engine::not_found(id))
             }
             Err(error) if status(&error) == Some(409) || error.to_string().contains("is not running") => {
@@ -218,10 +247,10 @@ impl DockerRuntime {
 
     async fn remove(&self, runtime_id: &str, options: RemoveContainerOptions) -> Result<(), RuntimeError> {
         let call = self.engine.client.remove_container(runtime_id, Some(options));
-        match within(self.engine.config.deadlines.remove, "removed", call).await? {
+        match with_timeout(self.engine.config.timeouts.remove, "removed", call).await? {
             Ok(()) => Ok(()),
             Err(error) if status(&error) == Some(404) => Ok(()),
-            // Another call removes it at this moment.
+            // A concurrent call is removing the container.
             Err(error) if error.to_string().contains("already in progress") => Ok(()),
             Err(error) => Err(failure(RuntimeErrorKind::CannotStopContainer, &error)),
         }
@@ -242,20 +271,21 @@ impl Runtime for DockerRuntime {
 
     fn capabilities(&self) -> Vec<String> {
         let newest = self.engine.client.client_version().minor_version;
-        let mut all = ability::everywhere(API_MINOR_MIN..=newest);
-        all.push(ability::SHARED_NAMESPACES.to_owned());
-        all.push(ability::barque("task-namespaces"));
-        all.push(ability::barque("volume-options"));
-        all.extend(self.engine.abilities());
-        let (has_networks, is_filtering) = self.holders.abilities();
+        let mut capabilities = capability::common_capabilities(API_MINOR_MIN..=newest);
+        capabilities.push(capability::SHARED_NAMESPACES.to_owned());
+        capabilities.push(capability::barque("task-namespaces"));
+        capabilities.push(capability::barque("volume-options"));
+        capabilities.extend(self.engine.capabilities());
+        let (has_networks, is_filtering) = self.pause_containers.capabilities();
 
-        let further = [
-            (self.gives_every_capability, ability::PRIVILEGED.to_owned()),
-            (has_networks, ability::TASK_INTERFACE.to_owned()),
-            (is_filtering, ability::barque("security-groups")),
+        let optional = [
+            (self.has_all_linux_capabilities, capability::PRIVILEGED.to_owned()),
+            (has_networks, capability::TASK_INTERFACE.to_owned()),
+            (is_filtering, capability::barque("security-groups")),
         ];
-        all.extend(further.into_iter().filter(|(is_here, _)| *is_here).map(|(_, name)| name));
-        all
+        capabilities
+            .extend(optional.into_iter().filter(|(is_supported, _)| *is_supported).map(|(_, name)| name));
+        capabilities
     }
 
     async fn pull(
@@ -265,12 +295,12 @@ impl Runtime for DockerRuntime {
         credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError> {
         let pulled = images::pull(&self.engine, image, behavior, credentials).await?;
-        kept_image::note(&self.engine.config.image_dir, image).await;
+        image_usage::record(&self.engine.config.image_dir, image).await;
         Ok(pulled)
     }
 
-    async fn images(&self) -> Result<Vec<KeptImage>, RuntimeError> {
-        kept_image::all(&self.engine).await
+    async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError> {
+        image_usage::list(&self.engine).await
     }
 
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError> {
@@ -280,28 +310,28 @@ impl Runtime for DockerRuntime {
     async fn disks(&self) -> Result<Vec<Disk>, RuntimeError> {
         let engine = &self.engine;
         let disks = [
-            engine.directory().and_then(|path| Disk::of(path, true)),
-            Disk::of(&engine.config.log_dir, false),
+            engine.root_dir().and_then(|path| Disk::containing(path, true)),
+            Disk::containing(&engine.config.log_dir, false),
         ];
         Ok(disks.into_iter().flatten().collect())
     }
 
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
-        self.engine.remember_sandbox(sandbox);
-        self.holders.provide(&self.engine, sandbox).await.map(drop)
+        self.engine.cache_sandbox(sandbox);
+        self.pause_containers.ensure(&self.engine, sandbox).await.map(drop)
     }
 
     async fn disconnect(&self, task: &TaskKey) -> Result<(), RuntimeError> {
-        self.holders.disconnect(task).await?;
-        self.holders.remove(&self.engine, task).await
+        self.pause_containers.disconnect(task).await?;
+        self.pause_containers.remove(&self.engine, task).await
     }
 
-    async fn join(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
-        self.holders.join(network).await
+    async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
+        self.pause_containers.join_network(network).await
     }
 
-    async fn secure(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
-        self.holders.secure(groups).await
+    async fn apply_security_groups(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
+        self.pause_containers.apply_security_groups(groups).await
     }
 
     async fn create_container(&self, container: &ContainerSpec) -> Result<(), RuntimeError> {
@@ -311,28 +341,29 @@ impl Runtime for DockerRuntime {
         let options = CreateContainerOptionsBuilder::new().name(&name).build();
         let mut container = container.clone();
         let paths = self.mounts.stage(engine, &mut container).await?;
-        volumes::make(engine, &sandbox, &container).await?;
+        volumes::create(engine, &sandbox, &container).await?;
         if sandbox.network_mode == NetworkMode::Bridge && !container.disable_networking {
-            ports::choose(&engine.claims, engine.config.dynamic_ports, &mut container)?;
+            ports::allocate(&engine.claims, engine.config.dynamic_ports, &mut container)?;
         }
-        let mut body = create::body(&engine.config.owner, &sandbox, &container)?;
-        naming::tell_paths(body.labels.get_or_insert_default(), &paths);
+        let mut body = create::request_body(&engine.config.owner, &sandbox, &container)?;
+        naming::set_host_paths(body.labels.get_or_insert_default(), &paths);
         let host = body.host_config.get_or_insert_default();
-        host.cgroup_parent = self.bounds.provide(&sandbox).await?;
+        host.cgroup_parent = self.task_cgroups.ensure(&sandbox).await?;
         let call = engine.client.create_container(Some(options), body);
-        match within(engine.config.deadlines.create, "created", call).await? {
+        match with_timeout(engine.config.timeouts.create, "created", call).await? {
             Ok(created) => {
-                engine.remember_id(&container.id, created.id);
+                engine.cache_id(&container.id, created.id);
                 Ok(())
             }
-            // The name is ours alone, so what bears it is this container.
+            // The name is derived from the container ID, so a conflict means that this container already
+            // exists.
             Err(error) if status(&error) == Some(409) => engine.runtime_id(&container.id).await.map(drop),
             Err(error) => Err(failure(RuntimeErrorKind::CannotCreateContainer, &error)),
         }
     }
 
     async fn start_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
-        // The Engine would run an ended container once more; here it has been started, and that is that.
+        // The Docker Engine would rerun an exited container, but starting must be idempotent.
         self.start(id, |state| *state == ContainerState::Created).await
     }
 
@@ -346,7 +377,7 @@ impl Runtime for DockerRuntime {
 
     async fn stop_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
         let config = self.engine.inspect(id).await?.config.unwrap_or_default();
-        // The Engine has taken it over from the image.
+        // The Docker Engine copies the stop signal from the image.
         let signal = config.stop_signal.filter(|signal| !signal.is_empty());
         self.kill(id, signal.as_deref().unwrap_or("SIGTERM")).await
     }
@@ -358,72 +389,72 @@ impl Runtime for DockerRuntime {
             Err(error) => return Err(error),
         };
         if matches!(observe::state(&container), ContainerState::Running { .. }) {
-            let message = format!("container {id} still runs: stop it first");
+            let message = format!("container {id} is still running: stop it first");
             return Err(RuntimeError::new(RuntimeErrorKind::CannotStopContainer, message));
         }
         let runtime_id = container.id.unwrap_or_default();
-        logs::keep(&self.engine, id, &runtime_id).await?;
+        logs::retain(&self.engine, id, &runtime_id).await?;
         self.remove(&runtime_id, RemoveContainerOptionsBuilder::new().v(true).build()).await?;
-        self.engine.forget_id(id);
+        self.engine.release_id(id);
         Ok(())
     }
 
     async fn remove_sandbox(&self, task: &TaskKey) -> Result<(), RuntimeError> {
-        self.holders.disconnect(task).await?;
-        for runtime_id in self.engine.ids_of(Whose::Task(task)).await? {
+        self.pause_containers.disconnect(task).await?;
+        for runtime_id in self.engine.list_ids(ContainerFilter::Task(task)).await? {
             self.remove(&runtime_id, RemoveContainerOptionsBuilder::new().v(true).force(true).build())
                 .await?;
         }
-        self.bounds.remove(task).await;
+        self.task_cgroups.remove(task).await;
         volumes::remove(&self.engine, task).await?;
         self.mounts.remove(task).await?;
-        self.engine.forget_sandbox(task);
-        kept_log::remove(&self.engine.config.log_dir, task).await.map_err(|error| {
-            let message = format!("cannot remove the logs of task {}: {error}", task.0);
+        self.engine.release_sandbox(task);
+        retained_log::remove(&self.engine.config.log_dir, task).await.map_err(|error| {
+            let message = format!("failed to remove the logs of task {}: {error}", task.0);
             RuntimeError::new(RuntimeErrorKind::Unavailable, message)
         })
     }
 
     async fn list(&self) -> Result<Vec<ObservedContainer>, RuntimeError> {
-        let mut all = Vec::new();
-        for container in self.engine.inspect_all(Whose::All).await? {
+        let mut containers = Vec::new();
+        for container in self.engine.inspect_all(ContainerFilter::All).await? {
             if let Some(observed) = observe::observed(&container) {
-                all.push(ObservedContainer { state: oom::state(&container).await, ..observed });
+                containers.push(ObservedContainer { state: oom::state(&container).await, ..observed });
             }
         }
-        Ok(all)
+        Ok(containers)
     }
 
     fn events(&self) -> mpsc::Receiver<RuntimeEvent> {
         self.engine.hub.subscribe()
     }
 
-    /// Only root may enter the networks of an Engine's containers, and only on the Engine's own machine.
-    fn doors(&self) -> Option<mpsc::Receiver<Door>> {
+    /// Only root on the Docker Engine's host can enter its containers' network namespaces.
+    fn metadata_listeners(&self) -> Option<mpsc::Receiver<MetadataListener>> {
         if is_rootless() {
             return None;
         }
-        let doors = self.engine.doors.subscribe();
+        let listeners = self.engine.metadata_listeners.subscribe();
         let engine = Arc::clone(&self.engine);
         self.engine.tasks.spawn(async move {
             let open = async {
-                let containers = engine.inspect_all(Whose::All).await.unwrap_or_default();
+                let containers = engine.inspect_all(ContainerFilter::All).await.unwrap_or_default();
                 for container in containers.iter().filter_map(observe::observed) {
                     if let ContainerState::Running { pid, .. } = container.state {
-                        names::open_door(&engine, &container.id, pid).await;
+                        endpoints::open_listener(&engine, &container.id, pid).await;
                     }
                 }
             };
             engine.cancel.run_until_cancelled(open).await;
         });
-        Some(doors)
+        Some(listeners)
     }
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
         let container = self.engine.inspect(id).await?;
-        let setup = Setup::detect()
+        let setup = CgroupLayout::detect()
             .map_err(|error| RuntimeError::new(RuntimeErrorKind::Unavailable, error.to_string()))?;
-        stats::of_process(&setup, observe::started(&container).pid).ok_or_else(|| engine::not_found(id))
+        stats::for_process(&setup, observe::started(&container).pid).ok_or_else(|| engine::not_found(id))
     }
 
     async fn logs(&self, id: &ContainerId, query: LogQuery) -> Result<mpsc::Receiver<LogLine>, RuntimeError> {
@@ -435,11 +466,11 @@ impl Runtime for DockerRuntime {
     }
 
     async fn stat_file(&self, id: &ContainerId, path: &str) -> Result<Option<FileStat>, FilesError> {
-        inside::stat(&self.engine, id, path).await
+        access::stat(&self.engine, id, path).await
     }
 
     async fn read_files(&self, id: &ContainerId, path: &str) -> Result<Archive, FilesError> {
-        inside::read(&self.engine, id, path).await
+        access::read(&self.engine, id, path).await
     }
 
     async fn write_files(
@@ -448,10 +479,10 @@ impl Runtime for DockerRuntime {
         directory: &str,
         archive: Archive,
     ) -> Result<(), FilesError> {
-        inside::write(&self.engine, id, directory, archive).await
+        access::write(&self.engine, id, directory, archive).await
     }
 
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
-        Ok(Box::new(inside::connect(&self.engine, id, port).await?))
+        Ok(Box::new(access::connect(&self.engine, id, port).await?))
     }
 }

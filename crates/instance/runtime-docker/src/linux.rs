@@ -1,13 +1,13 @@
-//! What a container asks of the kernel, as the Engine wants it.
+//! Converts a container's Linux settings into Docker's host configuration.
 
-use barque_runtime::{ContainerSpec, LinuxSettings, SandboxSpec, Sharing, Ulimit};
+use barque_runtime::{ContainerSpec, LinuxSettings, NamespaceMode, SandboxSpec, Ulimit};
 use bollard::models::{DeviceMapping, HostConfig, ResourcesUlimits};
 
 use super::naming;
 
 const MIB: i64 = 1024 * 1024;
 
-/// Adds the settings of the kernel to a request.
+/// Adds the Linux settings of `spec` to `host`.
 pub(super) fn apply(host: &mut HostConfig, sandbox: &SandboxSpec, spec: &ContainerSpec) {
     let LinuxSettings {
         capabilities_add,
@@ -19,9 +19,9 @@ pub(super) fn apply(host: &mut HostConfig, sandbox: &SandboxSpec, spec: &Contain
         init_process,
         security_options,
     } = &spec.linux;
-    host.cap_add = given(capabilities_add);
-    host.cap_drop = given(capabilities_drop);
-    host.security_opt = given(security_options);
+    host.cap_add = non_empty_list(capabilities_add);
+    host.cap_drop = non_empty_list(capabilities_drop);
+    host.security_opt = non_empty_list(security_options);
     host.shm_size = (*shared_memory_mib > 0).then(|| i64::from(*shared_memory_mib) * MIB);
     host.init = init_process.then_some(true);
     host.sysctls = Some(system_controls.clone().into_iter().collect());
@@ -42,18 +42,18 @@ pub(super) fn apply(host: &mut HostConfig, sandbox: &SandboxSpec, spec: &Contain
     };
     host.tmpfs =
         Some(spec.tmpfs.iter().map(|tmpfs| (tmpfs.container_path.clone(), options(tmpfs))).collect());
-    let shared = |sharing: Sharing| match sharing {
-        // The default.
-        Sharing::Own => None,
-        Sharing::Task => Some(naming::with_holder(sandbox)),
-        Sharing::Host => Some("host".to_owned()),
+    let namespace_mode = |sharing: NamespaceMode| match sharing {
+        // A private namespace is Docker's default.
+        NamespaceMode::Private => None,
+        NamespaceMode::Task => Some(naming::join_pause(sandbox)),
+        NamespaceMode::Host => Some("host".to_owned()),
     };
-    host.pid_mode = shared(sandbox.processes);
-    host.ipc_mode = shared(sandbox.ipc);
+    host.pid_mode = namespace_mode(sandbox.pid_mode);
+    host.ipc_mode = namespace_mode(sandbox.ipc_mode);
 }
 
-fn given(words: &[String]) -> Option<Vec<String>> {
-    (!words.is_empty()).then(|| words.to_vec())
+fn non_empty_list(values: &[String]) -> Option<Vec<String>> {
+    (!values.is_empty()).then(|| values.to_vec())
 }
 
 fn ulimit(limit: &Ulimit) -> ResourcesUlimits {

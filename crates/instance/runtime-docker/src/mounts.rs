@@ -1,8 +1,9 @@
-//! Paths of the machine for containers of an Engine, under names that no container can change.
+//! Stages host paths for Docker containers at locations that no container can modify.
 //!
-//! An Engine goes by a path each time it starts a container, and follows links that other containers may have put there since the path
-//! was looked at. So what was looked at is mounted at a place of ours until its task is gone, and the Engine hears of that place. A
-//! container's label says what it is: places do not outlive the machine's next start.
+//! The Docker Engine resolves a bind source every time it starts a container, and follows symlinks that other
+//! containers may have created since the path was validated. To prevent this, the validated path is
+//! bind-mounted at a staging path until the task is removed, and Docker receives the staging path. A
+//! container label records the original paths, because staging mounts do not survive a reboot.
 
 use std::fs;
 use std::io;
@@ -15,56 +16,59 @@ use barque_runtime::{
 };
 use bollard::models::ContainerInspectResponse;
 
-use super::engine::{Engine, Whose};
+use super::engine::{ContainerFilter, Engine};
 use super::error::MountError;
 use super::{naming, observe, volumes};
 
-/// A directory with one for each task, and in it one for each container; and one for volumes that outlive tasks.
+/// The staging directory. It has a subdirectory per task, with one per container inside, and a subdirectory
+/// for volumes that outlive tasks.
 pub(super) struct Mounts {
-    /// `None` where the Engine does not see what we mount. There it gets the paths themselves.
+    /// `None` if the Docker Engine cannot see this process's mounts. It then receives the host paths
+    /// directly.
     directory: Option<PathBuf>,
 }
 
 impl Mounts {
-    /// Finds out whether the Engine sees our mounts, and mounts again what the containers that it has are to have.
+    /// Detects whether the Docker Engine sees this process's mounts, and restores the staging mounts of
+    /// existing containers.
     pub(super) async fn open(engine: &Engine) -> Result<Self, RuntimeError> {
         let directory = engine.config.mount_dir.clone();
-        let found = if engine.sees_our_mounts().await {
-            blocking(move || try_out(&directory)).await
+        let probed = if engine.shares_mount_namespace().await {
+            blocking(move || probe(&directory)).await
         } else {
             Err(MountError::OtherNamespace)
         };
-        let directory = found
-            .inspect_err(|why| tracing::info!(%why, "a Docker Engine follows links in paths of the machine"))
+        let directory = probed
+            .inspect_err(|reason| tracing::info!(%reason, "host paths cannot be staged; the Docker Engine will follow symlinks in them"))
             .ok();
         let mounts = Self { directory };
         if let Some(directory) = &mounts.directory {
-            mounts.renew(engine, directory).await?;
+            mounts.restore(engine, directory).await?;
         }
         Ok(mounts)
     }
 
-    /// Mounts again what containers and volumes are to have, after the machine has started.
-    async fn renew(&self, engine: &Engine, directory: &Path) -> Result<(), RuntimeError> {
-        for container in engine.inspect_all(Whose::All).await? {
+    /// Restores the staging mounts of containers and volumes after a reboot.
+    async fn restore(&self, engine: &Engine, directory: &Path) -> Result<(), RuntimeError> {
+        for container in engine.inspect_all(ContainerFilter::All).await? {
             let Some(id) = observe::observed(&container).map(|container| container.id) else { continue };
-            if let Err(why) = self.mount(&id, paths_of(&container)).await {
-                tracing::warn!(container = %id, %why, "a path of the machine is not what it was");
+            if let Err(reason) = self.mount(&id, host_paths_of(&container)).await {
+                tracing::warn!(container = %id, %reason, "failed to restore the staging mount of a host path");
             }
         }
-        let mut bound = volumes::bound(engine).await?;
-        // Agents with another directory see to theirs.
-        bound.retain(|(_, place)| place.starts_with(directory));
-        for (path, place) in bound {
-            if let Err(why) = blocking(move || mount_once(&path, &place)).await {
-                tracing::warn!(%why, "the path of a volume is not what it was");
+        let mut bound = volumes::staged_paths(engine).await?;
+        // Agents with a different staging directory restore their own mounts.
+        bound.retain(|(_, target)| target.starts_with(directory));
+        for (path, target) in bound {
+            if let Err(reason) = blocking(move || mount_once(&path, &target)).await {
+                tracing::warn!(%reason, "failed to restore the staging mount of a volume");
             }
         }
         Ok(())
     }
 
-    /// Mounts what a container is to have of the machine, and names the places instead. Answers with the paths, which are without
-    /// links, in the order of their places.
+    /// Stages a container's host paths and rewrites its mounts to the staging paths. Returns the original,
+    /// symlink-free paths in staging order.
     pub(super) async fn stage(
         &self,
         engine: &Engine,
@@ -72,7 +76,7 @@ impl Mounts {
     ) -> Result<Vec<PathBuf>, RuntimeError> {
         for mount in &mut container.mounts {
             if let MountSource::Volume(volume) = &mut mount.source {
-                // Ours to say.
+                // This label is reserved; users must not set it.
                 volume.labels.remove(naming::LABEL_PATHS);
             }
         }
@@ -87,62 +91,66 @@ impl Mounts {
                     self.stage_shared(engine, volume).await?;
                     None
                 }
-                // The operator has made it.
+                // The operator created this volume.
                 MountSource::Volume(volume) if volume.scope != VolumeScope::Task => None,
                 MountSource::Volume(volume) => volume.bound_path().map(Path::to_owned),
             };
-            // What holds all places would hold itself, twice as often each time.
+            // An ancestor of the staging directory would be mounted inside itself, doubling the mounts each
+            // time.
             let Some(path) = path.filter(|path| !directory.starts_with(path)) else { continue };
-            let place = place(directory, &container.id, paths.len());
+            let target = staging_path(directory, &container.id, paths.len());
             match source {
-                MountSource::Host(path) => *path = place,
-                MountSource::Volume(volume) => volume.bind(&place),
+                MountSource::Host(path) => *path = target,
+                MountSource::Volume(volume) => volume.bind(&target),
             }
             paths.push(path);
         }
-        let (own, id, known) = (directory.clone(), container.id.clone(), paths.clone());
+        let (staging_dir, id, host_paths) = (directory.clone(), container.id.clone(), paths.clone());
         let mounted = blocking(move || {
-            let mut there = places(&own, &id, &known).filter(|(path, _)| path.exists());
-            there.try_for_each(|(path, place)| mount_once(path, &place))
+            let mut existing =
+                staging_paths(&staging_dir, &id, &host_paths).filter(|(path, _)| path.exists());
+            existing.try_for_each(|(path, target)| mount_once(path, &target))
         });
-        mounted
-            .await
-            .map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why.to_string()))?;
+        mounted.await.map_err(|reason| {
+            RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, reason.to_string())
+        })?;
         Ok(paths)
     }
 
-    /// A volume that outlives the task gets a place that does so too, when the Engine makes it.
+    /// Stages a volume that outlives the task, if the Docker Engine has yet to create it. Its staging mount
+    /// also outlives the task.
     async fn stage_shared(&self, engine: &Engine, volume: &mut Volume) -> Result<(), RuntimeError> {
         let Some(directory) = &self.directory else { return Ok(()) };
         let Some(path) = volume.bound_path().filter(|path| !directory.starts_with(path)) else {
             return Ok(());
         };
         let path = path.to_owned();
-        // Another name the Engine refuses.
-        if !is_plain_name(&volume.name) || volumes::is_there(engine, &volume.name).await? {
+        // The Docker Engine rejects names that are not plain.
+        if !is_plain_name(&volume.name) || volumes::exists(engine, &volume.name).await? {
             return Ok(());
         }
-        let place = place_of_volume(directory, &volume.name);
+        let target = volume_staging_path(directory, &volume.name);
         volume.labels.insert(naming::LABEL_PATHS.to_owned(), path.display().to_string());
-        volume.bind(&place);
-        // One of this name may have been removed.
-        let mounted = blocking(move || mount_anew(&path, &place));
+        volume.bind(&target);
+        // A removed volume of the same name may have left a stale mount.
+        let mounted = blocking(move || remount(&path, &target));
         mounted
             .await
-            .map_err(|why| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, why.to_string()))
+            .map_err(|reason| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, reason.to_string()))
     }
 
     async fn mount(&self, id: &ContainerId, paths: Vec<PathBuf>) -> Result<(), MountError> {
         let Some(directory) = self.directory.clone().filter(|_| !paths.is_empty()) else { return Ok(()) };
         let id = id.clone();
         blocking(move || {
-            places(&directory, &id, &paths).try_for_each(|(path, place)| mount_once(path, &place))
+            staging_paths(&directory, &id, &paths).try_for_each(|(path, target)| mount_once(path, &target))
         })
         .await
     }
 
-    /// Sees to it that a container starts with what stands at its paths now: who writes a file anew often puts another one in its place, and
-    /// what was not there when the container was made is made now. Where there is a link now, it has what was there.
+    /// Restages a container's host paths so that it starts with their current contents. Files are often
+    /// replaced by renaming, and paths that were missing at creation are created now. A path that has become
+    /// a symlink keeps its previous mount.
     pub(super) async fn refresh(
         &self,
         engine: &Engine,
@@ -150,41 +158,45 @@ impl Mounts {
         container: &ContainerInspectResponse,
     ) -> Result<(), RuntimeError> {
         let Some(directory) = &self.directory else { return Ok(()) };
-        let failed =
-            |why: MountError| RuntimeError::new(RuntimeErrorKind::CannotStartContainer, why.to_string());
-        let (own, of) = (directory.clone(), id.clone());
-        let paths = paths_of(container);
-        let renewed = blocking(move || {
-            let mut replaced =
-                places(&own, &of, &paths).filter(|(path, place)| staging::is_replaced(path, place));
-            replaced.try_for_each(|(path, place)| mount_anew(path, &place))
+        let failed = |reason: MountError| {
+            RuntimeError::new(RuntimeErrorKind::CannotStartContainer, reason.to_string())
+        };
+        let (staging_dir, container_id) = (directory.clone(), id.clone());
+        let paths = host_paths_of(container);
+        let restaged = blocking(move || {
+            let mut replaced = staging_paths(&staging_dir, &container_id, &paths)
+                .filter(|(path, target)| staging::is_replaced(path, target));
+            replaced.try_for_each(|(path, target)| remount(path, &target))
         });
-        renewed.await.map_err(failed)?;
+        restaged.await.map_err(failed)?;
         let sources = container.mounts.iter().flatten().filter_map(|mount| mount.source.as_deref());
-        let mut ours = sources.map(Path::new).filter(|source| source.starts_with(directory));
-        if ours.all(staging::is_mounted) {
+        let mut staged = sources.map(Path::new).filter(|source| source.starts_with(directory));
+        if staged.all(staging::is_mounted) {
             return Ok(());
         }
-        // It may have them from others. The Engine would make empty directories.
-        for other in engine.inspect_all(Whose::Task(&id.task)).await? {
+        // The mounts may come from other containers of the task. The Docker Engine would create empty
+        // directories in their place.
+        for other in engine.inspect_all(ContainerFilter::Task(&id.task)).await? {
             if let Some(observed) = observe::observed(&other) {
-                self.mount(&observed.id, paths_of(&other)).await.map_err(failed)?;
+                self.mount(&observed.id, host_paths_of(&other)).await.map_err(failed)?;
             }
         }
         Ok(())
     }
 
-    /// Removes all that was mounted for a task, whose containers are gone. No file behind it goes.
+    /// Removes the staging mounts of a task whose containers have been removed. The mounted files are not
+    /// deleted.
     pub(super) async fn remove(&self, task: &TaskKey) -> Result<(), RuntimeError> {
         let Some(directory) = self.directory.as_ref().map(|directory| directory.join(&task.0)) else {
             return Ok(());
         };
         let removed = blocking(move || {
-            let each = |container: PathBuf| {
-                entries(&container)?.try_for_each(|place| staging::unstage(&place))?;
+            let remove_container_dir = |container: PathBuf| {
+                entries(&container)?.try_for_each(|target| staging::unstage(&target))?;
                 fs::remove_dir(container)
             };
-            let removed = entries(&directory).and_then(|mut all| all.try_for_each(each));
+            let removed =
+                entries(&directory).and_then(|mut containers| containers.try_for_each(remove_container_dir));
             match removed.and_then(|()| fs::remove_dir(&directory)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     Err(MountError::Unmount { path: directory, source: error })
@@ -192,52 +204,52 @@ impl Mounts {
                 Ok(()) | Err(_) => Ok(()),
             }
         });
-        removed.await.map_err(|why| RuntimeError::new(RuntimeErrorKind::Unavailable, why.to_string()))
+        removed.await.map_err(|reason| RuntimeError::new(RuntimeErrorKind::Unavailable, reason.to_string()))
     }
 }
 
-/// What a container mounts of the machine.
-fn paths_of(container: &ContainerInspectResponse) -> Vec<PathBuf> {
+/// Returns the host paths that a container mounts.
+fn host_paths_of(container: &ContainerInspectResponse) -> Vec<PathBuf> {
     let labels = container.config.as_ref().and_then(|config| config.labels.as_ref());
-    labels.and_then(naming::told_paths).unwrap_or_default()
+    labels.and_then(naming::parse_host_paths).unwrap_or_default()
 }
 
-fn place(directory: &Path, container: &ContainerId, number: usize) -> PathBuf {
-    directory.join(&container.task.0).join(&container.name).join(number.to_string())
+fn staging_path(directory: &Path, container: &ContainerId, index: usize) -> PathBuf {
+    directory.join(&container.task.0).join(&container.name).join(index.to_string())
 }
 
-/// Each path with its place.
-fn places<'a>(
+/// Pairs each host path with its staging path.
+fn staging_paths<'a>(
     directory: &'a Path,
     container: &'a ContainerId,
     paths: &'a [PathBuf],
 ) -> impl Iterator<Item = (&'a PathBuf, PathBuf)> {
-    paths.iter().enumerate().map(|(number, path)| (path, place(directory, container, number)))
+    paths.iter().enumerate().map(|(index, path)| (path, staging_path(directory, container, index)))
 }
 
-fn place_of_volume(directory: &Path, name: &str) -> PathBuf {
+fn volume_staging_path(directory: &Path, name: &str) -> PathBuf {
     directory.join("volumes").join(name)
 }
 
-fn mount_once(path: &Path, place: &Path) -> Result<(), MountError> {
-    if staging::is_mounted(place) { Ok(()) } else { Ok(staging::stage(path, place, true)?) }
+fn mount_once(path: &Path, target: &Path) -> Result<(), MountError> {
+    if staging::is_mounted(target) { Ok(()) } else { Ok(staging::stage(path, target, true)?) }
 }
 
-fn mount_anew(path: &Path, place: &Path) -> Result<(), MountError> {
-    staging::unstage(place).map_err(|source| MountError::Unmount { path: place.to_owned(), source })?;
-    Ok(staging::stage(path, place, true)?)
+fn remount(path: &Path, target: &Path) -> Result<(), MountError> {
+    staging::unstage(target).map_err(|source| MountError::Unmount { path: target.to_owned(), source })?;
+    Ok(staging::stage(path, target, true)?)
 }
 
-/// Whether we may mount at all. Answers with the directory as it really is.
-fn try_out(directory: &Path) -> Result<PathBuf, MountError> {
+/// Checks that this process may create mounts, and returns the canonical directory.
+fn probe(directory: &Path) -> Result<PathBuf, MountError> {
     let failed = |source: io::Error| MountError::Directory { path: directory.to_owned(), source };
     fs::create_dir_all(directory).map_err(failed)?;
     let directory = directory.canonicalize().map_err(failed)?;
-    // Several agents may begin at once.
-    let ours = rand::random::<u64>();
-    let (path, place) = (directory.join(format!(".from-{ours}")), directory.join(format!(".to-{ours}")));
-    staging::stage(&path, &place, true)?;
-    staging::unstage(&place).and_then(|()| fs::remove_dir(path)).map_err(failed)?;
+    // Several agents may probe concurrently.
+    let suffix = rand::random::<u64>();
+    let (path, target) = (directory.join(format!(".from-{suffix}")), directory.join(format!(".to-{suffix}")));
+    staging::stage(&path, &target, true)?;
+    staging::unstage(&target).and_then(|()| fs::remove_dir(path)).map_err(failed)?;
     Ok(directory)
 }
 

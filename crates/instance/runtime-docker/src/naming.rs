@@ -1,10 +1,10 @@
-//! Names and labels of containers, and the parts of an image reference.
+//! Container names and labels, and image reference parsing.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
 
 use barque_runtime::{
-    ContainerId, Interface, NetworkMode, PortMapping, Protocol, SandboxSpec, Sharing, TaskKey,
+    ContainerId, Interface, NamespaceMode, NetworkMode, PortMapping, Protocol, SandboxSpec, TaskKey,
 };
 
 pub(super) const LABEL_CLUSTER: &str = "com.amazonaws.ecs.cluster";
@@ -14,27 +14,28 @@ pub(super) const LABEL_FAMILY: &str = "com.amazonaws.ecs.task-definition-family"
 pub(super) const LABEL_REVISION: &str = "com.amazonaws.ecs.task-definition-version";
 /// The agent that owns the container.
 pub(super) const LABEL_OWNER: &str = "dev.barque.owner";
-/// The 32 digits of the task id.
+/// The 32-digit task ID.
 pub(super) const LABEL_TASK: &str = "dev.barque.task";
-/// Log index of the assignment.
+/// Raft log index of the assignment.
 pub(super) const LABEL_GENERATION: &str = "dev.barque.generation";
-/// How the task is connected, so that a restarted agent can add containers to it.
+/// The task's network mode, which a restarted agent needs to add containers to the task.
 pub(super) const LABEL_NETWORK: &str = "dev.barque.network-mode";
 
-/// On a container that holds what the others of its task share.
-pub(super) const LABEL_HOLDER: &str = "dev.barque.holder";
-/// The interface of its task, `10.178.0.5 10.178.0.0/16`, and its security groups, with commas between.
+/// Marks a pause container.
+pub(super) const LABEL_PAUSE: &str = "dev.barque.holder";
+/// The task's network interface (`10.178.0.5 10.178.0.0/16`) and its comma-separated security groups.
 const LABEL_INTERFACE: &str = "dev.barque.interface";
 const LABEL_SECURITY_GROUPS: &str = "dev.barque.security-groups";
-/// Whose processes its containers see, and whose shared memory they use, if not each its own.
-const LABEL_PROCESSES: &str = "dev.barque.processes";
-const LABEL_IPC: &str = "dev.barque.ipc";
-/// What these two say.
-const SHARED: [(&str, Sharing); 2] = [("host", Sharing::Host), ("task", Sharing::Task)];
-/// Its containers ask their agent for names.
-const LABEL_NAMES: &str = "dev.barque.finds-services";
-const LABEL_PORT_ROWS: &str = "dev.barque.port-rows";
-/// What it mounts of the machine: a container, or a volume that outlives its task.
+/// The task's PID and IPC namespace modes, if they are not private to each container.
+const LABEL_PID_MODE: &str = "dev.barque.processes";
+const LABEL_IPC_MODE: &str = "dev.barque.ipc";
+/// Values of the PID and IPC mode labels.
+const SHARING_VALUES: [(&str, NamespaceMode); 2] =
+    [("host", NamespaceMode::Host), ("task", NamespaceMode::Task)];
+/// Marks a task whose containers use the agent for DNS.
+const LABEL_SERVICE_DISCOVERY: &str = "dev.barque.finds-services";
+const LABEL_PORT_RANGES: &str = "dev.barque.port-rows";
+/// The host paths mounted by a container, or by a volume that outlives its task.
 pub(super) const LABEL_PATHS: &str = "dev.barque.paths";
 
 /// See [`ContainerId::docker_name`].
@@ -43,40 +44,42 @@ pub(super) fn container_name(sandbox: &SandboxSpec, name: &str) -> String {
     id.docker_name(&sandbox.family, sandbox.revision)
 }
 
-/// Name of a volume that belongs to a task, made as those of containers are.
+/// Returns the name of a task-scoped volume, derived in the same way as container names.
 pub(super) fn volume_name(sandbox: &SandboxSpec, name: &str) -> String {
     container_name(sandbox, &format!("volume-{name}"))
 }
 
-/// Name of the container that holds what those of a task share. No name in a task definition has a dot.
-pub(super) fn holder_name(sandbox: &SandboxSpec) -> String {
+/// Returns the name of a task's pause container. It cannot collide, because container names in task
+/// definitions contain no dots.
+pub(super) fn pause_name(sandbox: &SandboxSpec) -> String {
     container_name(sandbox, "task.holder")
 }
 
-/// Labels of a container; those of the user lose against ours.
+/// Returns the labels of a container. Reserved labels override the user's.
 pub(super) fn labels(
     owner: &str,
     sandbox: &SandboxSpec,
     name: &str,
-    users: impl IntoIterator<Item = (String, String)>,
+    user_labels: impl IntoIterator<Item = (String, String)>,
 ) -> HashMap<String, String> {
-    let mut labels: HashMap<String, String> = users.into_iter().collect();
-    labels.extend(labels_of_task(owner, sandbox));
+    let mut labels: HashMap<String, String> = user_labels.into_iter().collect();
+    labels.extend(task_labels(owner, sandbox));
     labels.insert(LABEL_CONTAINER.to_owned(), name.to_owned());
     labels
 }
 
-/// Labels of the container that holds what those of a task share. Without a name in the task definition it is none of them.
-pub(super) fn labels_of_holder(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String> {
-    let mut labels = labels_of_task(owner, sandbox);
-    labels.insert(LABEL_HOLDER.to_owned(), String::new());
+/// Returns the labels of a pause container. It has no container name label, so it is not listed among the
+/// task's containers.
+pub(super) fn pause_labels(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String> {
+    let mut labels = task_labels(owner, sandbox);
+    labels.insert(LABEL_PAUSE.to_owned(), String::new());
     labels
 }
 
-/// All that a restarted agent has to know of a task.
-fn labels_of_task(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String> {
+/// Returns the labels from which a restarted agent recovers the task's sandbox.
+fn task_labels(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String> {
     let mut labels = HashMap::new();
-    let ours = [
+    let reserved = [
         (LABEL_CLUSTER, sandbox.cluster.clone()),
         (LABEL_TASK_ARN, sandbox.task_arn.clone()),
         (LABEL_FAMILY, sandbox.family.clone()),
@@ -86,52 +89,55 @@ fn labels_of_task(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String>
         (LABEL_GENERATION, sandbox.generation.to_string()),
         (LABEL_NETWORK, network_name(sandbox.network_mode).to_owned()),
     ];
-    for (key, sharing) in [(LABEL_PROCESSES, sandbox.processes), (LABEL_IPC, sandbox.ipc)] {
-        let told = SHARED.iter().find(|(_, known)| *known == sharing);
-        labels.extend(told.map(|(word, _)| (key.to_owned(), (*word).to_owned())));
+    for (key, sharing) in [(LABEL_PID_MODE, sandbox.pid_mode), (LABEL_IPC_MODE, sandbox.ipc_mode)] {
+        let value = SHARING_VALUES.iter().find(|(_, candidate)| *candidate == sharing);
+        labels.extend(value.map(|(text, _)| (key.to_owned(), (*text).to_owned())));
     }
     if let NetworkMode::Awsvpc(Interface { address, network, prefix }) = sandbox.network_mode {
         labels.insert(LABEL_INTERFACE.to_owned(), format!("{address} {network}/{prefix}"));
         labels.insert(LABEL_SECURITY_GROUPS.to_owned(), sandbox.security_groups.join(","));
     }
-    labels.extend(sandbox.finds_services.then(|| (LABEL_NAMES.to_owned(), String::new())));
-    labels.extend(ours.map(|(key, value)| (key.to_owned(), value)));
+    labels
+        .extend(sandbox.uses_service_discovery.then(|| (LABEL_SERVICE_DISCOVERY.to_owned(), String::new())));
+    labels.extend(reserved.map(|(key, value)| (key.to_owned(), value)));
     labels
 }
 
-/// A label that says which ports are published as rows: `9000+11/tcp`, with commas between.
-pub(super) fn rows(ports: &[PortMapping]) -> Option<(String, String)> {
-    let row = |port: &PortMapping| {
+/// Returns the label that lists the published port ranges, comma-separated, such as `9000+11/tcp`.
+pub(super) fn port_ranges(ports: &[PortMapping]) -> Option<(String, String)> {
+    let range = |port: &PortMapping| {
         format!("{}+{}/{}", port.container_port, port.port_count, protocol(port.protocol))
     };
-    let rows: Vec<String> = ports.iter().filter(|port| port.port_count > 1).map(row).collect();
-    (!rows.is_empty()).then(|| (LABEL_PORT_ROWS.to_owned(), rows.join(",")))
+    let rows: Vec<String> = ports.iter().filter(|port| port.port_count > 1).map(range).collect();
+    (!rows.is_empty()).then(|| (LABEL_PORT_RANGES.to_owned(), rows.join(",")))
 }
 
-/// The rows of ports that a container's labels tell: first port, how many, protocol.
-pub(super) fn told_rows(labels: &HashMap<String, String>) -> Vec<(u16, u16, Protocol)> {
-    let row = |text: &str| {
+/// Parses the port ranges in a container's labels as (first port, count, protocol).
+pub(super) fn parse_port_ranges(labels: &HashMap<String, String>) -> Vec<(u16, u16, Protocol)> {
+    let range = |text: &str| {
         let (ports, name) = text.split_once('/')?;
         let (first, count) = ports.split_once('+')?;
-        let known = [Protocol::Tcp, Protocol::Udp].into_iter().find(|known| protocol(*known) == name)?;
-        Some((first.parse().ok()?, count.parse().ok()?, known))
+        let candidate =
+            [Protocol::Tcp, Protocol::Udp].into_iter().find(|candidate| protocol(*candidate) == name)?;
+        Some((first.parse().ok()?, count.parse().ok()?, candidate))
     };
-    labels.get(LABEL_PORT_ROWS).into_iter().flat_map(|rows| rows.split(',')).filter_map(row).collect()
+    labels.get(LABEL_PORT_RANGES).into_iter().flat_map(|ranges| ranges.split(',')).filter_map(range).collect()
 }
 
-/// Says in a container's labels which paths of the machine it mounts by places of ours. Users cannot say it.
-pub(super) fn tell_paths(labels: &mut HashMap<String, String>, paths: &[PathBuf]) {
+/// Records in a container's labels which host paths it mounts through staging paths. Any user-supplied value
+/// is removed.
+pub(super) fn set_host_paths(labels: &mut HashMap<String, String>, paths: &[PathBuf]) {
     labels.remove(LABEL_PATHS);
-    let told = serde_json::to_string(paths).ok().filter(|_| !paths.is_empty());
-    labels.extend(told.map(|told| (LABEL_PATHS.to_owned(), told)));
+    let value = serde_json::to_string(paths).ok().filter(|_| !paths.is_empty());
+    labels.extend(value.map(|value| (LABEL_PATHS.to_owned(), value)));
 }
 
-/// The paths that a container's labels tell.
-pub(super) fn told_paths(labels: &HashMap<String, String>) -> Option<Vec<PathBuf>> {
+/// Parses the host paths in a container's labels.
+pub(super) fn parse_host_paths(labels: &HashMap<String, String>) -> Option<Vec<PathBuf>> {
     serde_json::from_str(labels.get(LABEL_PATHS)?).ok()
 }
 
-/// Docker's name of a transport protocol.
+/// Returns Docker's name for a transport protocol.
 pub(super) fn protocol(protocol: Protocol) -> &'static str {
     match protocol {
         Protocol::Tcp => "tcp",
@@ -139,44 +145,44 @@ pub(super) fn protocol(protocol: Protocol) -> &'static str {
     }
 }
 
-/// The identity that a container's labels tell.
-pub(super) fn identity(labels: &HashMap<String, String>) -> Option<ContainerId> {
+/// Parses the container ID from a container's labels.
+pub(super) fn container_id(labels: &HashMap<String, String>) -> Option<ContainerId> {
     let task = TaskKey(labels.get(LABEL_TASK)?.clone());
     Some(ContainerId { task, name: labels.get(LABEL_CONTAINER)?.clone() })
 }
 
-/// The sandbox that a container's labels tell. Its limits are not kept there.
+/// Recovers the sandbox from a container's labels. Resource limits are not stored in labels.
 pub(super) fn sandbox(labels: &HashMap<String, String>) -> Option<SandboxSpec> {
-    let of = |key: &str| labels.get(key).cloned();
+    let label = |key: &str| labels.get(key).cloned();
     Some(SandboxSpec {
-        task: TaskKey(of(LABEL_TASK)?),
-        task_arn: of(LABEL_TASK_ARN)?,
-        cluster: of(LABEL_CLUSTER)?,
-        family: of(LABEL_FAMILY)?,
-        revision: of(LABEL_REVISION)?.parse().ok()?,
-        generation: of(LABEL_GENERATION)?.parse().ok()?,
+        task: TaskKey(label(LABEL_TASK)?),
+        task_arn: label(LABEL_TASK_ARN)?,
+        cluster: label(LABEL_CLUSTER)?,
+        family: label(LABEL_FAMILY)?,
+        revision: label(LABEL_REVISION)?.parse().ok()?,
+        generation: label(LABEL_GENERATION)?.parse().ok()?,
         network_mode: network_mode(labels)?,
-        // Only who makes the holder needs it, and it is there already.
+        // The hostname is needed only to create the pause container, which already exists.
         hostname: String::new(),
-        processes: sharing(labels, LABEL_PROCESSES),
-        ipc: sharing(labels, LABEL_IPC),
+        pid_mode: sharing(labels, LABEL_PID_MODE),
+        ipc_mode: sharing(labels, LABEL_IPC_MODE),
         security_groups: security_groups(labels),
         limits: barque_runtime::ResourceLimits::default(),
-        finds_services: labels.contains_key(LABEL_NAMES),
+        uses_service_discovery: labels.contains_key(LABEL_SERVICE_DISCOVERY),
     })
 }
 
-fn sharing(labels: &HashMap<String, String>, key: &str) -> Sharing {
-    let told = labels.get(key).and_then(|told| SHARED.iter().find(|(word, _)| word == told));
-    told.map_or(Sharing::Own, |(_, sharing)| *sharing)
+fn sharing(labels: &HashMap<String, String>, key: &str) -> NamespaceMode {
+    let value = labels.get(key).and_then(|value| SHARING_VALUES.iter().find(|(text, _)| text == value));
+    value.map_or(NamespaceMode::Private, |(_, sharing)| *sharing)
 }
 
 fn security_groups(labels: &HashMap<String, String>) -> Vec<String> {
-    let told = labels.get(LABEL_SECURITY_GROUPS).into_iter().flat_map(|groups| groups.split(','));
-    told.filter(|group| !group.is_empty()).map(str::to_owned).collect()
+    let value = labels.get(LABEL_SECURITY_GROUPS).into_iter().flat_map(|groups| groups.split(','));
+    value.filter(|group| !group.is_empty()).map(str::to_owned).collect()
 }
 
-/// Name of a network mode, which is also Docker's where it has one.
+/// Returns the name of a network mode, which matches Docker's name where Docker has one.
 pub(super) fn network_name(mode: NetworkMode) -> &'static str {
     match mode {
         NetworkMode::Bridge => "bridge",
@@ -200,12 +206,13 @@ fn network_mode(labels: &HashMap<String, String>) -> Option<NetworkMode> {
     })
 }
 
-/// What Docker is told to have a container join what the holder of its task has.
-pub(super) fn with_holder(sandbox: &SandboxSpec) -> String {
-    format!("container:{}", holder_name(sandbox))
+/// Returns the Docker namespace mode that joins the task's pause container.
+pub(super) fn join_pause(sandbox: &SandboxSpec) -> String {
+    format!("container:{}", pause_name(sandbox))
 }
 
-/// Repository and tag (or digest) of a reference. Without either the Engine would fetch every tag there is.
+/// Splits a reference into repository and tag (or digest). The tag defaults to `latest`, because the Docker
+/// Engine would otherwise pull every tag.
 pub(super) fn split_reference(reference: &str) -> (&str, &str) {
     if let Some((repository, digest)) = reference.split_once('@') {
         return (repository, digest);
@@ -222,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn references_are_split_where_the_tag_begins() {
+    fn splits_reference_at_tag_or_digest() {
         for (reference, repository, tag) in [
             ("nginx", "nginx", "latest"),
             ("nginx:1.27", "nginx", "1.27"),
@@ -235,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_follows_from_the_identity_and_labels_tell_the_sandbox() {
+    fn name_is_derived_from_id_and_labels_round_trip() {
         let web = SandboxSpec {
             task: TaskKey("0123".into()),
             task_arn: "arn:aws:ecs:us-east-1:000000000000:task/default/0123".into(),
@@ -244,26 +251,27 @@ mod tests {
             revision: 3,
             generation: 41,
             network_mode: NetworkMode::Host,
-            processes: Sharing::Host,
-            finds_services: true,
+            pid_mode: NamespaceMode::Host,
+            uses_service_discovery: true,
             ..SandboxSpec::default()
         };
         assert_eq!(container_name(&web, "app"), "ecs-web-3-app-5ee10899f7997ad322df");
-        let users = [(LABEL_TASK.to_owned(), "forged".to_owned()), ("tier".to_owned(), "front".to_owned())];
-        let labels = labels("agent-1", &web, "app", users);
+        let user_labels =
+            [(LABEL_TASK.to_owned(), "forged".to_owned()), ("tier".to_owned(), "front".to_owned())];
+        let labels = labels("agent-1", &web, "app", user_labels);
         assert_eq!(labels.get("tier").map(String::as_str), Some("front"));
-        assert_eq!(identity(&labels), Some(ContainerId { task: web.task.clone(), name: "app".into() }));
+        assert_eq!(container_id(&labels), Some(ContainerId { task: web.task.clone(), name: "app".into() }));
         assert_eq!(sandbox(&labels), Some(web.clone()));
 
         let (address, network) = ("10.178.0.5".parse().unwrap(), "10.178.0.0".parse().unwrap());
-        let own = SandboxSpec {
+        let awsvpc = SandboxSpec {
             network_mode: NetworkMode::Awsvpc(Interface { address, network, prefix: 16 }),
             security_groups: vec!["sg-1".into(), "sg-2".into()],
-            processes: Sharing::Task,
+            pid_mode: NamespaceMode::Task,
             ..web
         };
-        let labels = labels_of_holder("agent-1", &own);
-        assert_eq!(sandbox(&labels), Some(own));
-        assert_eq!(identity(&labels), None, "a holder is none of the task's containers");
+        let labels = pause_labels("agent-1", &awsvpc);
+        assert_eq!(sandbox(&labels), Some(awsvpc));
+        assert_eq!(container_id(&labels), None, "the pause container is not a task container");
     }
 }

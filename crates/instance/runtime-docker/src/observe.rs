@@ -1,4 +1,4 @@
-//! What an Engine says about a container, in our words.
+//! Converts Docker inspect responses into runtime types.
 
 use std::collections::HashMap;
 
@@ -7,12 +7,12 @@ use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum, PortMa
 
 use super::naming;
 
-/// One of our containers from its inspection; `None` if its labels are not ours.
+/// Converts an inspect response. Returns `None` if the container lacks Barque's labels.
 pub(super) fn observed(container: &ContainerInspectResponse) -> Option<ObservedContainer> {
     let config = container.config.as_ref()?;
     let labels = config.labels.as_ref()?;
     Some(ObservedContainer {
-        id: naming::identity(labels)?,
+        id: naming::container_id(labels)?,
         generation: labels.get(naming::LABEL_GENERATION)?.parse().ok()?,
         runtime_id: container.id.clone().unwrap_or_default(),
         image: config.image.clone().unwrap_or_default(),
@@ -22,7 +22,7 @@ pub(super) fn observed(container: &ContainerInspectResponse) -> Option<ObservedC
     })
 }
 
-/// What starting a container gave, from its inspection.
+/// Extracts the result of a start from an inspect response.
 pub(super) fn started(container: &ContainerInspectResponse) -> StartedContainer {
     let state = container.state.as_ref();
     StartedContainer {
@@ -34,7 +34,7 @@ pub(super) fn started(container: &ContainerInspectResponse) -> StartedContainer 
     }
 }
 
-/// Where a container stands.
+/// Returns the state of a container.
 pub(super) fn state(container: &ContainerInspectResponse) -> ContainerState {
     let Some(state) = container.state.as_ref() else { return ContainerState::Created };
     match state.status {
@@ -62,12 +62,12 @@ pub(super) fn state(container: &ContainerInspectResponse) -> ContainerState {
     }
 }
 
-/// An exit code as the Engine writes it; -1 if it has none.
+/// Converts Docker's exit code, using -1 if there is none.
 pub(super) fn exit_code(code: Option<i64>) -> i32 {
     code.and_then(|code| i32::try_from(code).ok()).unwrap_or(-1)
 }
 
-/// Published ports. With the host's network the exposed ones are told as they are.
+/// Returns the published ports. With host networking, the exposed ports are reported unchanged.
 pub(super) fn ports(container: &ContainerInspectResponse) -> Vec<HostPort> {
     let on_host =
         container.host_config.as_ref().and_then(|host| host.network_mode.as_deref()) == Some("host");
@@ -80,27 +80,28 @@ pub(super) fn ports(container: &ContainerInspectResponse) -> Vec<HostPort> {
     };
     ports.sort_by_key(|port: &HostPort| (port.container_port, port.protocol, port.host_port));
     let labels = container.config.as_ref().and_then(|config| config.labels.as_ref());
-    in_rows(ports, &labels.map(naming::told_rows).unwrap_or_default())
+    merge_ranges(ports, &labels.map(naming::parse_port_ranges).unwrap_or_default())
 }
 
-/// Ports that were asked for in a row are told as one.
-fn in_rows(mut ports: Vec<HostPort>, rows: &[(u16, u16, Protocol)]) -> Vec<HostPort> {
-    for (first, count, protocol) in rows {
-        let is_further = |port: &HostPort| {
-            let from_first = port.container_port.checked_sub(*first);
-            port.protocol == *protocol && from_first.is_some_and(|further| (1..*count).contains(&further))
+/// Merges the ports that were requested as a range into one entry.
+fn merge_ranges(mut ports: Vec<HostPort>, ranges: &[(u16, u16, Protocol)]) -> Vec<HostPort> {
+    for (first, count, protocol) in ranges {
+        let is_in_range_tail = |port: &HostPort| {
+            let distance = port.container_port.checked_sub(*first);
+            port.protocol == *protocol && distance.is_some_and(|offset| (1..*count).contains(&offset))
         };
-        let found = ports.iter().filter(|port| is_further(port)).count();
-        let begin = ports.iter_mut().find(|port| (port.container_port, port.protocol) == (*first, *protocol));
-        // Until the Engine has bound all of them.
-        let (Some(begin), true) = (begin, found + 1 == usize::from(*count)) else { continue };
-        begin.port_count = *count;
-        ports.retain(|port| !is_further(port));
+        let tail_count = ports.iter().filter(|port| is_in_range_tail(port)).count();
+        let head = ports.iter_mut().find(|port| (port.container_port, port.protocol) == (*first, *protocol));
+        // Merge only after the Docker Engine has bound the whole range.
+        let (Some(head), true) = (head, tail_count + 1 == usize::from(*count)) else { continue };
+        head.port_count = *count;
+        ports.retain(|port| !is_in_range_tail(port));
     }
     ports
 }
 
-/// Bindings of all ports; of a port bound for IPv4 and IPv6 only the former, as both lead to the same place.
+/// Returns all port bindings. For a port bound on both IPv4 and IPv6, only the IPv4 binding is returned,
+/// because they are equivalent.
 fn published(map: &PortMap) -> Vec<HostPort> {
     let mut ports = Vec::new();
     for (name, bindings) in map {
@@ -124,7 +125,7 @@ fn same_on_host((container_port, protocol): (u16, Protocol)) -> HostPort {
     HostPort { bind_ip: "0.0.0.0".into(), container_port, host_port: container_port, port_count: 1, protocol }
 }
 
-/// Reads `80/tcp`.
+/// Parses a port such as `80/tcp`.
 fn container_port(name: &str) -> Option<(u16, Protocol)> {
     let (port, protocol) = name.split_once('/').unwrap_or((name, "tcp"));
     let protocol = match protocol {
@@ -140,25 +141,25 @@ fn pid(container: &ContainerInspectResponse) -> u32 {
     pid.and_then(|pid| u32::try_from(pid).ok()).unwrap_or(0)
 }
 
-/// Unix milliseconds of an RFC 3339 time; 0 for the Engine's "never" (the year 1).
+/// Converts an RFC 3339 time to Unix milliseconds. Docker's zero time (year 1) becomes 0.
 pub(super) fn unix_ms(time: &str) -> u64 {
     unix_ns(time) / 1_000_000
 }
 
-/// The same in nanoseconds.
+/// Converts an RFC 3339 time to Unix nanoseconds.
 pub(super) fn unix_ns(time: &str) -> u64 {
     let ns = time.parse::<jiff::Timestamp>().map_or(0, jiff::Timestamp::as_nanosecond);
     u64::try_from(ns).unwrap_or(0)
 }
 
-/// Our labels in what an event or a list says of a container.
-pub(super) fn labelled(
+/// Returns the container ID from the labels of an event or list entry, if `owner` owns the container.
+pub(super) fn owned_id(
     labels: Option<&HashMap<String, String>>,
     owner: &str,
 ) -> Option<barque_runtime::ContainerId> {
     let labels = labels?;
     if labels.get(naming::LABEL_OWNER).map(String::as_str) == Some(owner) {
-        naming::identity(labels)
+        naming::container_id(labels)
     } else {
         None
     }
@@ -170,7 +171,7 @@ mod tests {
     use bollard::models::PortBinding;
 
     #[test]
-    fn a_port_bound_twice_is_told_once() {
+    fn reports_dual_stack_binding_once() {
         let bind = |ip: &str| PortBinding { host_ip: Some(ip.into()), host_port: Some("32768".into()) };
         let map = PortMap::from([("80/tcp".to_owned(), Some(vec![bind("0.0.0.0"), bind("::")]))]);
         let ports = published(&map);
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_told_as_one_when_all_of_it_is_there() {
+    fn merges_range_only_when_fully_bound() {
         let port = |container_port: u16| HostPort {
             bind_ip: "0.0.0.0".into(),
             container_port,
@@ -195,16 +196,16 @@ mod tests {
         };
         let check = |container_ports: &[u16], expected: &[(u16, u16)]| {
             let ports =
-                in_rows(container_ports.iter().copied().map(port).collect(), &[(90, 3, Protocol::Tcp)]);
-            let told: Vec<_> = ports.iter().map(|port| (port.container_port, port.port_count)).collect();
-            assert_eq!(told, expected);
+                merge_ranges(container_ports.iter().copied().map(port).collect(), &[(90, 3, Protocol::Tcp)]);
+            let merged: Vec<_> = ports.iter().map(|port| (port.container_port, port.port_count)).collect();
+            assert_eq!(merged, expected);
         };
         check(&[80, 90, 91, 92, 93], &[(80, 1), (90, 3), (93, 1)]);
         check(&[90, 92], &[(90, 1), (92, 1)]);
     }
 
     #[test]
-    fn times_are_unix_milliseconds_and_never_is_zero() {
+    fn parses_unix_ms_and_zero_time() {
         assert_eq!(unix_ms("1970-01-01T00:00:01.5Z"), 1_500);
         assert_eq!(unix_ms("0001-01-01T00:00:00Z"), 0);
     }

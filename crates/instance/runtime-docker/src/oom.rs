@@ -1,7 +1,7 @@
-//! Whether the kernel has killed a container for its memory.
+//! Detects whether the kernel's OOM killer terminated a container.
 //!
-//! An Engine hears of that from a watcher of the container's control group, and that one says nothing if the group is gone when it looks:
-//! so it often is on a busy machine. The kernel's own log tells it too, before the process has ended.
+//! The Docker Engine learns of OOM kills from a cgroup watcher, which misses them if the cgroup is already
+//! gone. That is common on a busy host. The kernel log also records the kill, before the process exits.
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _};
@@ -18,50 +18,51 @@ use super::engine::Engine;
 use super::observe;
 
 const KERNEL_LOG: &str = "/dev/kmsg";
-/// No record of it is longer.
+/// Maximum length of a kernel log record.
 const RECORD_BYTES_MAX: usize = 8192;
-/// The exit code of a process that was killed, by the kernel or by somebody else.
+/// Exit code of a process terminated by SIGKILL, whether by the OOM killer or not.
 const EXIT_SIGKILL: i32 = 128 + 9;
-/// The log is short: what ended before is not looked for any more.
-const REMEMBERED: Duration = Duration::from_secs(60);
-/// How far the log's clock may be from that of the Engine: nobody corrects it while the machine runs.
-const CLOCKS_APART: Duration = Duration::from_secs(60);
+/// The kernel log is short, so it is not searched for containers that exited longer ago than this.
+const EXIT_AGE_MAX: Duration = Duration::from_secs(60);
+/// Tolerated drift between the Docker Engine's clock and the kernel log's clock, which is never adjusted.
+const CLOCK_DRIFT_MAX: Duration = Duration::from_secs(60);
 
-/// Where a container stands, with an out-of-memory mark that its Engine has missed.
+/// Returns the state of a container, adding an OOM flag that the Docker Engine missed.
 pub(super) async fn state(container: &ContainerInspectResponse) -> ContainerState {
     let mut state = observe::state(container);
     if let ContainerState::Exited { oom_killed, finished_at_ms, .. } = &mut state
-        && is_doubtful(container)
-        && since(*finished_at_ms) < REMEMBERED
+        && may_be_oom_killed(container)
+        && elapsed_since(*finished_at_ms) < EXIT_AGE_MAX
     {
         let id = container.id.clone().unwrap_or_default();
-        let ran_within = since(observe::started(container).started_at_ms) + CLOCKS_APART;
-        let looked = tokio::task::spawn_blocking(move || is_in_log(&id, ran_within)).await;
-        *oom_killed = looked.unwrap_or(false);
+        let window = elapsed_since(observe::started(container).started_at_ms) + CLOCK_DRIFT_MAX;
+        let found = tokio::task::spawn_blocking(move || is_in_log(&id, window)).await;
+        *oom_killed = found.unwrap_or(false);
     }
     state
 }
 
-/// Whether it may have been killed for its memory, and its Engine does not say so.
-pub(super) fn is_doubtful(container: &ContainerInspectResponse) -> bool {
+/// Returns whether the container may have been OOM-killed although the Docker Engine does not report it.
+pub(super) fn may_be_oom_killed(container: &ContainerInspectResponse) -> bool {
     let is_limited = container.host_config.as_ref().and_then(|host| host.memory).unwrap_or(0) > 0;
-    let ended = observe::state(container);
-    is_limited && matches!(ended, ContainerState::Exited { exit_code: EXIT_SIGKILL, oom_killed: false, .. })
+    let current = observe::state(container);
+    is_limited && matches!(current, ContainerState::Exited { exit_code: EXIT_SIGKILL, oom_killed: false, .. })
 }
 
-/// Whether the kernel's log is here to be read, which tells it before the container has ended: then one look is enough.
-pub(super) async fn is_told_at_once(engine: &Engine) -> bool {
-    engine.is_within_reach().await && open_log().is_some()
+/// Returns whether the kernel log is readable. It records an OOM kill before the container exits, so a single
+/// check suffices.
+pub(super) async fn can_read_kernel_log(engine: &Engine) -> bool {
+    engine.can_access_containers().await && open_log().is_some()
 }
 
-/// How long ago a time of Unix was.
-fn since(unix_ms: u64) -> Duration {
+/// Returns the time elapsed since a Unix timestamp.
+fn elapsed_since(unix_ms: u64) -> Duration {
     let now_ms = u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0);
     Duration::from_millis(now_ms.saturating_sub(unix_ms))
 }
 
-/// Reads the log from its beginning: who may not, learns nothing.
-fn is_in_log(id: &str, within: Duration) -> bool {
+/// Searches the kernel log from the beginning. Returns `false` if the log is not readable.
+fn is_in_log(id: &str, window: Duration) -> bool {
     let Some(mut log) = open_log() else { return false };
     let now = clock_gettime(ClockId::Monotonic);
     let now = Duration::new(now.tv_sec.unsigned_abs(), 0);
@@ -71,13 +72,13 @@ fn is_in_log(id: &str, within: Duration) -> bool {
             Ok(0) => return false,
             Ok(length) => {
                 let record = String::from_utf8_lossy(&record[..length]);
-                if killed_at(&record, id).is_some_and(|at| now.saturating_sub(at) <= within) {
+                if killed_at(&record, id).is_some_and(|at| now.saturating_sub(at) <= window) {
                     return true;
                 }
             }
-            // It was overwritten before it was read.
+            // The record was overwritten before it was read.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
-            // The end.
+            // End of the log.
             Err(_) => return false,
         }
     }
@@ -88,14 +89,14 @@ fn open_log() -> Option<File> {
     OpenOptions::new().read(true).custom_flags(flags).open(KERNEL_LOG).ok()
 }
 
-/// When a container was killed, since the machine started, if a record tells that: `LEVEL,NUMBER,MICROSECONDS,FLAGS;TEXT`. The control
-/// group of a container is named by its id.
+/// Returns the time since boot at which container `id` was OOM-killed, if the record
+/// (`LEVEL,NUMBER,MICROSECONDS,FLAGS;TEXT`) reports that. A container's cgroup name contains its ID.
 fn killed_at(record: &str, id: &str) -> Option<Duration> {
     let (head, text) = record.split_once(';')?;
     let (_, group) = text.strip_prefix("oom-kill:")?.split_once("task_memcg=")?;
-    let is_it = !id.is_empty() && group.split(',').next()?.contains(id);
+    let is_match = !id.is_empty() && group.split(',').next()?.contains(id);
     let at = head.split(',').nth(2)?.parse().ok()?;
-    is_it.then(|| Duration::from_micros(at))
+    is_match.then(|| Duration::from_micros(at))
 }
 
 #[cfg(test)]
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_tells_whom_the_kernel_has_killed() {
+    fn parses_oom_kill_record() {
         let record = "6,4711,26362855572,-;oom-kill:constraint=CONSTRAINT_MEMCG,nodemask=(null),cpuset=d148,\
             mems_allowed=0,oom_memcg=/docker/d148,task_memcg=/system.slice/docker-d148.scope,task=web,pid=7,uid=0\n";
         assert_eq!(killed_at(record, "d148"), Some(Duration::from_micros(26_362_855_572)));

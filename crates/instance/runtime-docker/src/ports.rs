@@ -1,4 +1,5 @@
-//! Ports that the agent chooses for an Engine, which gives out single ones only, and from no range but the kernel's.
+//! Allocates host ports for Docker containers. The Docker Engine allocates only single ports, and only from
+//! the kernel's ephemeral range.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,11 +10,12 @@ use barque_runtime::{
 };
 use parking_lot::Mutex;
 
-/// Ports of containers that the Engine has made and not started: it takes them only then.
+/// Ports reserved for containers that are created but not started. The Docker Engine binds them only at
+/// start.
 #[derive(Debug, Default)]
-pub(super) struct Claims(Mutex<BTreeMap<ContainerId, Vec<PortMapping>>>);
+pub(super) struct PortReservations(Mutex<BTreeMap<ContainerId, Vec<PortMapping>>>);
 
-impl Claims {
+impl PortReservations {
     pub(super) fn release(&self, id: &ContainerId) {
         self.0.lock().remove(id);
     }
@@ -23,32 +25,33 @@ impl Claims {
     }
 }
 
-/// Gives a port of the host to each mapping for which the Engine would find none.
-pub(super) fn choose(
-    claims: &Claims,
+/// Assigns a host port to each mapping that the Docker Engine cannot allocate itself.
+pub(super) fn allocate(
+    claims: &PortReservations,
     range: Option<(u16, u16)>,
     spec: &mut ContainerSpec,
 ) -> Result<(), RuntimeError> {
-    let is_ours = |port: &&mut PortMapping| port.host_port == 0 && (port.port_count > 1 || range.is_some());
+    let needs_allocation =
+        |port: &&mut PortMapping| port.host_port == 0 && (port.port_count > 1 || range.is_some());
     let (first, last) = range.unwrap_or_else(dynamic_range);
     let mut claims = claims.0.lock();
     let mut chosen: Vec<PortMapping> = Vec::new();
-    for port in spec.port_mappings.iter_mut().filter(is_ours) {
+    for port in spec.port_mappings.iter_mut().filter(needs_allocation) {
         let is_claimed = |number: u16| {
-            let mut all = claims.values().flatten().chain(&chosen);
-            all.any(|other| {
-                let from_it = number.checked_sub(other.host_port);
-                other.protocol == port.protocol && from_it.is_some_and(|further| further < other.port_count)
+            let mut reserved = claims.values().flatten().chain(&chosen);
+            reserved.any(|other| {
+                let distance = number.checked_sub(other.host_port);
+                other.protocol == port.protocol && distance.is_some_and(|offset| offset < other.port_count)
             })
         };
         let is_udp = port.protocol == Protocol::Udp;
-        // Taken only to see that it is free.
-        let take = |number: u16| {
+        // Bind only to check that the port is free.
+        let try_bind = |number: u16| {
             let bound = host_ports::bind(is_udp, Ipv4Addr::UNSPECIFIED, number).ok();
             bound.filter(|_| !is_claimed(number))
         };
-        let row = host_ports::row(port.port_count, (first, last), take);
-        let (number, _) = row.ok_or_else(|| {
+        let allocated = host_ports::allocate_range(port.port_count, (first, last), try_bind);
+        let (number, _) = allocated.ok_or_else(|| {
             let message = format!(
                 "{} contiguous host ports are unavailable between {first} and {last}",
                 port.port_count

@@ -6,7 +6,7 @@
 /// The statically linked executable.
 pub const EXECUTABLE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/sleeper"));
 
-/// Its name in the image.
+/// Path of the executable in the image.
 pub const PATH: &str = "/sleeper";
 
 #[cfg(test)]
@@ -16,31 +16,31 @@ mod tests {
     use std::process::{Child, Command};
     use std::time::{Duration, Instant};
 
-    /// What a process does, and whether it ignores the ends of its children: signal 17.
+    /// Returns the process state and whether the process ignores `SIGCHLD` (signal 17).
     fn state(child: &Child) -> (String, bool) {
         let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-        let of =
+        let field =
             |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).unwrap().trim().to_owned();
-        let ignored = u64::from_str_radix(&of("SigIgn:"), 16).unwrap();
-        (of("State:"), ignored & 1 << 16 != 0)
+        let ignored = u64::from_str_radix(&field("SigIgn:"), 16).unwrap();
+        (field("State:"), ignored & 1 << 16 != 0)
     }
 
     #[test]
-    fn it_sleeps_and_lets_the_kernel_reap() {
+    fn sleeps_and_ignores_sigchld() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("sleeper");
         std::fs::write(&path, EXECUTABLE).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         let mut child = Command::new(&path).spawn().unwrap();
-        let patience = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(10);
         let asleep = ("S (sleeping)".to_owned(), true);
-        // polls: the program says nothing when it has got there.
-        while state(&child) != asleep && Instant::now() < patience {
+        // polls: the process does not signal that it is asleep.
+        while state(&child) != asleep && Instant::now() < deadline {
             std::thread::yield_now();
         }
-        let found = state(&child);
+        let actual = state(&child);
         child.kill().unwrap();
         child.wait().unwrap();
-        assert_eq!(found, asleep);
+        assert_eq!(actual, asleep);
     }
 }

@@ -1,4 +1,4 @@
-//! Volumes with names: made before the containers that mount them, removed with the task that they belong to.
+//! Named volumes, created before the containers that mount them and removed with the task that owns them.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -11,23 +11,23 @@ use bollard::models::VolumeCreateRequest;
 use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
 
 use super::engine::Engine;
-use super::failure::{failure, status, within};
+use super::failure::{failure, status, with_timeout};
 use super::naming;
 
 const KIND: RuntimeErrorKind = RuntimeErrorKind::CannotCreateContainer;
 
-/// Makes the volumes that a container mounts, unless they are there.
-pub(super) async fn make(
+/// Creates the volumes that a container mounts, unless they exist.
+pub(super) async fn create(
     engine: &Engine,
     sandbox: &SandboxSpec,
     spec: &ContainerSpec,
 ) -> Result<(), RuntimeError> {
-    let deadline = engine.config.deadlines.create;
+    let timeout = engine.config.timeouts.create;
     for mount in &spec.mounts {
         let MountSource::Volume(volume) = &mount.source else { continue };
         let name = name(sandbox, volume);
         if volume.scope == (VolumeScope::Shared { autoprovision: false }) {
-            if is_there(engine, &name).await? {
+            if exists(engine, &name).await? {
                 continue;
             }
             let message = format!("the volume {name} does not exist on this host, and autoprovision is off");
@@ -45,33 +45,34 @@ pub(super) async fn make(
             labels: Some(labels),
             ..VolumeCreateRequest::default()
         };
-        within(deadline, "created", engine.client.create_volume(request))
+        with_timeout(timeout, "created", engine.client.create_volume(request))
             .await?
             .map_err(|error| failure(KIND, &error))?;
     }
     Ok(())
 }
 
-/// Whether the Engine has a volume of this name.
-pub(super) async fn is_there(engine: &Engine, name: &str) -> Result<bool, RuntimeError> {
-    match within(engine.config.deadlines.create, "inspected", engine.client.inspect_volume(name)).await? {
+/// Returns whether the Docker Engine has a volume with this name.
+pub(super) async fn exists(engine: &Engine, name: &str) -> Result<bool, RuntimeError> {
+    match with_timeout(engine.config.timeouts.create, "inspected", engine.client.inspect_volume(name)).await?
+    {
         Ok(_) => Ok(true),
         Err(error) if status(&error) == Some(404) => Ok(false),
         Err(error) => Err(failure(KIND, &error)),
     }
 }
 
-/// Removes the volumes of a task. Its containers are gone.
+/// Removes the volumes of a task whose containers have been removed.
 pub(super) async fn remove(engine: &Engine, task: &TaskKey) -> Result<(), RuntimeError> {
-    let deadline = engine.config.deadlines.remove;
+    let timeout = engine.config.timeouts.remove;
     let failed = |error: &bollard::errors::Error| failure(RuntimeErrorKind::Unavailable, error);
     let labels = [(naming::LABEL_OWNER, engine.config.owner.as_str()), (naming::LABEL_TASK, task.0.as_str())];
     let labels = labels.map(|(key, value)| format!("{key}={value}")).to_vec();
     let options = ListVolumesOptionsBuilder::new().filters(&HashMap::from([("label", labels)])).build();
-    let listed = within(deadline, "listed", engine.client.list_volumes(Some(options))).await?;
+    let listed = with_timeout(timeout, "listed", engine.client.list_volumes(Some(options))).await?;
     for volume in listed.map_err(|error| failed(&error))?.volumes.unwrap_or_default() {
         let call = engine.client.remove_volume(&volume.name, None::<RemoveVolumeOptions>);
-        match within(deadline, "removed", call).await? {
+        match with_timeout(timeout, "removed", call).await? {
             Ok(()) => {}
             Err(error) if status(&error) == Some(404) => {}
             Err(error) => return Err(failed(&error)),
@@ -80,35 +81,36 @@ pub(super) async fn remove(engine: &Engine, task: &TaskKey) -> Result<(), Runtim
     Ok(())
 }
 
-/// Volumes that outlive tasks and bind a path of the machine by a place of ours: the paths and the places.
-pub(super) async fn bound(engine: &Engine) -> Result<Vec<(PathBuf, PathBuf)>, RuntimeError> {
+/// Returns the (host path, staging path) pairs of volumes that outlive tasks and bind a staged host path.
+pub(super) async fn staged_paths(engine: &Engine) -> Result<Vec<(PathBuf, PathBuf)>, RuntimeError> {
     let filters = HashMap::from([("label", vec![naming::LABEL_PATHS.to_owned()])]);
     let options = ListVolumesOptionsBuilder::new().filters(&filters).build();
-    let listed = within(engine.config.deadlines.inspect, "listed", engine.client.list_volumes(Some(options)));
+    let listed =
+        with_timeout(engine.config.timeouts.inspect, "listed", engine.client.list_volumes(Some(options)));
     let listed = listed.await?.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
     let bound = |volume: bollard::models::Volume| {
         let path = volume.labels.get(naming::LABEL_PATHS)?;
-        let known = Volume { options: volume.options.into_iter().collect(), ..Volume::default() };
-        Some((path.into(), known.bound_path()?.into()))
+        let parsed = Volume { options: volume.options.into_iter().collect(), ..Volume::default() };
+        Some((path.into(), parsed.bound_path()?.into()))
     };
     Ok(listed.volumes.unwrap_or_default().into_iter().filter_map(bound).collect())
 }
 
-/// A mount as the Engine reads it: `source:path[:ro]`.
+/// Formats a mount in Docker's `source:path[:ro]` syntax.
 pub(super) fn bind(sandbox: &SandboxSpec, mount: &Mount) -> Result<String, RuntimeError> {
     let source = match &mount.source {
         MountSource::Host(path) => path.display().to_string(),
         MountSource::Volume(volume) => name(sandbox, volume),
     };
     if let Some(path) = [&source, &mount.container_path].into_iter().find(|path| path.contains(':')) {
-        let message = format!("Docker cannot mount {path}: there is a colon in it");
+        let message = format!("Docker cannot mount {path}: the path contains a colon");
         return Err(RuntimeError::new(KIND, message));
     }
     let access = if mount.read_only { ":ro" } else { "" };
     Ok(format!("{source}:{}{access}", mount.container_path))
 }
 
-/// What the Engine knows a volume as: one of a task must not meet another's.
+/// Returns the Docker name of a volume. Task-scoped volumes are namespaced to avoid collisions between tasks.
 fn name(sandbox: &SandboxSpec, volume: &Volume) -> String {
     match volume.scope {
         VolumeScope::Task => naming::volume_name(sandbox, &volume.name),

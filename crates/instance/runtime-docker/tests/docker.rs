@@ -1,4 +1,5 @@
-//! What the conformance suite cannot ask of every runtime: a Docker Engine that goes away, hangs, or has our labels.
+//! Docker-specific tests that the conformance suite cannot cover: an unreachable or hung Docker Engine,
+//! names, labels and mounts.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,25 +9,25 @@ use barque_runtime::{
     ContainerId, ContainerSpec, Mount, MountSource, NetworkMode, PullBehavior, Runtime, RuntimeErrorKind,
     RuntimeEvent, SandboxSpec, TaskKey, Volume, VolumeScope,
 };
-use barque_runtime_docker::{Deadlines, DockerConfig, DockerRuntime};
+use barque_runtime_docker::{DockerConfig, DockerRuntime, Timeouts};
 use parking_lot::Mutex;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
 const ENGINE_SOCKET: &str = "/var/run/docker.sock";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Whether an Engine answers; says why not.
-async fn engine_answers() -> bool {
+/// Returns whether a Docker Engine is available, and prints the reason if not.
+async fn is_docker_available() -> bool {
     let Err(reason) = DockerRuntime::probe(&DockerConfig::default()).await else { return true };
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    assert!(!required.split(',').any(|need| need == "docker"), "docker is required: {reason}");
+    assert!(!required.split(',').any(|requirement| requirement == "docker"), "docker is required: {reason}");
     println!("skipped: {reason}");
     false
 }
 
-/// A socket before the Engine's that can be cut: open connections break and new ones are refused.
+/// A proxy for the Docker socket that can be cut, which breaks open connections and refuses new ones.
 struct Proxy {
     socket: PathBuf,
     listening: Mutex<Option<AbortOnDropHandle<()>>>,
@@ -43,11 +44,11 @@ impl Proxy {
         let listener = UnixListener::bind(&self.socket).expect("bind the proxy's socket");
         let serving = async move {
             let mut connections = JoinSet::new();
-            while let Ok((mut near, _)) = listener.accept().await {
+            while let Ok((mut client, _)) = listener.accept().await {
                 connections.spawn(async move {
-                    let Ok(mut far) = UnixStream::connect(ENGINE_SOCKET).await else { return };
-                    // Either side may hang up at any time.
-                    let _ended = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                    let Ok(mut upstream) = UnixStream::connect(ENGINE_SOCKET).await else { return };
+                    // Either side may disconnect at any time.
+                    let _ignored = tokio::io::copy_bidirectional(&mut client, &mut upstream).await;
                 });
             }
         };
@@ -93,34 +94,35 @@ fn container(task: &TaskKey, image: &str) -> ContainerSpec {
     }
 }
 
-/// An image whose only program sleeps for ever; `None` (said aloud) without a C compiler.
+/// Imports an image whose only binary sleeps forever. Prints a skip message and returns `None` if there is no
+/// C compiler.
 async fn sleeper_image(runtime: &DockerRuntime, name: &str, directory: &Path) -> Option<String> {
-    let (source, program) = (directory.join("sleeper.c"), directory.join("sleeper"));
+    let (source, binary) = (directory.join("sleeper.c"), directory.join("sleeper"));
     std::fs::write(&source, "#include <unistd.h>\nint main(void) { for (;;) pause(); }\n").expect("write");
     let compiled =
-        std::process::Command::new("cc").args(["-static", "-o"]).arg(&program).arg(&source).status();
+        std::process::Command::new("cc").args(["-static", "-o"]).arg(&binary).arg(&source).status();
     if !compiled.is_ok_and(|status| status.success()) {
         println!("skipped: no C compiler that links statically");
         return None;
     }
     let mut archive = tar::Builder::new(Vec::new());
-    archive.append_path_with_name(&program, "sleeper").expect("add the program");
+    archive.append_path_with_name(&binary, "sleeper").expect("add the binary");
     let image = format!("barque.local/{name}:1");
     let tar = archive.into_inner().expect("finish the archive").into();
     runtime.import_image(&image, tar, &["CMD [\"/sleeper\"]".to_owned()]).await.expect("import");
     Some(image)
 }
 
-/// The event stream breaks, a container ends meanwhile, and the Engine comes back: the listener is told to look
-/// again, and is told the end. In reality: the Engine's socket is restarted, or a proxy before it.
+/// A container exits while the event stream is down, as when the Docker socket or a proxy in front of it
+/// restarts. After reconnecting, the subscriber receives a lag event and the exit.
 #[tokio::test]
-async fn an_end_while_the_engine_was_out_of_reach_is_told() {
-    if !engine_answers().await {
+async fn reports_exit_that_occurred_while_disconnected() {
+    if !is_docker_available().await {
         return;
     }
     let directory = tempfile::tempdir().expect("directory");
     let proxy = Proxy::start(directory.path().join("proxy.sock"));
-    let behind =
+    let proxied =
         DockerRuntime::connect(config(&proxy.socket, "reconnect", directory.path())).await.expect("connect");
     let direct = config(Path::new(ENGINE_SOCKET), "reconnect", directory.path());
     let direct = DockerRuntime::connect(direct).await.expect("connect");
@@ -131,18 +133,18 @@ async fn an_end_while_the_engine_was_out_of_reach_is_told() {
     direct.create_container(&spec).await.expect("create");
     direct.start_container(&spec.id).await.expect("start");
 
-    let mut events = behind.events();
+    let mut events = proxied.events();
     proxy.cut();
-    let error = behind.list().await.expect_err("the Engine is out of reach");
+    let error = proxied.list().await.expect_err("the Docker Engine is unreachable");
     assert_eq!(error.kind, RuntimeErrorKind::Unavailable, "{error}");
     assert!(error.kind.is_transient());
     direct.signal_container(&spec.id, 9).await.expect("kill");
-    let mut on_the_spot = direct.list().await.expect("list").into_iter();
-    assert!(on_the_spot.any(|observed| observed.id == spec.id && observed.generation == 7));
+    let mut listed = direct.list().await.expect("list").into_iter();
+    assert!(listed.any(|observed| observed.id == spec.id && observed.generation == 7));
     proxy.restore();
 
     let mut lagged = false;
-    let told = async {
+    let exit = async {
         loop {
             match events.recv().await.expect("the stream stays open") {
                 RuntimeEvent::Lagged => lagged = true,
@@ -150,41 +152,41 @@ async fn an_end_while_the_engine_was_out_of_reach_is_told() {
             }
         }
     };
-    let told = tokio::time::timeout(PATIENCE, told).await.expect("the end is told");
-    assert_eq!(told, (spec.id, 137));
+    let exit = tokio::time::timeout(TIMEOUT, exit).await.expect("the exit event arrives");
+    assert_eq!(exit, (spec.id, 137));
     direct.remove_sandbox(&task).await.expect("clean up");
     direct.remove_image(&image).await.expect("remove the image");
-    assert!(lagged, "who listens is told to read the list, as a restarted Engine forgets its events");
+    assert!(lagged, "subscribers must list again, because a restarted Docker Engine loses its events");
 }
 
-/// The Engine shows the names and labels that ECS gives; another owner's containers are not seen.
+/// Containers have ECS's names and labels, and are invisible to other owners.
 #[tokio::test]
-async fn containers_are_named_and_labelled_as_ecs_does() {
-    if !engine_answers().await {
+async fn containers_have_ecs_names_and_labels() {
+    if !is_docker_available().await {
         return;
     }
     let directory = tempfile::tempdir().expect("directory");
-    let of = |owner| config(Path::new(ENGINE_SOCKET), owner, directory.path());
-    let runtime = DockerRuntime::connect(of("labels")).await.expect("connect");
-    let stranger = DockerRuntime::connect(of("stranger")).await.expect("connect");
+    let config_for = |owner| config(Path::new(ENGINE_SOCKET), owner, directory.path());
+    let runtime = DockerRuntime::connect(config_for("labels")).await.expect("connect");
+    let other_owner = DockerRuntime::connect(config_for("stranger")).await.expect("connect");
     let Some(image) = sleeper_image(&runtime, "labels", directory.path()).await else { return };
     let task = TaskKey(format!("{:031x}a", std::process::id()));
     let spec = container(&task, &image);
     runtime.create_sandbox(&sandbox(&task)).await.expect("sandbox");
     runtime.create_container(&spec).await.expect("create");
     let id = runtime.list().await.expect("list").remove(0).runtime_id;
-    assert!(stranger.list().await.expect("list").is_empty());
+    assert!(other_owner.list().await.expect("list").is_empty());
 
     let client = bollard::Docker::connect_with_unix(ENGINE_SOCKET, 30, bollard::API_DEFAULT_VERSION);
     let client = client.expect("connect").negotiate_version().await.expect("negotiate");
     let found = client.inspect_container(&id, None).await.expect("inspect");
-    let in_use = runtime.remove_image(&image).await.expect_err("a container uses it");
+    let in_use = runtime.remove_image(&image).await.expect_err("a container uses the image");
     assert!(in_use.kind.is_transient(), "{in_use}");
     runtime.remove_sandbox(&task).await.expect("clean up");
     runtime.remove_image(&image).await.expect("remove the image");
-    runtime.remove_image(&image).await.expect("it is gone already");
-    let name = found.name.expect("a name");
-    let digits = name.strip_prefix("/ecs-docker-2-app-").expect("ECS's form");
+    runtime.remove_image(&image).await.expect("removal is idempotent");
+    let name = found.name.expect("the container has a name");
+    let digits = name.strip_prefix("/ecs-docker-2-app-").expect("the name has ECS's format");
     assert!(digits.len() == 20 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()), "{name}");
     let labels = found.config.and_then(|config| config.labels).expect("labels");
     let ecs = |key: &str| labels.get(&format!("com.amazonaws.ecs.{key}")).map(String::as_str);
@@ -195,92 +197,97 @@ async fn containers_are_named_and_labelled_as_ecs_does() {
     assert_eq!(ecs("task-definition-version"), Some("2"));
 }
 
-/// Another container puts links where a created one has its files. It starts with what was there when it was created: as a path, as
-/// volumes that bind one, and after the machine has lost its mounts. When it is gone, the files are not.
+/// Another container replaces a created container's mount sources with symlinks. The container must start
+/// with the original contents, for host paths and for volumes that bind one, even after the host has lost its
+/// staging mounts. Removing the container must not delete the files.
 #[tokio::test]
-async fn a_link_that_is_put_at_a_mounted_path_before_the_start_leads_nowhere() {
-    if !engine_answers().await {
+async fn symlink_swapped_before_start_is_not_followed() {
+    if !is_docker_available().await {
         return;
     }
     let directory = tempfile::tempdir().expect("directory");
-    let machine = directory.path().canonicalize().expect("a real path");
+    let host_dir = directory.path().canonicalize().expect("canonicalize the path");
     let config = || DockerConfig {
-        mount_dir: machine.join("mounts"),
+        mount_dir: host_dir.join("mounts"),
         ..config(Path::new(ENGINE_SOCKET), "links", directory.path())
     };
     let runtime = DockerRuntime::connect(config()).await.expect("connect");
     let Some(image) = sleeper_image(&runtime, "links", directory.path()).await else { return };
-    let path = |name: &str| machine.join(name);
+    let path = |name: &str| host_dir.join(name);
     for name in ["data", "bound", "shared", "secret"] {
-        std::fs::create_dir(path(name)).expect("make a directory");
+        std::fs::create_dir(path(name)).expect("create a directory");
         std::fs::write(path(name).join(name), "").expect("write");
     }
     std::fs::write(path("file"), "old").expect("write");
-    let outlives = format!("links-{}", std::process::id());
-    let volume = |name: &str, at: &str, scope| {
-        let device = path(at).display().to_string();
+    let shared_volume = format!("links-{}", std::process::id());
+    let volume = |name: &str, directory_name: &str, scope| {
+        let device = path(directory_name).display().to_string();
         let options = [("type", "none"), ("o", "bind"), ("device", &device)];
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         MountSource::Volume(Volume { name: name.to_owned(), scope, options, ..Volume::default() })
     };
-    let mount = |source, place: &str| Mount { source, container_path: place.to_owned(), read_only: false };
+    let mount = |source, target: &str| Mount { source, container_path: target.to_owned(), read_only: false };
     let task = TaskKey(format!("{:031x}b", std::process::id()));
     let mounts = vec![
         mount(MountSource::Host(path("data")), "/data"),
         mount(volume("bound", "bound", VolumeScope::Task), "/bound"),
-        mount(volume(&outlives, "shared", VolumeScope::Shared { autoprovision: true }), "/shared"),
+        mount(volume(&shared_volume, "shared", VolumeScope::Shared { autoprovision: true }), "/shared"),
         mount(MountSource::Host(path("file")), "/file"),
     ];
     let spec = ContainerSpec { mounts, ..container(&task, &image) };
     runtime.create_sandbox(&sandbox(&task)).await.expect("sandbox");
     runtime.create_container(&spec).await.expect("create");
 
-    let places = machine.join("mounts").join(&task.0).join("app");
-    let of_volume = machine.join("mounts/volumes").join(&outlives);
-    for place in [&places.join("0"), &places.join("1"), &of_volume] {
-        unmount(place);
+    let staging_dir = host_dir.join("mounts").join(&task.0).join("app");
+    let volume_staging_path = host_dir.join("mounts/volumes").join(&shared_volume);
+    for target in [&staging_dir.join("0"), &staging_dir.join("1"), &volume_staging_path] {
+        unmount(target);
     }
     drop(runtime);
     let runtime = DockerRuntime::connect(config()).await.expect("connect again");
     std::fs::write(path("new"), "new").expect("write");
-    std::fs::rename(path("new"), path("file")).expect("put another file in its place");
+    std::fs::rename(path("new"), path("file")).expect("replace the file");
     for name in ["data", "bound", "shared"] {
         std::fs::rename(path(name), path(&format!("{name}-before"))).expect("rename");
         std::os::unix::fs::symlink(path("secret"), path(name)).expect("link");
     }
     let started = runtime.start_container(&spec.id).await.expect("start");
     let root = PathBuf::from(format!("/proc/{}/root", started.pid));
-    let sees = |file: &str| root.join(file).exists();
-    let seen = ["data/data", "bound/bound", "shared/shared"].map(sees);
-    let led = ["data/secret", "bound/secret", "shared/secret"].map(sees);
+    let exists = |file: &str| root.join(file).exists();
+    let seen = ["data/data", "bound/bound", "shared/shared"].map(exists);
+    let redirected = ["data/secret", "bound/secret", "shared/secret"].map(exists);
     let file = std::fs::read_to_string(root.join("file")).expect("read");
     runtime.remove_sandbox(&task).await.expect("clean up");
     runtime.remove_image(&image).await.expect("remove the image");
     let client = bollard::Docker::connect_with_unix(ENGINE_SOCKET, 30, bollard::API_DEFAULT_VERSION);
     let options = None::<bollard::query_parameters::RemoveVolumeOptions>;
-    client.expect("connect").remove_volume(&outlives, options).await.expect("it outlives the task");
-    unmount(&of_volume);
-    assert_eq!((seen, led, file.as_str()), ([true; 3], [false; 3], "new"));
+    client
+        .expect("connect")
+        .remove_volume(&shared_volume, options)
+        .await
+        .expect("the volume outlives the task");
+    unmount(&volume_staging_path);
+    assert_eq!((seen, redirected, file.as_str()), ([true; 3], [false; 3], "new"));
     for file in ["data-before/data", "bound-before/bound", "shared-before/shared"] {
         assert!(path(file).exists(), "{file}");
     }
-    assert!(!places.exists());
+    assert!(!staging_dir.exists());
 }
 
-fn unmount(place: &Path) {
-    let ended = std::process::Command::new("umount").arg(place).status();
-    assert!(ended.expect("umount").success(), "{}", place.display());
+fn unmount(target: &Path) {
+    let status = std::process::Command::new("umount").arg(target).status();
+    assert!(status.expect("umount").success(), "{}", target.display());
 }
 
-/// An Engine that takes requests and never answers: every call ends by itself.
+/// Calls to a Docker Engine that accepts requests but never responds time out.
 #[tokio::test]
-async fn an_engine_that_hangs_is_a_timeout() {
+async fn hung_engine_times_out() {
     let directory = tempfile::tempdir().expect("directory");
     let socket = directory.path().join("hangs.sock");
     let hanging = Arc::new(UnixListener::bind(&socket).expect("bind"));
     let mut config = config(&socket, "hangs", directory.path());
-    config.deadlines = Deadlines { inspect: Duration::from_millis(50), ..Deadlines::default() };
-    let error = DockerRuntime::connect(config).await.err().expect("no answer");
+    config.timeouts = Timeouts { inspect: Duration::from_millis(50), ..Timeouts::default() };
+    let error = DockerRuntime::connect(config).await.err().expect("the call times out");
     assert_eq!(error.kind, RuntimeErrorKind::Timeout, "{error}");
     assert!(
         error.to_string().starts_with("DockerTimeoutError: Could not transition to connected"),
@@ -289,27 +296,27 @@ async fn an_engine_that_hangs_is_a_timeout() {
     drop(hanging);
 }
 
-/// Without an Engine the reason is one that people understand.
+/// A missing Docker Engine produces a readable error.
 #[tokio::test]
-async fn a_missing_engine_is_said_in_words() {
+async fn missing_engine_has_readable_error() {
     let directory = tempfile::tempdir().expect("directory");
     let missing = config(&directory.path().join("none.sock"), "none", directory.path());
-    let reason = DockerRuntime::probe(&missing).await.expect_err("there is none").to_string();
-    assert!(reason.starts_with("there is no Docker socket at "), "{reason}");
+    let reason = DockerRuntime::probe(&missing).await.expect_err("the socket is missing").to_string();
+    assert!(reason.starts_with("no Docker socket at"), "{reason}");
 
     let dead = directory.path().join("dead.sock");
     drop(UnixListener::bind(&dead).expect("bind"));
     let reason = DockerRuntime::probe(&config(&dead, "dead", directory.path()))
         .await
-        .expect_err("nobody listens")
+        .expect_err("nothing is listening")
         .to_string();
     assert!(reason.contains("Connection refused"), "{reason}");
 }
 
-/// What `docker save` writes is loaded under its name.
+/// A `docker save` archive is loaded under its name.
 #[tokio::test]
-async fn a_saved_image_is_loaded() {
-    if !engine_answers().await {
+async fn loads_saved_image() {
+    if !is_docker_available().await {
         return;
     }
     let directory = tempfile::tempdir().expect("directory");
@@ -318,20 +325,21 @@ async fn a_saved_image_is_loaded() {
     let (name, archive) = ("barque.local/saved:1", directory.path().join("saved.tar"));
     std::fs::write(&archive, saved_archive(name)).expect("write");
     assert_eq!(runtime.load_image(&archive).await.expect("load"), [name]);
-    let image = runtime.pull(name, PullBehavior::PreferCached, None).await.expect("it is here");
-    assert_eq!(image.digest, "", "it came from no registry");
+    let image = runtime.pull(name, PullBehavior::PreferCached, None).await.expect("the image is cached");
+    assert_eq!(image.digest, "", "a loaded image has no registry digest");
     runtime.remove_image(name).await.expect("remove the image");
 
     std::fs::write(&archive, b"not an archive").expect("write");
     let error = runtime.load_image(&archive).await.expect_err("nonsense");
     assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{error}");
-    let error = runtime.load_image(&directory.path().join("none.tar")).await.expect_err("no file");
-    assert!(error.message.starts_with("cannot read "), "{error}");
+    let error =
+        runtime.load_image(&directory.path().join("none.tar")).await.expect_err("the file is missing");
+    assert!(error.message.starts_with("failed to read"), "{error}");
 }
 
-/// The least that `docker load` takes: one empty layer.
+/// Returns the minimal archive that `docker load` accepts: one empty layer.
 fn saved_archive(name: &str) -> Vec<u8> {
-    let layer = tar::Builder::new(Vec::new()).into_inner().expect("an empty archive");
+    let layer = tar::Builder::new(Vec::new()).into_inner().expect("build an empty archive");
     let digest = hex::encode(<sha2::Sha256 as sha2::Digest>::digest(&layer));
     let config = serde_json::json!({
         "architecture": "amd64", "os": "linux", "config": {},

@@ -1,7 +1,8 @@
-//! GPUs in containers, as their vendors' tools describe them: specifications of the Container Device Interface (CDI).
+//! GPU support through Container Device Interface (CDI) specifications.
 //!
-//! A GPU is more than its device file: programs need the libraries of the very driver that the machine has, so no image can bring
-//! them. `nvidia-ctk cdi generate` writes down which files those are and which programs put them in their place.
+//! A GPU needs more than its device node: applications need libraries that match the host's driver version,
+//! so images cannot include them. `nvidia-ctk cdi generate` lists those files and the hooks that install
+//! them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,33 +12,34 @@ use serde::{Deserialize, Serialize};
 
 use super::error::CreateError;
 
-/// Where specifications lie. What the later directory says counts more.
+/// Directories that contain CDI specifications. Later directories take precedence.
 pub(super) const DIRECTORIES: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];
-/// How the kinds of devices end that are GPUs: `nvidia.com/gpu`.
-const CLASS: &str = "/gpu";
+/// Suffix of GPU device kinds, as in `nvidia.com/gpu`.
+const GPU_KIND_SUFFIX: &str = "/gpu";
 
-/// A file that describes the devices of a vendor. What is not named here is not for containers of ours.
+/// A CDI specification, which describes the devices of one vendor. Fields that are not listed here are
+/// ignored.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Specification {
     kind: String,
-    devices: Vec<Described>,
-    /// For whoever has any of them.
+    devices: Vec<CdiDevice>,
+    /// Edits that apply to any container that uses one of the devices.
     container_edits: Edits,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Described {
+struct CdiDevice {
     name: String,
     container_edits: Edits,
 }
 
-/// What a container gets with its devices.
+/// Changes to a container's configuration that its devices require.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Edits {
-    /// `NAME=value`.
+    /// Environment variables as `NAME=value`.
     pub(crate) env: Vec<String>,
     pub(crate) device_nodes: Vec<DeviceNode>,
     pub(crate) mounts: Vec<Mount>,
@@ -45,18 +47,18 @@ pub(crate) struct Edits {
     pub(crate) additional_gids: Vec<u32>,
 }
 
-/// A device file.
+/// A device node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DeviceNode {
     path: String,
-    /// On the machine; empty if it is the same there.
+    /// Path on the host; empty if it equals `path`.
     host_path: String,
-    /// Empty for all.
+    /// Device cgroup permissions; empty means `rwm`.
     permissions: String,
 }
 
-/// A file or directory of the machine.
+/// A host file or directory to mount.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Mount {
@@ -65,72 +67,74 @@ pub(crate) struct Mount {
     pub(crate) options: Vec<String>,
 }
 
-/// A program of the machine that is run while the container is made.
+/// A host executable that runs while the container is created.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Hook {
-    /// When: `createContainer`.
+    /// The OCI lifecycle stage, such as `createContainer`.
     pub(crate) hook_name: String,
     pub(crate) path: String,
-    /// With the program's own name.
+    /// Arguments, including the executable's name.
     pub(crate) args: Vec<String>,
     pub(crate) env: Vec<String>,
-    /// In seconds.
+    /// Timeout in seconds.
     pub(crate) timeout: Option<i64>,
 }
 
 impl DeviceNode {
-    fn on_machine(&self) -> &str {
+    fn resolved_host_path(&self) -> &str {
         if self.host_path.is_empty() { &self.path } else { &self.host_path }
     }
 
     pub(crate) fn device(&self) -> Device {
         let access = if self.permissions.is_empty() { "rwm" } else { &self.permissions };
-        let (host_path, container_path) = (self.on_machine().to_owned(), self.path.clone());
+        let (host_path, container_path) = (self.resolved_host_path().to_owned(), self.path.clone());
         Device { host_path, container_path, access: access.to_owned() }
     }
 }
 
-/// Whether anybody describes GPUs of this machine.
+/// Returns whether any CDI specification describes a GPU.
 pub(super) fn has_gpus(directories: &[PathBuf]) -> bool {
     read(directories).iter().any(|specification| !specification.devices.is_empty())
 }
 
-/// What a container gets that has these GPUs.
+/// Returns the merged edits for a container that uses `gpus`.
 ///
 /// # Errors
-/// In words: which of them nobody describes, and what to do about that.
+///
+/// Returns a message with a remedy if no specification describes one of the GPUs.
 pub(super) fn edits(directories: &[PathBuf], gpus: &[Gpu]) -> Result<Edits, CreateError> {
-    let mut all = Edits::default();
+    let mut merged = Edits::default();
     if gpus.is_empty() {
-        return Ok(all);
+        return Ok(merged);
     }
     let specifications = read(directories);
     let mut used = Vec::new();
     for gpu in gpus {
-        let described = specifications.iter().enumerate().find_map(|(at, it)| Some((at, it.device(gpu)?)));
-        let (at, device) = described.ok_or_else(|| CreateError::UnknownGpu {
+        let described =
+            specifications.iter().enumerate().find_map(|(index, entry)| Some((index, entry.device(gpu)?)));
+        let (index, device) = described.ok_or_else(|| CreateError::UnknownGpu {
             gpu: gpu.id.clone(),
             directories: directories.iter().map(|path| path.display().to_string()).collect(),
         })?;
-        if !used.contains(&at) {
-            used.push(at);
+        if !used.contains(&index) {
+            used.push(index);
         }
-        all.add(&device.container_edits);
+        merged.add(&device.container_edits);
     }
-    for at in used {
-        all.add(&specifications[at].container_edits);
+    for index in used {
+        merged.add(&specifications[index].container_edits);
     }
-    Ok(all)
+    Ok(merged)
 }
 
 impl Specification {
-    /// The device that is this GPU: of its name, or else the one with its device file and the fewest others, for one called `all` has
-    /// every device file.
-    fn device(&self, gpu: &Gpu) -> Option<&Described> {
+    /// Finds the device for a GPU by name, or else by device node. Among devices with that node, the one with
+    /// the fewest nodes wins, because the `merged` device includes every node.
+    fn device(&self, gpu: &Gpu) -> Option<&CdiDevice> {
         let path = gpu.path.to_string_lossy();
-        let has_file = |device: &&Described| {
-            device.container_edits.device_nodes.iter().any(|node| node.on_machine() == path)
+        let has_file = |device: &&CdiDevice| {
+            device.container_edits.device_nodes.iter().any(|node| node.resolved_host_path() == path)
         };
         let by_name = self.devices.iter().find(|device| device.name == gpu.id);
         let by_file = || {
@@ -142,7 +146,7 @@ impl Specification {
 }
 
 impl Edits {
-    /// What is there already stays as it is.
+    /// Merges `other` into these edits, skipping duplicates.
     fn add(&mut self, other: &Self) {
         fn add<T: Clone + PartialEq>(to: &mut Vec<T>, from: &[T]) {
             for item in from {
@@ -159,7 +163,7 @@ impl Edits {
     }
 }
 
-/// The specifications that are about GPUs, those that count more first.
+/// Reads the GPU specifications, highest precedence first.
 fn read(directories: &[PathBuf]) -> Vec<Specification> {
     let mut found = Vec::new();
     for directory in directories.iter().rev() {
@@ -168,10 +172,12 @@ fn read(directories: &[PathBuf]) -> Vec<Specification> {
         files.sort_unstable();
         for file in files {
             match parse(&file) {
-                Some(Ok(specification)) if specification.kind.ends_with(CLASS) => found.push(specification),
+                Some(Ok(specification)) if specification.kind.ends_with(GPU_KIND_SUFFIX) => {
+                    found.push(specification)
+                }
                 Some(Ok(_)) | None => {}
                 Some(Err(error)) => {
-                    tracing::warn!(file = %file.display(), %error, "a CDI specification is not understood");
+                    tracing::warn!(file = %file.display(), %error, "failed to parse a CDI specification");
                 }
             }
         }
@@ -188,14 +194,14 @@ enum ParseError {
     Syntax(#[source] Box<serde_saphyr::Error>),
 }
 
-/// `None` if it is no specification.
+/// Parses a specification. Returns `None` if the file is neither JSON nor YAML.
 fn parse(file: &Path) -> Option<Result<Specification, ParseError>> {
     let kind = file.extension()?.to_str()?;
     if !matches!(kind, "json" | "yaml") {
         return None;
     }
     let text = fs::read_to_string(file).map_err(ParseError::Read);
-    // JSON is YAML as well.
+    // JSON is a subset of YAML.
     Some(text.and_then(|text| serde_saphyr::from_str(&text).map_err(|err| ParseError::Syntax(Box::new(err)))))
 }
 
@@ -204,7 +210,7 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    /// As `nvidia-ctk` writes it, but shorter.
+    /// Abridged output of `nvidia-ctk`.
     const NVIDIA: &str = r#"
 cdiVersion: 0.5.0
 kind: nvidia.com/gpu
@@ -251,25 +257,28 @@ containerEdits:
         fs::write(directory.path().join("README"), "nothing").unwrap();
         let gpus: Vec<Gpu> =
             gpus.iter().map(|(id, path)| Gpu { id: (*id).into(), path: (*path).into() }).collect();
-        let place = [directory.path().to_owned()];
-        assert!(has_gpus(&place));
-        let text = match edits(&place, &gpus) {
+        let directories = [directory.path().to_owned()];
+        assert!(has_gpus(&directories));
+        let text = match edits(&directories, &gpus) {
             Ok(edits) => {
                 let devices = edits.device_nodes.iter().map(DeviceNode::device);
-                let devices =
-                    devices.map(|it| format!("{} {} {}\n", it.host_path, it.container_path, it.access));
-                let mounts =
-                    edits.mounts.iter().map(|it| format!("{} {}\n", it.container_path, it.options.join(",")));
-                let hooks = edits.hooks.iter().map(|it| format!("{} {}\n", it.hook_name, it.args.join(" ")));
+                let devices = devices
+                    .map(|entry| format!("{} {} {}\n", entry.host_path, entry.container_path, entry.access));
+                let mounts = edits
+                    .mounts
+                    .iter()
+                    .map(|entry| format!("{} {}\n", entry.container_path, entry.options.join(",")));
+                let hooks =
+                    edits.hooks.iter().map(|entry| format!("{} {}\n", entry.hook_name, entry.args.join(" ")));
                 devices.chain(mounts).chain(hooks).chain(edits.env).collect()
             }
-            Err(why) => why.to_string().replace(&place[0].display().to_string(), "DIR"),
+            Err(reason) => reason.to_string().replace(&directories[0].display().to_string(), "DIR"),
         };
         expect.assert_eq(&text);
     }
 
     #[test]
-    fn a_gpu_is_found_by_its_name_or_its_file_and_brings_its_driver() {
+    fn finds_gpu_by_name_or_node_and_includes_driver() {
         check(
             &[("1", "/dev/nvidia1")],
             expect![[r#"
@@ -293,7 +302,7 @@ containerEdits:
     }
 
     #[test]
-    fn a_gpu_that_nobody_describes_is_an_error_with_a_remedy() {
+    fn undescribed_gpu_error_includes_remedy() {
         check(
             &[("GPU-1", "/dev/nvidia7")],
             expect![

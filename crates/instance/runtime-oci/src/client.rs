@@ -1,4 +1,4 @@
-//! The agent's end of a shim's socket.
+//! The agent's client for a shim's socket.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,12 +19,12 @@ use super::protocol::{self, Call, Failure, HEADER_BYTES, Kind, Message, Reply, R
 
 /// Opens a connection to a task's shim.
 pub(crate) async fn connect(task: &TaskDir) -> io::Result<UnixStream> {
-    // Addresses of sockets are short; the directory's path may not be.
+    // Socket addresses have a short length limit, which the directory's path may exceed.
     let dir = File::open(&task.0)?;
     UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd())).await
 }
 
-/// The next frame, or `None` at the end.
+/// Reads the next frame, or returns `None` at end of stream.
 pub(crate) async fn read_frame(
     stream: &mut (impl AsyncReadExt + Unpin),
 ) -> io::Result<Option<(Kind, Vec<u8>)>> {
@@ -40,19 +40,20 @@ pub(crate) async fn read_frame(
     Ok(Some((kind, payload)))
 }
 
-type Waiting = oneshot::Sender<Result<Reply, Failure>>;
+type ReplySender = oneshot::Sender<Result<Reply, Failure>>;
 
-/// A connection over which calls are made and ends are heard of.
+/// A connection to a shim that carries calls and container exit notifications.
 #[derive(Debug)]
 pub(crate) struct ShimClient {
     writer: tokio::sync::Mutex<OwnedWriteHalf>,
-    /// Who waits for which reply; `None` once the connection has broken.
-    pending: Mutex<Option<BTreeMap<u64, Waiting>>>,
+    /// Reply senders by call ID, or `None` once the connection is closed.
+    pending: Mutex<Option<BTreeMap<u64, ReplySender>>>,
     next_id: AtomicU64,
 }
 
 impl ShimClient {
-    /// Over a fresh connection; whoever makes it runs [`Self::listen`] with the other half.
+    /// Creates a client for a new connection. The caller must run [`Self::listen`] with the returned read
+    /// half.
     pub(crate) fn new(stream: UnixStream) -> (Self, OwnedReadHalf) {
         let (reader, writer) = stream.into_split();
         let client = Self {
@@ -63,54 +64,57 @@ impl ShimClient {
         (client, reader)
     }
 
-    /// Whether the connection still stands.
+    /// Returns whether the connection is still open.
     pub(crate) fn is_open(&self) -> bool {
         self.pending.lock().is_some()
     }
 
-    /// Hands out replies and ends of containers, until the connection breaks.
-    pub(crate) async fn listen(&self, mut reader: OwnedReadHalf, exited: impl Fn(String, ExitRecord)) {
+    /// Dispatches replies and container exits until the connection closes.
+    pub(crate) async fn listen(&self, mut reader: OwnedReadHalf, on_exit: impl Fn(String, ExitRecord)) {
         while let Ok(Some((_, payload))) = read_frame(&mut reader).await {
             match serde_json::from_slice(&payload) {
                 Ok(Message::Reply { id, result }) => {
-                    let waiting = self.pending.lock().as_mut().and_then(|pending| pending.remove(&id));
-                    if let Some(waiting) = waiting {
-                        // Whoever asked may have given up.
-                        let _ = waiting.send(result);
+                    let sender = self.pending.lock().as_mut().and_then(|pending| pending.remove(&id));
+                    if let Some(sender) = sender {
+                        // The caller may have timed out.
+                        let _ = sender.send(result);
                     }
                 }
-                Ok(Message::Exited { name, exit }) => exited(name, exit),
-                // A newer shim says something this agent does not know; the state on disk holds all the same.
+                Ok(Message::Exited { name, exit }) => on_exit(name, exit),
+                // A newer shim may send messages that this agent does not know. The state on disk remains
+                // authoritative.
                 Err(err) => tracing::warn!(error = %err, "unknown message from a shim"),
             }
         }
-        // Dropping the senders tells everybody who waits.
+        // Dropping the senders fails all pending calls.
         self.pending.lock().take();
     }
 
-    /// Makes a call and waits for its reply.
+    /// Sends a request and waits for its reply.
     pub(crate) async fn call(&self, request: Request, timeout: Duration) -> Result<Reply, RuntimeError> {
-        let gone = || RuntimeError::new(RuntimeErrorKind::Unavailable, "the task's shim has gone");
+        let disconnected =
+            || RuntimeError::new(RuntimeErrorKind::Unavailable, "the connection to the task's shim was lost");
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        self.pending.lock().as_mut().ok_or_else(gone)?.insert(id, sender);
+        self.pending.lock().as_mut().ok_or_else(disconnected)?.insert(id, sender);
         let exchange = async {
             let mut frame = Vec::new();
             protocol::encode_message(&mut frame, &Call { id, request })
                 .map_err(|err| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, err.to_string()))?;
             if self.writer.lock().await.write_all(&frame).await.is_err() {
-                // Its listener may not have noticed yet, and the next call would come here again.
+                // Mark the connection closed now. `listen` may not have noticed yet, and the next call would
+                // fail the same way.
                 self.pending.lock().take();
-                return Err(gone());
+                return Err(disconnected());
             }
-            receiver.await.map_err(|_| gone())?.map_err(RuntimeError::from)
+            receiver.await.map_err(|_| disconnected())?.map_err(RuntimeError::from)
         };
         let result = tokio::time::timeout(timeout, exchange).await;
         if let Some(pending) = self.pending.lock().as_mut() {
             pending.remove(&id);
         }
         result.unwrap_or_else(|_| {
-            let message = format!("the task's shim did not answer within {} s", timeout.as_secs());
+            let message = format!("the task's shim did not respond within {} s", timeout.as_secs());
             Err(RuntimeError::new(RuntimeErrorKind::Timeout, message))
         })
     }

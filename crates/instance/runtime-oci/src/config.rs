@@ -1,4 +1,4 @@
-//! How an `oci` runtime is set up.
+//! Configuration of the `oci` runtime.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -13,43 +13,43 @@ use barque_image::PullOptions;
 use super::cdi;
 use crate::logfile::Rotation;
 
-/// Settings of [`super::OciRuntime`]. [`OciConfig::new`] gives those that suit most machines.
+/// Settings of [`super::OciRuntime`]. [`OciConfig::new`] provides defaults that suit most hosts.
 #[derive(Debug, Clone)]
 pub struct OciConfig {
-    /// Directory of this runtime; no two runtimes share one.
+    /// State directory of this runtime. It must not be shared with another runtime.
     pub root: PathBuf,
-    /// Directory of the image store; runtimes of one machine may share it.
+    /// Directory of the image store. Runtimes on the same host may share it.
     pub images: PathBuf,
-    /// Program that runs [`super::shim_main`], and the arguments before `--task-dir`.
+    /// The executable that runs [`super::shim_main`], and the arguments that precede `--task-dir`.
     pub shim_command: Vec<OsString>,
-    /// The bridge of this machine.
+    /// Settings of the host's bridge.
     pub bridge: BridgeConfig,
-    /// Address of the host on which ports are published.
+    /// Host address on which ports are published.
     pub publish_address: Ipv4Addr,
-    /// Where dynamic host ports come from, both ends included.
+    /// Inclusive range of dynamic host ports.
     pub dynamic_ports: (u16, u16),
-    /// Control group above all tasks, such as `/barque`.
+    /// Parent cgroup of all tasks, such as `/barque`.
     pub cgroup_parent: String,
-    /// Most processes of a container whose task definition does not say.
+    /// Process limit for containers whose task definition specifies none.
     pub pids_default: u32,
-    /// Where CDI specifications of the machine's GPUs lie; what the later directory says counts more.
+    /// Directories that contain CDI specifications of the host's GPUs. Later directories take precedence.
     pub cdi_directories: Vec<PathBuf>,
-    /// Log files of each container.
+    /// Rotation policy for each container's log.
     pub log_rotation: Rotation,
-    /// How to ask registries.
+    /// Timeouts and registry settings for pulls.
     pub pull: PullOptions,
-    /// A shim that does not answer within this has failed.
+    /// Timeout for calls to a shim.
     pub shim_timeout: Duration,
 }
 
 impl OciConfig {
-    /// Defaults for a runtime in `root`, whose shims are started by `shim_command`.
+    /// Returns the defaults for a runtime in `root` that starts its shims with `shim_command`.
     #[must_use]
     pub fn new(root: impl Into<PathBuf>, shim_command: Vec<OsString>) -> Self {
         let root = root.into();
         let mut bridge = BridgeConfig::default();
         if is_rootless() {
-            // Every task has a bridge of its own: addresses need to be told apart nowhere else.
+            // In rootless mode each task has its own bridge, so addresses need no host-wide coordination.
             bridge.state = root.join("network");
         }
         Self {

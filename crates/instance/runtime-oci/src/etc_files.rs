@@ -1,4 +1,4 @@
-//! `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf` of a container.
+//! Generates a container's `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`.
 
 use std::fs;
 use std::io;
@@ -8,7 +8,7 @@ use barque_runtime::resolv_conf;
 
 use crate::layout::{ContainerDir, Network};
 
-/// Writes the three files. `ip` is the container's address behind the bridge.
+/// Writes the three files. `ip` is the container's bridge address.
 pub(crate) fn write_etc(
     dir: &ContainerDir,
     network: Network,
@@ -22,15 +22,15 @@ pub(crate) fn write_etc(
     fs::write(dir.etc("hostname"), format!("{hostname}\n"))?;
     let resolv = match network {
         Network::Host => read("/etc/resolv.conf"),
-        Network::Bridge | Network::Task => resolv_conf::of_containers(),
+        Network::Bridge | Network::Task => resolv_conf::for_containers(),
         Network::None => String::new(),
     };
     fs::write(dir.etc("resolv.conf"), resolv)
 }
 
 fn hosts(hostname: &str, ip: Option<Ipv4Addr>) -> String {
-    let own = ip.unwrap_or(Ipv4Addr::LOCALHOST);
-    format!("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n{own}\t{hostname}\n")
+    let address = ip.unwrap_or(Ipv4Addr::LOCALHOST);
+    format!("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n{address}\t{hostname}\n")
 }
 
 #[cfg(test)]
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_finds_itself_by_name() {
+    fn hosts_file_contains_own_hostname() {
         assert!(hosts("web", Some(Ipv4Addr::new(10, 1, 2, 3))).contains("\n10.1.2.3\tweb\n"));
         assert!(hosts("web", None).contains("\n127.0.0.1\tweb\n"));
     }

@@ -1,4 +1,4 @@
-//! The agent's end of a command inside a container.
+//! The agent's side of an exec session.
 
 use std::io;
 
@@ -11,49 +11,55 @@ use tokio::sync::mpsc;
 use super::client::read_frame;
 use super::protocol::{self, Call, Exec, Kind, Message, Request};
 
-/// Input frames are cut to this, so that a terminal stays responsive while much is pasted.
+/// Maximum size of an input frame, which keeps a terminal responsive during large pastes.
 const INPUT_BYTES_MAX: usize = 64 << 10;
 
-/// Asks for a command over a connection of its own.
-pub(super) async fn begin(stream: &mut UnixStream, exec: Exec) -> Result<(), RuntimeError> {
-    let gone =
-        |err: io::Error| RuntimeError::new(RuntimeErrorKind::Unavailable, format!("the task's shim: {err}"));
+/// Starts a command over a dedicated connection.
+pub(super) async fn start(stream: &mut UnixStream, exec: Exec) -> Result<(), RuntimeError> {
+    let unavailable = |err: io::Error| {
+        RuntimeError::new(
+            RuntimeErrorKind::Unavailable,
+            format!("failed to communicate with the task's shim: {err}"),
+        )
+    };
     let mut frame = Vec::new();
     protocol::encode_message(&mut frame, &Call { id: 0, request: Request::Exec(Box::new(exec)) })
-        .map_err(gone)?;
-    stream.write_all(&frame).await.map_err(gone)?;
+        .map_err(unavailable)?;
+    stream.write_all(&frame).await.map_err(unavailable)?;
     loop {
-        let ended = || gone(io::ErrorKind::UnexpectedEof.into());
-        let (_, payload) = read_frame(stream).await.map_err(gone)?.ok_or_else(ended)?;
+        let eof = || unavailable(io::ErrorKind::UnexpectedEof.into());
+        let (_, payload) = read_frame(stream).await.map_err(unavailable)?.ok_or_else(eof)?;
         match serde_json::from_slice(&payload) {
             Ok(Message::Reply { result, .. }) => return result.map(|_| ()).map_err(RuntimeError::from),
-            // The end of some container, said to every connection before this one became a command's.
+            // Container exits are broadcast to every connection, including this one before it became an exec
+            // session.
             Ok(Message::Exited { .. }) => {}
-            Err(err) => return Err(gone(err.into())),
+            Err(err) => return Err(unavailable(err.into())),
         }
     }
 }
 
-/// Carries a command's streams until it has ended or nobody listens. Dropping the connection then kills it.
-pub(super) async fn carry(
+/// Relays a command's streams until it exits or the session is dropped. Closing the connection then kills the
+/// command.
+pub(super) async fn relay(
     stream: UnixStream,
     input: mpsc::Receiver<ExecInput>,
     output: mpsc::Sender<ExecOutput>,
 ) {
     let (reader, writer) = stream.into_split();
     tokio::select! {
-        result = carry_output(reader, &output) => {
+        result = relay_output(reader, &output) => {
             if let Err(err) = result {
-                tracing::debug!(error = %err, "a command's connection broke");
+                tracing::debug!(error = %err, "exec connection failed");
             }
         }
-        // Comes back only if the connection broke, and then the other arm says so, too.
-        () = carry_input(writer, input) => {}
+        // This arm never completes; the output arm detects a broken connection.
+        () = relay_input(writer, input) => {}
         () = output.closed() => {}
     }
 }
 
-async fn carry_output(mut reader: OwnedReadHalf, output: &mpsc::Sender<ExecOutput>) -> io::Result<()> {
+async fn relay_output(mut reader: OwnedReadHalf, output: &mpsc::Sender<ExecOutput>) -> io::Result<()> {
     while let Some((kind, payload)) = read_frame(&mut reader).await? {
         let message = match kind {
             Kind::Stdout => ExecOutput::Stdout(payload),
@@ -61,24 +67,24 @@ async fn carry_output(mut reader: OwnedReadHalf, output: &mpsc::Sender<ExecOutpu
             Kind::Exited => ExecOutput::Exited { exit_code: serde_json::from_slice(&payload)? },
             Kind::Message | Kind::Stdin | Kind::StdinEnd | Kind::Resize | Kind::Signal => continue,
         };
-        let last = matches!(message, ExecOutput::Exited { .. });
-        if output.send(message).await.is_err() || last {
+        let is_last = matches!(message, ExecOutput::Exited { .. });
+        if output.send(message).await.is_err() || is_last {
             return Ok(());
         }
     }
-    // The shim died under it: nobody knows how the command ended.
+    // The shim died, so the exit code is unknown.
     let _ = output.send(ExecOutput::Exited { exit_code: super::recovery::UNKNOWN_EXIT_CODE }).await;
     Ok(())
 }
 
-async fn carry_input(mut writer: OwnedWriteHalf, mut input: mpsc::Receiver<ExecInput>) {
-    let mut has_ended = false;
+async fn relay_input(mut writer: OwnedWriteHalf, mut input: mpsc::Receiver<ExecInput>) {
+    let mut stdin_closed = false;
     loop {
         let mut frame = Vec::new();
-        let last = match input.recv().await {
+        let is_last = match input.recv().await {
             Some(ExecInput::Stdin(bytes)) => {
-                for piece in bytes.chunks(INPUT_BYTES_MAX) {
-                    protocol::encode(&mut frame, Kind::Stdin, piece);
+                for chunk in bytes.chunks(INPUT_BYTES_MAX) {
+                    protocol::encode(&mut frame, Kind::Stdin, chunk);
                 }
                 false
             }
@@ -91,16 +97,16 @@ async fn carry_input(mut writer: OwnedWriteHalf, mut input: mpsc::Receiver<ExecI
                 false
             }
             end @ (Some(ExecInput::StdinEnd) | None) => {
-                // In a terminal each would be a key.
-                if !std::mem::replace(&mut has_ended, true) {
+                // Send this only once, because a terminal would treat each as a keystroke.
+                if !std::mem::replace(&mut stdin_closed, true) {
                     protocol::encode(&mut frame, Kind::StdinEnd, &[]);
                 }
                 end.is_none()
             }
         };
-        // A broken connection is noticed by whoever reads.
-        if writer.write_all(&frame).await.is_err() || last {
-            // Keeps the writing half: closing it would look as if nobody listened any more.
+        // The read side detects a broken connection.
+        if writer.write_all(&frame).await.is_err() || is_last {
+            // Keep the write half open, because the shim treats a closed connection as a dropped session.
             let _writer = writer;
             return std::future::pending().await;
         }

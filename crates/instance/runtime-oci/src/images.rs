@@ -1,32 +1,34 @@
-//! The image store as the runtime clears it: off the threads of its caller, for it reads and removes many files.
+//! Image store operations for image garbage collection. They run on blocking threads because they read and
+//! remove many files.
 
 use std::io;
 use std::time::Duration;
 
 use barque_image::{ImageError, ImageStore};
-use barque_runtime::{KeptImage, RuntimeError};
+use barque_runtime::{PulledImage, RuntimeError};
 
-use super::machine::unavailable;
+use super::host::unavailable;
 
-/// How often a removal is tried while layers come in, and the pause between.
-const TRIES_MAX: u32 = 50;
-const PAUSE: Duration = Duration::from_millis(200);
+/// Maximum number of attempts to remove an image while layers are being added, and the delay between
+/// attempts.
+const ATTEMPTS_MAX: u32 = 50;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-pub(super) async fn kept(store: &ImageStore) -> Result<Vec<KeptImage>, RuntimeError> {
+pub(super) async fn pulled(store: &ImageStore) -> Result<Vec<PulledImage>, RuntimeError> {
     let store = store.clone();
-    blocking(move || store.kept()).await?.map_err(Into::into)
+    blocking(move || store.pulled_images()).await?.map_err(Into::into)
 }
 
 pub(super) async fn remove(store: &ImageStore, reference: &str) -> Result<(), RuntimeError> {
-    let mut tries = 1;
+    let mut attempts = 1;
     loop {
         let (store, reference) = (store.clone(), reference.to_owned());
         match blocking(move || store.try_remove(&reference)).await? {
             Err(ImageError::Io { source, .. })
-                if source.kind() == io::ErrorKind::WouldBlock && tries < TRIES_MAX =>
+                if source.kind() == io::ErrorKind::WouldBlock && attempts < ATTEMPTS_MAX =>
             {
-                tries += 1;
-                tokio::time::sleep(PAUSE).await;
+                attempts += 1;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             removed => return removed.map(drop).map_err(Into::into),
         }

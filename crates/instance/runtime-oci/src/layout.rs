@@ -1,22 +1,22 @@
-//! Where the runtime keeps what, and the small records that survive every process.
+//! The runtime's directory layout and its persistent records.
 //!
 //! ```text
-//! <root>/tasks/<task>/task.json           what the task is; changed once, into the room of task.room
-//!                     shim.json           its shim: process id and start time
+//! <root>/tasks/<task>/task.json           task record; updated once, through the preallocated task.room
+//!                     shim.json           process ID and start time of the shim
 //!                     shim.sock shim.log
 //!                     logs/<container>/   log files
-//!                     volumes/<volume>/   storage that its containers share
-//!                     mounts/             where volumes are while a container is made
-//!                     containers/<container>/record.json   what it is; there = the container is
-//!                                            request.json  all that was asked, to make it anew
-//!                                            init.json     its first process, once there is one
-//!                                            started.json  when it was started, and its ports
-//!                                            exit.json     how it ended; written once, into the room of exit.room
+//!                     volumes/<volume>/   task-scoped volumes
+//!                     mounts/             staging mounts used while a container is created
+//!                     containers/<container>/record.json   container record; the container exists if this does
+//!                                            request.json  full create request, used to restart it
+//!                                            init.json     its init process, once there is one
+//!                                            started.json  start time and published ports
+//!                                            exit.json     exit status; written once, through the preallocated exit.room
 //!                                            etc/ upper/ work/ rootfs/ config.json state/
 //! <root>/volumes/<volume>/                volumes that outlive tasks: data/ and labels.json
 //! ```
 //!
-//! Every record is written beside and renamed: it is there whole or not at all.
+//! Every record is written to a temporary file and renamed, so updates are atomic.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -25,9 +25,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use barque_host::cgroup::Limits;
-use barque_host::door::Ways;
+use barque_host::metadata_listener::ListenerOptions;
 use barque_host::network::Attachment;
-use barque_runtime::{HostPort, Interface, NetworkMode, PortMapping, Protocol, Sharing, TaskKey};
+use barque_runtime::{HostPort, Interface, NamespaceMode, NetworkMode, PortMapping, Protocol, TaskKey};
 use serde::{Deserialize, Serialize};
 
 use super::process::ProcessIdentity;
@@ -55,19 +55,20 @@ impl TaskDir {
     pub(crate) fn log(&self, name: &str) -> PathBuf {
         self.0.join("logs").join(name)
     }
-    /// Where a volume of the task is.
+    /// Returns the directory of a task-scoped volume.
     pub(crate) fn volume(&self, name: &str) -> PathBuf {
         self.0.join("volumes").join(name)
     }
-    /// Where a mount of a container is while its process is made: outside of what is removed with the container.
+    /// Returns the staging path of a mount, used while the container's process is created. It is outside the
+    /// directory that is removed with the container.
     pub(crate) fn staging(&self, container: &str, number: usize) -> PathBuf {
         self.0.join("mounts").join(format!("{container}-{number}"))
     }
-    /// Shared memory of containers that have it together.
+    /// Returns the shared memory directory for containers that share the task's IPC namespace.
     pub(crate) fn shared_memory(&self) -> PathBuf {
         self.0.join("shm")
     }
-    /// Every container that has a record.
+    /// Returns every container that has a record.
     pub(crate) fn container_records(&self) -> Vec<(ContainerDir, ContainerRecord)> {
         let Ok(entries) = fs::read_dir(self.containers()) else { return Vec::new() };
         entries
@@ -78,7 +79,7 @@ impl TaskDir {
             })
             .collect()
     }
-    /// Whether its shim runs.
+    /// Returns whether the task's shim is running.
     pub(crate) fn shim_is_alive(&self) -> bool {
         read_json::<ProcessIdentity>(&self.shim()).is_some_and(|shim| shim.is_alive())
     }
@@ -118,7 +119,7 @@ impl ContainerDir {
     }
 }
 
-/// What a task is.
+/// The persistent record of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TaskRecord {
     pub(crate) task: String,
@@ -129,27 +130,30 @@ pub(crate) struct TaskRecord {
     pub(crate) generation: u64,
     pub(crate) network: Network,
     pub(crate) cgroup: String,
-    /// Of that group, which can be made anew with them. Earlier releases did not write them down.
+    /// Limits of the task's cgroup, used to recreate it. Absent in records from earlier releases.
     #[serde(default)]
     pub(crate) limits: Option<Limits>,
-    /// Relative CPU weight of the task as a whole; 0 if it is that of its containers together.
+    /// Relative CPU weight of the task; 0 means the sum of its containers' weights.
     #[serde(default)]
     pub(crate) cpu_units: u32,
-    /// Whose processes its containers see.
+    /// PID namespace mode of the containers.
     #[serde(default)]
-    pub(crate) processes: Sharing,
-    /// Whose shared memory its containers use.
+    #[serde(rename = "processes")]
+    pub(crate) pid_mode: NamespaceMode,
+    /// IPC namespace mode of the containers.
     #[serde(default)]
-    pub(crate) ipc: Sharing,
-    /// Its own interface, as long as it has one.
+    #[serde(rename = "ipc")]
+    pub(crate) ipc_mode: NamespaceMode,
+    /// The task's network interface, until it is disconnected.
     #[serde(default)]
     pub(crate) interface: Option<Interface>,
-    /// Those of its interface.
+    /// Security groups of the interface.
     #[serde(default)]
     pub(crate) security_groups: Vec<String>,
-    /// Its containers ask their agent for names.
+    /// Whether the containers use the agent for DNS.
     #[serde(default)]
-    pub(crate) finds_services: bool,
+    #[serde(rename = "finds_services")]
+    pub(crate) uses_service_discovery: bool,
 }
 
 impl TaskRecord {
@@ -157,26 +161,30 @@ impl TaskRecord {
         TaskKey(self.task.clone())
     }
 
-    /// What it has in the network of such tasks, as long as it has an interface of its own.
+    /// Returns the task's `awsvpc` attachment, if it still has an interface.
     pub(crate) fn attachment(self) -> Option<Attachment> {
         Some(Attachment { interface: self.interface?, security_groups: self.security_groups })
     }
 
-    /// What the door of a container in this network is to be. Who can reach nobody has no use for names.
-    pub(crate) fn ways(&self, network: Network) -> Ways {
+    /// Returns the metadata listener options for a container in `network`. Only bridge and `awsvpc`
+    /// containers get DNS sockets.
+    pub(crate) fn listener_options(&self, network: Network) -> ListenerOptions {
         let is_shared = network == Network::Task;
-        Ways { is_shared, has_names: self.finds_services && (is_shared || network == Network::Bridge) }
+        ListenerOptions {
+            is_shared,
+            has_dns: self.uses_service_discovery && (is_shared || network == Network::Bridge),
+        }
     }
 }
 
-/// [`NetworkMode`] as it is stored.
+/// The stored form of [`NetworkMode`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Network {
     Bridge,
     Host,
     None,
-    /// One that all containers of the task share.
+    /// A network namespace shared by all containers of the task (`awsvpc`).
     Task,
 }
 
@@ -191,7 +199,7 @@ impl From<NetworkMode> for Network {
     }
 }
 
-/// What a container is.
+/// The persistent record of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ContainerRecord {
     pub(crate) name: String,
@@ -200,38 +208,40 @@ pub(crate) struct ContainerRecord {
     pub(crate) image: String,
     pub(crate) image_id: String,
     pub(crate) network: Network,
-    /// Its address behind the bridge, or that of its task.
+    /// The container's bridge address, or the address of its task.
     pub(crate) ip: Option<Ipv4Addr>,
-    /// Below every hierarchy, such as `/barque/<task>/<id>`.
+    /// The cgroup path relative to each hierarchy, such as `/barque/<task>/<id>`.
     pub(crate) cgroup: String,
-    /// Volumes that it has.
+    /// Mounted volumes.
     #[serde(default)]
-    pub(crate) volumes: Vec<Mounted>,
-    /// Ports that it was asked to publish.
+    pub(crate) volumes: Vec<VolumeMount>,
+    /// Requested port mappings.
     #[serde(default)]
     pub(crate) ports: Vec<Port>,
-    /// Asks it to end, as its image says; 0 means SIGTERM.
+    /// The image's stop signal; 0 means SIGTERM.
     #[serde(default)]
     pub(crate) stop_signal: i32,
 }
 
-/// A volume of a container.
+/// A volume mounted in a container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Mounted {
-    /// Where it is on this machine.
+pub(crate) struct VolumeMount {
+    /// Path on the host.
     pub(crate) path: PathBuf,
-    /// Where it is in the container.
+    /// Path in the container.
     pub(crate) destination: String,
     /// See [`TaskDir::staging`].
     pub(crate) staging: PathBuf,
     pub(crate) read_only: bool,
-    /// Make a directory if nothing is there.
-    pub(crate) make: bool,
-    /// If it is empty, it gets what the image has in its place.
-    pub(crate) fill: bool,
+    /// Whether to create a directory if the host path does not exist.
+    #[serde(rename = "make")]
+    pub(crate) create_if_missing: bool,
+    /// Whether to populate an empty volume with the image's content at the destination.
+    #[serde(rename = "fill")]
+    pub(crate) populate: bool,
 }
 
-/// That a container was started.
+/// The record of a container's start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartedRecord {
     pub(crate) pid: u32,
@@ -239,7 +249,7 @@ pub(crate) struct StartedRecord {
     pub(crate) ports: Vec<Port>,
 }
 
-/// How a container ended.
+/// The record of a container's exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ExitRecord {
     pub(crate) exit_code: i32,
@@ -247,24 +257,24 @@ pub(crate) struct ExitRecord {
     pub(crate) finished_at_ms: u64,
 }
 
-/// A port, asked for (`host_port` may be 0) or published.
+/// A requested port mapping (where `host_port` may be 0) or a published one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Port {
     pub(crate) bind_ip: Ipv4Addr,
     pub(crate) container_port: u16,
     pub(crate) host_port: u16,
-    /// So many in a row, of which those are the first.
-    #[serde(default = "one")]
+    /// Number of contiguous ports, starting at `container_port` and `host_port`.
+    #[serde(default = "default_port_count")]
     pub(crate) port_count: u16,
     pub(crate) udp: bool,
 }
 
-fn one() -> u16 {
+fn default_port_count() -> u16 {
     1
 }
 
 impl Port {
-    pub(crate) fn asked(mapping: &PortMapping, bind_ip: Ipv4Addr) -> Self {
+    pub(crate) fn requested(mapping: &PortMapping, bind_ip: Ipv4Addr) -> Self {
         let udp = matches!(mapping.protocol, Protocol::Udp);
         let PortMapping { container_port, host_port, port_count, .. } = *mapping;
         Self { bind_ip, container_port, host_port, port_count, udp }
@@ -281,7 +291,7 @@ impl Port {
     }
 }
 
-/// Writes a record so that it is there whole or not at all, to every process. Not yet proof against a power cut.
+/// Writes a record atomically. It is not durable until [`sync`] is called.
 pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let bytes = serde_json::to_vec(value)?;
     let temporary = path.with_extension(format!("tmp-{}", std::process::id()));
@@ -290,43 +300,46 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> 
     fs::rename(&temporary, path)
 }
 
-/// What the room for a record takes that has to be written even if the disk is full by then: a block, which any file has.
-const ROOM_BYTES: usize = 4096;
+/// Space preallocated for a record that must be writable even when the disk is full: one block, the minimum
+/// for any file.
+const PREALLOCATED_BYTES: usize = 4096;
 
-/// Takes the room for such a record.
-pub(crate) fn keep_room(path: &Path) -> io::Result<()> {
-    // Spaces, which may stand after JSON.
-    fs::write(path.with_extension("room"), [b' '; ROOM_BYTES])
+/// Preallocates space for the record at `path`.
+pub(crate) fn preallocate(path: &Path) -> io::Result<()> {
+    // Trailing spaces are valid in JSON.
+    fs::write(path.with_extension("room"), [b' '; PREALLOCATED_BYTES])
 }
 
-/// Writes a record into the room that was kept for it, if it was.
-pub(crate) fn write_json_in_room(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let room = path.with_extension("room");
-    let Ok(mut file) = OpenOptions::new().write(true).open(&room) else { return write_json(path, value) };
+/// Writes a record into its preallocated file, or normally if there is none.
+pub(crate) fn write_json_preallocated(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    let preallocated = path.with_extension("room");
+    let Ok(mut file) = OpenOptions::new().write(true).open(&preallocated) else {
+        return write_json(path, value);
+    };
     let mut bytes = serde_json::to_vec(value)?;
-    // Over all of it: somebody may have been killed before he had renamed what he wrote there.
-    bytes.resize(bytes.len().max(ROOM_BYTES), b' ');
+    // Overwrite the whole file, because an earlier writer may have been killed before renaming it.
+    bytes.resize(bytes.len().max(PREALLOCATED_BYTES), b' ');
     file.write_all(&bytes)?;
-    fs::rename(&room, path)
+    fs::rename(&preallocated, path)
 }
 
-/// Makes a record proof against a power cut.
+/// Makes a record durable across power loss.
 pub(crate) fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()?;
     path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }
 
-/// A record, or `None` if it is not there (or is none: then it was not written by us).
+/// Reads a record. Returns `None` if it is missing or invalid; the runtime never leaves an invalid record.
 pub(crate) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Option<T> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-/// Removes a directory with all it holds. One that is not there is no error.
+/// Removes a directory recursively. A missing directory is not an error.
 pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
     let removed = match fs::remove_dir_all(path) {
-        // Containers close directories to their owner, which keeps out whoever is not root.
+        // Containers may remove the owner's permissions from directories, which blocks a rootless agent.
         Err(err) if err.kind() == io::ErrorKind::PermissionDenied => {
-            open_directories(path)?;
+            make_directories_writable(path)?;
             fs::remove_dir_all(path)
         }
         other => other,
@@ -337,18 +350,18 @@ pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
     }
 }
 
-fn open_directories(path: &Path) -> io::Result<()> {
+fn make_directories_writable(path: &Path) -> io::Result<()> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
-            open_directories(&entry.path())?;
+            make_directories_writable(&entry.path())?;
         }
     }
     Ok(())
 }
 
-/// Now, as Unix time in milliseconds.
+/// Returns the current Unix time in milliseconds.
 pub(crate) fn now_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
@@ -359,14 +372,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_whole_although_somebody_began_to_write_another_into_its_room() {
+    fn preallocated_write_overwrites_interrupted_write() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("exit.json");
         let exit = |exit_code| ExitRecord { exit_code, oom_killed: false, finished_at_ms: 1 };
-        keep_room(&path).unwrap();
-        let mut half_way = OpenOptions::new().write(true).open(path.with_extension("room")).unwrap();
-        half_way.write_all(&serde_json::to_vec(&exit(137)).unwrap()).unwrap();
-        write_json_in_room(&path, &exit(-1)).unwrap();
+        preallocate(&path).unwrap();
+        let mut interrupted = OpenOptions::new().write(true).open(path.with_extension("room")).unwrap();
+        interrupted.write_all(&serde_json::to_vec(&exit(137)).unwrap()).unwrap();
+        write_json_preallocated(&path, &exit(-1)).unwrap();
         assert_eq!(read_json(&path), Some(exit(-1)));
     }
 }

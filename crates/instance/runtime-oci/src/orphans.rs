@@ -12,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use barque_host::cgroup::{self, Setup};
+use barque_host::cgroup::{self, CgroupLayout};
 use barque_runtime::is_plain_name;
 
 use super::layout::TaskDir;
@@ -22,14 +22,15 @@ use super::shim::{TASK_DIR, ZYGOTE};
 /// How long killed processes may take to release their ports.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Ids of the tasks that still run although their directory below the runtime's `root` is gone.
+/// Returns the IDs of tasks that are still running although their directory under the runtime's `root` is
+/// gone.
 #[must_use]
 pub fn orphaned_tasks(root: &Path) -> Vec<String> {
     find(root).into_keys().collect()
 }
 
-/// Kills the orphaned tasks of `root` and removes their control groups. Blocks until they have exited.
-pub(super) fn remove(root: &Path, setup: &Setup, cgroup_parent: &str) {
+/// Kills the orphaned tasks of `root` and removes their cgroups. Blocks until they have exited.
+pub(super) fn remove(root: &Path, cgroups: &CgroupLayout, cgroup_parent: &str) {
     for (task, shims) in find(root) {
         tracing::warn!(
             task,
@@ -39,16 +40,16 @@ pub(super) fn remove(root: &Path, setup: &Setup, cgroup_parent: &str) {
         let processes = with_descendants(shims);
         processes.iter().for_each(ProcessIdentity::kill);
         let group = format!("{}/{task}", cgroup_parent.trim_end_matches('/'));
-        cgroup::kill_all(setup, &group);
+        cgroup::kill_all(cgroups, &group);
         let deadline = Instant::now() + EXIT_TIMEOUT;
         while processes.iter().any(ProcessIdentity::is_alive) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }
-        cgroup::remove(setup, &group);
+        cgroup::remove(cgroups, &group);
     }
 }
 
-/// Orphaned tasks, each with its shim and the helpers that the shim has forked.
+/// Returns the orphaned tasks, each with the PIDs of its shim and the shim's forked helpers.
 fn find(root: &Path) -> BTreeMap<String, BTreeSet<u32>> {
     let tasks = root.join("tasks");
     let mut found: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
@@ -64,8 +65,9 @@ fn find(root: &Path) -> BTreeMap<String, BTreeSet<u32>> {
 fn task_of(pid: u32, tasks: &Path) -> Option<String> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let argument = |flag: &str| {
-        let word = line.split(|byte| *byte == 0).skip_while(|word| *word != flag.as_bytes()).nth(1)?;
-        Some(Path::new(OsStr::from_bytes(word)))
+        let argument =
+            line.split(|byte| *byte == 0).skip_while(|argument| *argument != flag.as_bytes()).nth(1)?;
+        Some(Path::new(OsStr::from_bytes(argument)))
     };
     let dir = match argument(TASK_DIR) {
         Some(dir) => dir.to_owned(),
@@ -99,19 +101,20 @@ fn is_orphan(pid: u32, task: &TaskDir) -> bool {
         && is_gone(&as_seen_by_shim)
 }
 
-/// Without root there are no control groups, so containers are found through their parents.
-fn with_descendants(mut family: BTreeSet<u32>) -> Vec<ProcessIdentity> {
+/// Adds all descendants of the given processes. Rootless mode has no cgroups, so containers are found through
+/// their parents.
+fn with_descendants(mut tree: BTreeSet<u32>) -> Vec<ProcessIdentity> {
     let parents: Vec<(u32, u32)> =
         process::all().map(|stat| (stat.pid.cast_unsigned(), stat.ppid.cast_unsigned())).collect();
     loop {
-        let count = family.len();
+        let count = tree.len();
         for (pid, parent) in &parents {
-            if family.contains(parent) {
-                family.insert(*pid);
+            if tree.contains(parent) {
+                tree.insert(*pid);
             }
         }
-        if family.len() == count {
-            return family.into_iter().filter_map(ProcessIdentity::of).collect();
+        if tree.len() == count {
+            return tree.into_iter().filter_map(ProcessIdentity::from_pid).collect();
         }
     }
 }

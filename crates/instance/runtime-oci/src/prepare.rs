@@ -1,4 +1,5 @@
-//! From what a task definition and an image say to what a shim is told: everything decided, nothing looked up later.
+//! Builds a shim's create request from a container specification and its image. The request is complete, so
+//! the shim looks nothing up.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +14,12 @@ use super::layout::{ContainerRecord, Network, Port};
 use super::protocol::CreateContainer;
 use crate::logfile::Rotation;
 
-/// What a program is looked up in if neither image nor task definition say.
+/// The `PATH` used if neither the image nor the task definition sets one.
 const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The whole request for a container. Fails, in words, if there is nothing to run.
-pub(super) fn container(
+/// Builds the create request for a container. Returns a message if there is no command or the log or GPU
+/// settings are invalid.
+pub(super) fn create_request(
     config: &OciConfig,
     images: &ImageStore,
     image: &StoredImage,
@@ -30,66 +32,68 @@ pub(super) fn container(
     if args.first().is_none_or(String::is_empty) {
         return Err(CreateError::NoCommand);
     }
-    let first_set = |ours: &str, theirs: &str, otherwise: &str| {
-        let set = [ours, theirs].into_iter().find(|text| !text.is_empty());
-        set.unwrap_or(otherwise).to_owned()
+    let first_set = |from_spec: &str, from_image: &str, fallback: &str| {
+        let set = [from_spec, from_image].into_iter().find(|text| !text.is_empty());
+        set.unwrap_or(fallback).to_owned()
     };
     let bind_ip = config.publish_address;
     let ports = match record.network {
-        Network::Bridge => spec.port_mappings.iter().map(|mapping| Port::asked(mapping, bind_ip)).collect(),
-        // There they are what they are, published by nobody.
+        Network::Bridge => {
+            spec.port_mappings.iter().map(|mapping| Port::requested(mapping, bind_ip)).collect()
+        }
+        // With host networking, container ports are host ports and need no forwarding.
         Network::Host => spec
             .port_mappings
             .iter()
-            .map(|mapping| Port { host_port: mapping.container_port, ..Port::asked(mapping, bind_ip) })
+            .map(|mapping| Port { host_port: mapping.container_port, ..Port::requested(mapping, bind_ip) })
             .collect(),
-        // Whoever wants to reach the task has its address.
+        // `awsvpc` tasks are reached at their own address, so no ports are published.
         Network::None | Network::Task => Vec::new(),
     };
     let rotation = rotation(config.log_rotation, &spec.logs)?;
-    let of_gpus = cdi::edits(&config.cdi_directories, &spec.gpus)?;
+    let gpu_edits = cdi::edits(&config.cdi_directories, &spec.gpus)?;
     let mut linux = spec.linux.clone();
-    linux.devices.extend(of_gpus.device_nodes.iter().map(DeviceNode::device));
+    linux.devices.extend(gpu_edits.device_nodes.iter().map(DeviceNode::device));
     Ok(CreateContainer {
         layers_dir: images.layers_dir(),
         layers: image.layers.clone(),
         args,
-        env: environment(spec, defaults, &of_gpus.env, &hostname),
+        env: environment(spec, defaults, &gpu_edits.env, &hostname),
         cwd: first_set(&spec.working_directory, &defaults.working_dir, "/"),
         user: first_set(&spec.user, &defaults.user, ""),
         hostname,
         readonly_root: spec.readonly_root_filesystem,
         privileged: spec.privileged,
         labels: spec.labels.clone(),
-        limits: Limits::of(&spec.limits, config.pids_default),
+        limits: Limits::from_resources(&spec.limits, config.pids_default),
         ports,
         dynamic_ports: config.dynamic_ports,
         subnet: config.bridge.subnet.to_string(),
         network_path: String::new(),
         log_segment_bytes: rotation.segment_bytes,
         log_segments: rotation.segments,
-        log_keeps_undelivered: rotation.keeps_undelivered,
+        log_retains_undelivered: rotation.retains_undelivered,
         tmpfs: spec.tmpfs.clone(),
         linux,
-        of_gpus,
+        gpu_edits,
         interactive: spec.interactive,
         pseudo_terminal: spec.pseudo_terminal,
         record,
     })
 }
 
-/// Log files as the container wants them: `max-size` and `max-file` of Docker's `json-file`.
+/// Applies the `max-size` and `max-file` options of Docker's `json-file` driver.
 fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, CreateError> {
     if !matches!(logs.driver.as_str(), "" | "json-file") {
         return Err(CreateError::UnsupportedLogDriver(logs.driver.clone()));
     }
-    rotation.keeps_undelivered = logs.waits_for_delivery;
+    rotation.retains_undelivered = logs.waits_for_delivery;
     for (name, value) in &logs.options {
-        let wrong = || CreateError::InvalidLogOption { name: name.clone(), value: value.clone() };
+        let invalid = || CreateError::InvalidLogOption { name: name.clone(), value: value.clone() };
         match name.as_str() {
-            "max-size" => rotation.segment_bytes = parse_bytes(value).ok_or_else(wrong)?,
+            "max-size" => rotation.segment_bytes = parse_bytes(value).ok_or_else(invalid)?,
             "max-file" => {
-                rotation.segments = value.parse().ok().filter(|count| *count > 0).ok_or_else(wrong)?;
+                rotation.segments = value.parse().ok().filter(|count| *count > 0).ok_or_else(invalid)?;
             }
             _ => return Err(CreateError::UnsupportedLogOption(name.clone())),
         }
@@ -97,7 +101,8 @@ fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, Crea
     Ok(rotation)
 }
 
-/// As Docker merges them: who replaces the entry point does away with the image's command, too.
+/// Merges the entry point and command as Docker does: overriding the entry point also discards the image's
+/// command.
 fn args(spec: &ContainerSpec, defaults: &ProcessDefaults) -> Vec<String> {
     let (entry_point, command) = match (spec.entry_point.is_empty(), spec.command.is_empty()) {
         (true, true) => (&defaults.entrypoint, &defaults.cmd),
@@ -107,21 +112,21 @@ fn args(spec: &ContainerSpec, defaults: &ProcessDefaults) -> Vec<String> {
     [entry_point.as_slice(), command.as_slice()].concat()
 }
 
-/// Each variable once: as the task wants it, else as its devices do, else as the image does.
+/// Merges the environment. The task definition overrides device variables, which override the image.
 fn environment(
     spec: &ContainerSpec,
     defaults: &ProcessDefaults,
-    of_devices: &[String],
+    device_env: &[String],
     hostname: &str,
 ) -> Vec<String> {
     let name_of = |variable: &str| variable.split('=').next().unwrap_or_default().to_owned();
     let inherited = [DEFAULT_PATH.to_owned(), format!("HOSTNAME={hostname}")];
-    let own = spec.environment.iter().map(|(name, value)| format!("{name}={value}"));
-    let given = defaults.env.iter().chain(of_devices).cloned();
-    let all: Vec<String> = inherited.into_iter().chain(given).chain(own).collect();
+    let from_task = spec.environment.iter().map(|(name, value)| format!("{name}={value}"));
+    let base = defaults.env.iter().chain(device_env).cloned();
+    let variables: Vec<String> = inherited.into_iter().chain(base).chain(from_task).collect();
     let mut seen = BTreeSet::new();
     let mut last_wins: Vec<String> =
-        all.into_iter().rev().filter(|variable| seen.insert(name_of(variable))).collect();
+        variables.into_iter().rev().filter(|variable| seen.insert(name_of(variable))).collect();
     last_wins.reverse();
     last_wins
 }
@@ -151,15 +156,15 @@ mod tests {
     }
 
     #[test]
-    fn log_files_are_bounded_as_docker_bounds_them() {
-        let with = |options: &[(&str, &str)]| {
+    fn parses_docker_log_rotation_options() {
+        let rotation_with = |options: &[(&str, &str)]| {
             let options = options.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
             rotation(Rotation::default(), &LogSettings { options, ..LogSettings::default() })
         };
-        let bounded = with(&[("max-size", "5k"), ("max-file", "2")]).unwrap();
+        let bounded = rotation_with(&[("max-size", "5k"), ("max-file", "2")]).unwrap();
         assert_eq!((bounded.segment_bytes, bounded.segments), (5120, 2));
-        for wrong in [("max-size", "5x"), ("max-size", "0"), ("max-file", "none"), ("tag", "t")] {
-            with(&[wrong]).unwrap_err();
+        for invalid in [("max-size", "5x"), ("max-size", "0"), ("max-file", "none"), ("tag", "t")] {
+            rotation_with(&[invalid]).unwrap_err();
         }
     }
 
@@ -172,13 +177,13 @@ mod tests {
         assert_eq!(merged("/mine", "too"), "/mine too");
     }
 
-    fn check(environment_of_task: &[(&str, &str)], image: &ProcessDefaults, expect: Expect) {
-        let lines = environment(&spec("", "", environment_of_task), image, &["B=device".into()], "web");
+    fn check(task_env: &[(&str, &str)], image: &ProcessDefaults, expect: Expect) {
+        let lines = environment(&spec("", "", task_env), image, &["B=device".into()], "web");
         expect.assert_eq(&(lines.join("\n") + "\n"));
     }
 
     #[test]
-    fn the_task_definition_wins_over_the_image_and_the_image_over_us() {
+    fn task_env_overrides_image_env_and_defaults() {
         check(
             &[("B", "task"), ("C", "a=b")],
             &image(),

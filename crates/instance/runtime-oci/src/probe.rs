@@ -1,4 +1,4 @@
-//! Whether the `oci` runtime can work on this machine, found out by trying.
+//! Probes whether the `oci` runtime can work on this host.
 
 use std::fs;
 use std::io;
@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use barque_host::CgroupError;
-use barque_host::cgroup::Setup;
-use barque_host::network::masquerades;
+use barque_host::cgroup::CgroupLayout;
+use barque_host::network::probe_masquerade;
 use barque_host::privileges::is_rootless;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
@@ -15,13 +15,13 @@ use nix::sched::{CloneFlags, unshare};
 
 use super::shim::PROBE;
 
-/// That it works, and what it does without.
+/// The result of a successful probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Support {
-    /// For people: what it is built on, such as `root, overlayfs, control groups version 1` or `rootless in a user
-    /// namespace, ...`.
+    /// A human-readable summary of the mechanisms in use, such as `root, overlayfs, cgroups version 1` or
+    /// `rootless in a user namespace, ...`.
     pub summary: String,
-    /// For people: what does not work here.
+    /// Human-readable descriptions of features that do not work on this host.
     pub warnings: Vec<String>,
 }
 
@@ -60,64 +60,69 @@ pub enum ProbeError {
     Overlay(#[source] io::Error),
 }
 
-/// Tries what containers need: namespaces, an overlay mount, control groups. Leaves nothing behind.
+/// Tests the kernel features that containers need (namespaces, an overlay mount and cgroups) and cleans up
+/// afterwards.
 ///
-/// Without root it runs this very program with the words `oci-shim --probe`, for only a process of one thread can enter
-/// a user namespace: its `main` must hand those to [`shim_main`](super::shim_main), as it does for shims.
+/// In rootless mode this runs the current binary with `oci-shim --probe`, because only a single-threaded
+/// process can enter a user namespace. The binary's `main` must pass those arguments to
+/// [`shim_main`](super::shim_main), as it does for shims.
 ///
 /// # Errors
-/// For people: why it cannot work here.
+///
+/// Returns a human-readable reason if the runtime cannot work on this host.
 pub fn probe() -> Result<Support, ProbeError> {
     if is_rootless() {
         return probe_rootless();
     }
-    let setup = Setup::detect()?;
-    // The thread's namespaces are its own and end with it.
-    let tried = std::thread::Builder::new().name("probe".to_owned()).spawn(try_namespaces);
-    let joined = tried.and_then(|thread| thread.join().map_err(|_| io::Error::other("a thread panicked")));
+    let cgroups = CgroupLayout::detect()?;
+    // The thread's namespaces are private and are destroyed when it exits.
+    let thread = std::thread::Builder::new().name("probe".to_owned()).spawn(try_namespaces);
+    let joined = thread.and_then(|thread| {
+        thread.join().map_err(|_| io::Error::other("the network namespace thread panicked"))
+    });
     joined.map_err(ProbeError::Run)??;
     let mut warnings = Vec::new();
     for (controller, consequence) in [
         ("memory", "containers have no memory limit"),
         ("cpu", "containers have no CPU limit"),
-        ("pids", "containers may start any number of processes"),
+        ("pids", "containers have no process limit"),
     ] {
-        if let Err(reason) = try_controller(&setup, controller) {
+        if let Err(reason) = try_controller(&cgroups, controller) {
             warnings.push(format!("{consequence}: {reason}"));
         }
     }
-    if let Err(reason) = masquerades() {
-        warnings.push(format!("containers cannot reach the world beyond this machine: {reason}"));
+    if let Err(reason) = probe_masquerade() {
+        warnings.push(format!("containers cannot reach destinations beyond this host: {reason}"));
     }
-    let version = match setup {
-        Setup::V1(_) => "version 1",
-        Setup::V2 => "version 2",
-        Setup::Absent => "not used",
+    let version = match cgroups {
+        CgroupLayout::V1(_) => "version 1",
+        CgroupLayout::V2 => "version 2",
+        CgroupLayout::Unavailable => "not used",
     };
-    Ok(Support { summary: format!("root, overlayfs, control groups {version}"), warnings })
+    Ok(Support { summary: format!("root, overlayfs, cgroups {version}"), warnings })
 }
 
-/// Set for the program that is run to try: it must not try again itself.
-const TRYING: &str = "BARQUE_OCI_PROBE";
+/// Set for the probe subprocess, to prevent it from probing recursively.
+const PROBE_ENV: &str = "BARQUE_OCI_PROBE";
 
 fn probe_rootless() -> Result<Support, ProbeError> {
-    if std::env::var_os(TRYING).is_some() {
+    if std::env::var_os(PROBE_ENV).is_some() {
         return Err(ProbeError::NoShimCommand);
     }
-    let trial = Command::new("/proc/self/exe").args(["oci-shim", PROBE]).env(TRYING, "1").output();
-    let trial = trial.map_err(ProbeError::Run)?;
-    if !trial.status.success() {
-        let reason = String::from_utf8_lossy(&trial.stderr).trim().to_owned();
+    let output = Command::new("/proc/self/exe").args(["oci-shim", PROBE]).env(PROBE_ENV, "1").output();
+    let output = output.map_err(ProbeError::Run)?;
+    if !output.status.success() {
+        let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         return Err(ProbeError::Rootless { stderr: reason });
     }
     let warnings = [
-        "limits on CPU and memory are not enforced: control groups are root's",
-        "limits on processes hold for the containers of a task together",
-        "containers cannot reach this machine or the world beyond it, only be reached by their ports",
-        "a container has one user, whom all its files belong to: programs that change to another fail",
+        "limits on CPU and memory are not enforced: cgroups require root",
+        "process limits apply to all containers of a task together",
+        "containers cannot reach this host or any other, and are reachable only through published ports",
+        "a container has a single user that owns all its files: switching users fails",
     ];
     Ok(Support {
-        summary: "rootless in a user namespace, overlayfs, no control groups".to_owned(),
+        summary: "rootless in a user namespace, overlayfs, no cgroups".to_owned(),
         warnings: warnings.map(str::to_owned).into(),
     })
 }
@@ -129,20 +134,20 @@ fn try_namespaces() -> Result<(), ProbeError> {
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
     unshare(flags).map_err(ProbeError::Namespaces)?;
-    let is_private =
+    let made_private =
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_PRIVATE | MsFlags::MS_REC, None::<&str>);
-    // Only a mount point can change how mounts spread, and only into one can a container's root be moved.
-    if is_private == Err(Errno::EINVAL) {
+    // Changing mount propagation and `pivot_root` both require the root to be a mount point.
+    if made_private == Err(Errno::EINVAL) {
         return Err(ProbeError::RootNotMountPoint);
     }
-    is_private.map_err(ProbeError::Mount)?;
+    made_private.map_err(ProbeError::Mount)?;
 
     let base = std::env::temp_dir().join(format!("barque-probe-{:016x}", rand::random::<u64>()));
     let [lower, upper, work, merged] = ["lower", "upper", "work", "merged"].map(|name| base.join(name));
     let result =
         [&lower, &upper, &work, &merged].into_iter().try_for_each(fs::create_dir_all).and_then(|()| {
-            // In memory: what lies below the data directory may be no good for an upper layer, but that is said when it
-            // is opened.
+            // Use tmpfs. The data directory's file system may be unsuitable for an upper layer, but that is
+            // reported when it is opened.
             mount(Some("tmpfs"), &base, Some("tmpfs"), MsFlags::empty(), Some("size=1m"))?;
             [&lower, &upper, &work, &merged].into_iter().try_for_each(fs::create_dir_all)?;
             let show = |path: &PathBuf| path.display().to_string();
@@ -157,12 +162,12 @@ fn try_namespaces() -> Result<(), ProbeError> {
     result.map_err(ProbeError::Overlay)
 }
 
-fn try_controller(setup: &Setup, controller: &'static str) -> Result<(), ProbeError> {
-    if !setup.has(controller) {
+fn try_controller(cgroups: &CgroupLayout, controller: &'static str) -> Result<(), ProbeError> {
+    if !cgroups.has_controller(controller) {
         return Err(CgroupError::MissingController(controller).into());
     }
     let group = format!("/barque-probe-{:016x}", rand::random::<u64>());
-    let dir = setup.dir(controller, &group).ok_or(CgroupError::MissingController(controller))?;
+    let dir = cgroups.dir(controller, &group).ok_or(CgroupError::MissingController(controller))?;
     fs::create_dir(&dir).map_err(|source| CgroupError::Create { path: dir.clone(), source })?;
     fs::remove_dir(&dir).map_err(ProbeError::RemoveCgroup)
 }

@@ -1,4 +1,4 @@
-//! Processes by identity: a process id alone may have come to mean another process.
+//! Process identities that are safe against PID reuse.
 
 use std::fs;
 use std::sync::LazyLock;
@@ -7,57 +7,58 @@ use procfs::process::{Process, Stat};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
-/// What the kernel calls the time since it was started: another one each time, so it is as good as a part of every process id.
+/// The kernel's boot ID. It changes on every boot, so it is part of every process identity.
 static BOOT_ID: LazyLock<String> = LazyLock::new(|| {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 });
 
-/// A process that once ran: its id, and when it started.
+/// A process, identified by its PID and start time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessIdentity {
     pub(crate) pid: u32,
-    /// Clock ticks after boot; an id is not given again within the same tick.
+    /// Start time in clock ticks since boot. A PID is not reused within one tick.
     pub(crate) start_ticks: u64,
-    /// Which boot that was: after the next one, ids and ticks begin anew. Empty in records of before it was written down.
+    /// The boot ID, because PIDs and ticks restart after a reboot. Empty in records from earlier releases.
     #[serde(default)]
     pub(crate) boot_id: String,
 }
 
 impl ProcessIdentity {
-    /// The process that has this id now.
-    pub(crate) fn of(pid: u32) -> Option<Self> {
+    /// Returns the identity of the process that currently has this PID.
+    pub(crate) fn from_pid(pid: u32) -> Option<Self> {
         stat(pid).map(|(_state, start_ticks)| Self { pid, start_ticks, boot_id: BOOT_ID.clone() })
     }
 
-    /// Whether it was started since the last boot, as far as its record tells.
-    pub(crate) fn is_of_this_boot(&self) -> bool {
+    /// Returns whether the process was started since the last boot. Assumed to be true if the record has no
+    /// boot ID.
+    pub(crate) fn is_from_current_boot(&self) -> bool {
         self.boot_id.is_empty() || self.boot_id == *BOOT_ID
     }
 
-    /// Whether it still runs. A zombie has ended: it only waits to be noticed.
+    /// Returns whether the process is still running. A zombie counts as exited.
     pub(crate) fn is_alive(&self) -> bool {
-        self.is_of_this_boot()
+        self.is_from_current_boot()
             && stat(self.pid).is_some_and(|(state, start_ticks)| {
                 start_ticks == self.start_ticks && !matches!(state, 'Z' | 'X')
             })
     }
 
-    /// Kills it if it still is the same process.
+    /// Kills the process, unless its PID now belongs to another process.
     pub(crate) fn kill(&self) {
         if !self.is_alive() {
             return;
         }
         if let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw) {
-            // It may have ended in between, which is what was wanted.
+            // The process may have exited in the meantime.
             let _ = rustix::process::kill_process(pid, Signal::KILL);
         }
     }
 }
 
-/// The processes whose parent is this one, zombies included.
+/// Returns the children of this process, including zombies.
 pub(crate) fn children() -> Vec<Pid> {
-    let me = std::process::id().cast_signed();
-    all().filter(|stat| stat.ppid == me).filter_map(|stat| Pid::from_raw(stat.pid)).collect()
+    let current = std::process::id().cast_signed();
+    all().filter(|stat| stat.ppid == current).filter_map(|stat| Pid::from_raw(stat.pid)).collect()
 }
 
 /// The status of every process. Processes that exit during the scan are skipped.
@@ -70,7 +71,7 @@ pub(crate) fn open(pid: u32) -> Option<Process> {
     Process::new(pid.try_into().ok()?).ok()
 }
 
-/// State letter and start time of `/proc/<pid>/stat`.
+/// Reads the state letter and start time from `/proc/<pid>/stat`.
 fn stat(pid: u32) -> Option<(char, u64)> {
     open(pid)?.stat().ok().map(|stat| (stat.state, stat.starttime))
 }
@@ -80,13 +81,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_of_another_time_is_another_process() {
-        let me = ProcessIdentity::of(std::process::id()).unwrap();
-        assert!(me.is_alive());
-        assert!(!me.boot_id.is_empty());
-        let later = ProcessIdentity { start_ticks: me.start_ticks + 1, ..me.clone() };
-        let of_last_boot = ProcessIdentity { boot_id: "another".to_owned(), ..me };
-        for other in [later, of_last_boot] {
+    fn reused_pid_is_a_different_process() {
+        let current = ProcessIdentity::from_pid(std::process::id()).unwrap();
+        assert!(current.is_alive());
+        assert!(!current.boot_id.is_empty());
+        let later = ProcessIdentity { start_ticks: current.start_ticks + 1, ..current.clone() };
+        let from_previous_boot = ProcessIdentity { boot_id: "another".to_owned(), ..current };
+        for other in [later, from_previous_boot] {
             assert!(!other.is_alive());
             other.kill();
         }

@@ -1,9 +1,10 @@
-//! What agent and shim say to each other over the shim's socket.
+//! The protocol between the agent and a shim, over the shim's socket.
 //!
-//! A frame is 4 bytes of length (big endian, of what follows), 1 byte of kind and the payload. [`Kind::Message`]
-//! carries JSON. A connection that has asked for [`Request::Exec`] carries the command's streams afterwards.
+//! A frame consists of a 4-byte big-endian length of the rest, a 1-byte kind and the payload.
+//! [`Kind::Message`] frames carry JSON. After a [`Request::Exec`], the connection carries the command's
+//! streams.
 //!
-//! Shims outlive agents and so may be older than the agent that talks to them: fields are only ever added, with a
+//! Shims outlive agents, so a shim may be older than its agent. Fields may only be added, and must have a
 //! default.
 
 use std::io;
@@ -17,29 +18,29 @@ use serde::{Deserialize, Serialize};
 use super::cdi::Edits;
 use super::layout::{ContainerRecord, ExitRecord, Port, StartedRecord};
 
-/// No frame is longer; a peer that announces more is not one of ours.
+/// Maximum frame size. A peer that announces a larger frame violates the protocol.
 pub(crate) const FRAME_BYTES_MAX: usize = 4 << 20;
-/// Length and kind.
+/// Size of the length and kind fields.
 pub(crate) const HEADER_BYTES: usize = 5;
 
-/// What a frame carries.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// JSON: [`Call`] to the shim, [`Message`] from it.
     Message,
-    /// To a command.
+    /// Standard input for a command.
     Stdin,
-    /// To a command: its standard input ends.
+    /// End of a command's standard input.
     StdinEnd,
-    /// To a command: JSON `[columns, rows]`.
+    /// A terminal size for a command, as JSON `[columns, rows]`.
     Resize,
-    /// To a command: JSON number.
+    /// A signal for a command, as a JSON number.
     Signal,
-    /// From a command.
+    /// Standard output of a command.
     Stdout,
-    /// From a command.
+    /// Standard error of a command.
     Stderr,
-    /// From a command: JSON exit code. The last frame.
+    /// The exit code of a command, as JSON. This is the last frame.
     Exited,
 }
 
@@ -60,12 +61,12 @@ impl Kind {
     }
 
     fn from_code(code: u8) -> io::Result<Self> {
-        let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("unknown kind of frame {code}"));
+        let unknown = || io::Error::new(io::ErrorKind::InvalidData, format!("unknown frame kind {code}"));
         Self::ALL.get(usize::from(code)).copied().ok_or_else(unknown)
     }
 }
 
-/// Adds a frame to a buffer.
+/// Appends a frame to a buffer.
 pub(crate) fn encode(out: &mut Vec<u8>, kind: Kind, payload: &[u8]) {
     let length = u32::try_from(payload.len() + 1).unwrap_or(u32::MAX);
     out.extend_from_slice(&length.to_be_bytes());
@@ -73,17 +74,17 @@ pub(crate) fn encode(out: &mut Vec<u8>, kind: Kind, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Adds a JSON message to a buffer.
+/// Appends a JSON message to a buffer.
 pub(crate) fn encode_message(out: &mut Vec<u8>, message: &impl Serialize) -> io::Result<()> {
     let payload = serde_json::to_vec(message)?;
     if payload.len() >= FRAME_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a message of more than 4 MiB"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "message exceeds 4 MiB"));
     }
     encode(out, Kind::Message, &payload);
     Ok(())
 }
 
-/// Takes the first frame out of a buffer, if it is there whole.
+/// Removes and returns the first frame in a buffer, if it is complete.
 pub(crate) fn decode(buffer: &mut Vec<u8>) -> io::Result<Option<(Kind, Vec<u8>)>> {
     let Some(header) = buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
     let (length, kind) = parse_header(*header)?;
@@ -96,38 +97,41 @@ pub(crate) fn decode(buffer: &mut Vec<u8>) -> io::Result<Option<(Kind, Vec<u8>)>
     Ok(Some((kind, payload)))
 }
 
-/// Length of the payload, and kind, of a frame.
+/// Parses a frame header into the payload length and kind.
 pub(crate) fn parse_header(header: [u8; HEADER_BYTES]) -> io::Result<(usize, Kind)> {
     let [a, b, c, d, code] = header;
     let length = u32::from_be_bytes([a, b, c, d]) as usize;
     if length == 0 || length > FRAME_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("invalid frame length of {length} bytes"),
+        ));
     }
     Ok((length - 1, Kind::from_code(code)?))
 }
 
-/// A request with the number its reply will carry.
+/// A request with the ID that its reply will carry.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Call {
     pub(crate) id: u64,
     pub(crate) request: Request,
 }
 
-/// What an agent asks for. Every request is idempotent.
+/// A request from the agent. Every request is idempotent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
-    /// Mount its root and settle everything but its process.
+    /// Mounts the container's root and prepares everything except its process.
     Create(Box<CreateContainer>),
-    /// Make its first process, waiting to be started, so that its network can be set up.
+    /// Creates the container's init process and holds it before `exec`, so that its network can be set up.
     Launch {
         name: String,
     },
-    /// Bind its ports and let its process run.
+    /// Binds the container's ports and lets its process run.
     Start {
         name: String,
     },
-    /// Make a container that has ended one that has not been started, with its files as they are.
+    /// Resets an exited container to the created state, keeping its files.
     Renew {
         name: String,
     },
@@ -138,27 +142,27 @@ pub(crate) enum Request {
     Remove {
         name: String,
     },
-    /// Kill and remove everything, reply, and end.
+    /// Kills and removes all containers, replies, and exits.
     Shutdown,
-    /// Run a command; this connection becomes its streams.
+    /// Runs a command. The connection then carries its streams.
     Exec(Box<Exec>),
 }
 
-/// A container with everything decided.
+/// A fully resolved request to create a container.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct CreateContainer {
     pub(crate) record: ContainerRecord,
-    /// Directory that the names in `layers` are below.
+    /// The directory that contains `layers`.
     pub(crate) layers_dir: PathBuf,
-    /// Lowest first.
+    /// Layer directory names, lowest first.
     pub(crate) layers: Vec<String>,
-    /// Program and arguments.
+    /// The executable and its arguments.
     pub(crate) args: Vec<String>,
-    /// `NAME=value`.
+    /// Environment variables as `NAME=value`.
     pub(crate) env: Vec<String>,
-    /// Absolute.
+    /// The absolute working directory.
     pub(crate) cwd: String,
-    /// As in a task definition; names are looked up in the image.
+    /// The user, as in a task definition. Names are resolved in the image.
     pub(crate) user: String,
     pub(crate) hostname: String,
     pub(crate) readonly_root: bool,
@@ -166,26 +170,29 @@ pub(crate) struct CreateContainer {
     pub(crate) labels: std::collections::BTreeMap<String, String>,
     pub(crate) limits: Limits,
     pub(crate) ports: Vec<Port>,
-    /// Where ports of no fixed number are taken from, both ends included.
+    /// Inclusive range of dynamic host ports.
     pub(crate) dynamic_ports: (u16, u16),
-    /// Addresses behind the task's bridge, such as `10.177.0.0/16`: where the shim connects the container.
+    /// Subnet of the task's bridge, such as `10.177.0.0/16`. Used when the shim connects the container
+    /// itself.
     #[serde(default)]
     pub(crate) subnet: String,
-    /// Where the network of its task is that it joins; set by the shim. Empty if it has one of its own.
+    /// Path of the task's network namespace, set by the shim. Empty if the container has its own namespace.
     #[serde(default)]
     pub(crate) network_path: String,
     pub(crate) log_segment_bytes: u64,
     pub(crate) log_segments: usize,
     #[serde(default)]
-    pub(crate) log_keeps_undelivered: bool,
+    #[serde(rename = "log_keeps_undelivered")]
+    pub(crate) log_retains_undelivered: bool,
     #[serde(default)]
     pub(crate) tmpfs: Vec<Tmpfs>,
     #[serde(default)]
     pub(crate) linux: LinuxSettings,
-    /// Files, and programs that put them in their place. Its devices and variables are among the others already.
+    /// GPU mounts and hooks. The GPU devices and variables are already merged into `linux` and `env`.
     #[serde(default)]
-    pub(crate) of_gpus: Edits,
-    /// Keep its standard input open.
+    #[serde(rename = "of_gpus")]
+    pub(crate) gpu_edits: Edits,
+    /// Whether to keep standard input open.
     #[serde(default)]
     pub(crate) interactive: bool,
     #[serde(default)]
@@ -203,17 +210,17 @@ pub(crate) struct Exec {
     pub(crate) rows: u16,
 }
 
-/// What a shim says.
+/// A message from a shim.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Message {
-    /// To a call.
+    /// The reply to a call.
     Reply { id: u64, result: Result<Reply, Failure> },
-    /// Of its own: a container has ended.
+    /// A notification that a container has exited.
     Exited { name: String, exit: ExitRecord },
 }
 
-/// What a call gave.
+/// The result of a successful call.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reply {
@@ -222,14 +229,14 @@ pub(crate) enum Reply {
     Started(StartedRecord),
 }
 
-/// Why a call failed.
+/// The error of a failed call.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) kind: FailureKind,
     pub(crate) message: String,
 }
 
-/// [`RuntimeErrorKind`] as far as a shim can fail.
+/// The subset of [`RuntimeErrorKind`] that a shim can report.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FailureKind {
@@ -263,9 +270,9 @@ impl From<Failure> for RuntimeError {
     }
 }
 
-/// Where a container's address leads.
-pub(crate) fn target(ip: Ipv4Addr, port: &Port, further: usize) -> std::net::SocketAddr {
-    (ip, port.container_port.saturating_add(u16::try_from(further).unwrap_or(u16::MAX))).into()
+/// Returns the container address for the port at offset `offset` in a mapping.
+pub(crate) fn target(ip: Ipv4Addr, port: &Port, offset: usize) -> std::net::SocketAddr {
+    (ip, port.container_port.saturating_add(u16::try_from(offset).unwrap_or(u16::MAX))).into()
 }
 
 #[cfg(test)]
@@ -273,23 +280,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_survive_being_cut_anywhere() {
+    fn decodes_frames_split_at_any_byte() {
         let mut wire = Vec::new();
         for kind in Kind::ALL {
             encode(&mut wire, kind, format!("{kind:?}").as_bytes());
         }
-        let (mut buffer, mut got) = (Vec::new(), Vec::new());
+        let (mut buffer, mut decoded) = (Vec::new(), Vec::new());
         for byte in wire {
             buffer.push(byte);
-            got.extend(decode(&mut buffer).unwrap());
+            decoded.extend(decode(&mut buffer).unwrap());
         }
         let expect: Vec<_> = Kind::ALL.map(|kind| (kind, format!("{kind:?}").into_bytes())).into();
-        assert_eq!(got, expect);
+        assert_eq!(decoded, expect);
         assert!(buffer.is_empty());
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn rejects_invalid_frames() {
         for wire in [&[0, 0, 0, 0, 0][..], &[255, 255, 255, 255, 0], &[0, 0, 0, 2, 99, 0]] {
             assert!(decode(&mut wire.to_vec()).is_err(), "{wire:?}");
         }

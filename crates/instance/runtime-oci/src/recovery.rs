@@ -1,23 +1,24 @@
-//! What is done about containers whose shim has died.
+//! Recovery of containers whose shim has died.
 //!
-//! Nobody reads their output and nobody can learn their exit code, so they are not left running: they are killed and
-//! recorded as ended with exit code -1. The task engine then does what it does for any container that ends.
+//! Their output and exit codes can no longer be collected, so they are killed and recorded with exit code -1.
+//! The task engine then handles them like any other exited container.
 
-use barque_host::cgroup::{self, Setup};
+use barque_host::cgroup::{self, CgroupLayout};
 
 use super::layout::{self, ExitRecord, TaskDir, now_ms};
 use super::process::ProcessIdentity;
 
-/// The exit code of a container whose end nobody saw.
+/// The exit code of a container whose exit was not observed.
 pub(crate) const UNKNOWN_EXIT_CODE: i32 = -1;
 
-/// Kills what still runs of a task without a shim, and records an end for every container without one. Answers with
-/// the names of those it recorded now.
-pub(crate) fn settle(task: &TaskDir, setup: &Setup) -> Vec<(String, ExitRecord)> {
+/// Kills the remaining processes of a task without a shim, and writes an exit record for every container that
+/// lacks one. Returns the new records by container name.
+pub(crate) fn recover(task: &TaskDir, cgroups: &CgroupLayout) -> Vec<(String, ExitRecord)> {
     let mut settled = Vec::new();
-    // No process survives a boot. If the group has members even so, the records were copied and the members are the original's.
+    // No process survives a reboot. If the cgroup still has members, the records were copied and the members
+    // belong to the original task.
     let may_run =
-        layout::read_json::<ProcessIdentity>(&task.shim()).is_none_or(|shim| shim.is_of_this_boot());
+        layout::read_json::<ProcessIdentity>(&task.shim()).is_none_or(|shim| shim.is_from_current_boot());
     for (dir, record) in task.container_records() {
         if dir.exit().exists() {
             continue;
@@ -26,12 +27,14 @@ pub(crate) fn settle(task: &TaskDir, setup: &Setup) -> Vec<(String, ExitRecord)>
             init.kill();
         }
         if may_run {
-            cgroup::kill_all(setup, &record.cgroup);
+            cgroup::kill_all(cgroups, &record.cgroup);
         }
         let exit = ExitRecord { exit_code: UNKNOWN_EXIT_CODE, oom_killed: false, finished_at_ms: now_ms() };
-        match layout::write_json_in_room(&dir.exit(), &exit).and_then(|()| layout::sync(&dir.exit())) {
+        match layout::write_json_preallocated(&dir.exit(), &exit).and_then(|()| layout::sync(&dir.exit())) {
             Ok(()) => settled.push((record.name, exit)),
-            Err(err) => tracing::error!(container = record.name, error = %err, "cannot record an end"),
+            Err(err) => {
+                tracing::error!(container = record.name, error = %err, "failed to write the exit record")
+            }
         }
     }
     settled
@@ -43,8 +46,9 @@ mod tests {
     use crate::layout::{ContainerRecord, Network};
     use std::process::{Child, Command};
 
-    /// A machine that has restarted: what was written down of a container's process now fits a stranger.
-    fn settled(is_of_this_boot: bool) -> (Child, Vec<(String, ExitRecord)>) {
+    /// Recovers a task whose recorded init PID matches a live process. Unless `is_from_current_boot`, the
+    /// record predates a reboot, so that process is unrelated.
+    fn recovered(is_from_current_boot: bool) -> (Child, Vec<(String, ExitRecord)>) {
         let directory = tempfile::tempdir().unwrap();
         let task = TaskDir(directory.path().to_owned());
         let container = task.container("app");
@@ -62,25 +66,29 @@ mod tests {
             stop_signal: 0,
         };
         layout::write_json(&container.record(), &record).unwrap();
-        let stranger = Command::new("sleep").arg("600").spawn().unwrap();
-        let mut init = ProcessIdentity::of(stranger.id()).unwrap();
-        if !is_of_this_boot {
-            init.boot_id = "that before".to_owned();
+        let process = Command::new("sleep").arg("600").spawn().unwrap();
+        let mut init = ProcessIdentity::from_pid(process.id()).unwrap();
+        if !is_from_current_boot {
+            init.boot_id = "previous-boot".to_owned();
         }
         layout::write_json(&container.init(), &init).unwrap();
-        (stranger, settle(&task, &Setup::detect().unwrap()))
+        (process, recover(&task, &CgroupLayout::detect().unwrap()))
     }
 
     #[test]
-    fn after_a_reboot_a_process_with_the_id_of_a_container_is_a_stranger() {
-        for is_of_this_boot in [true, false] {
-            let (mut process, ends) = settled(is_of_this_boot);
-            let ends: Vec<_> = ends.iter().map(|(name, exit)| (name.as_str(), exit.exit_code)).collect();
-            assert_eq!(ends, [("app", UNKNOWN_EXIT_CODE)], "the container has ended in any case");
-            if is_of_this_boot {
-                assert!(!process.wait().unwrap().success(), "what is left of it is killed");
+    fn reused_pid_is_not_killed_after_reboot() {
+        for is_from_current_boot in [true, false] {
+            let (mut process, exits) = recovered(is_from_current_boot);
+            let exits: Vec<_> = exits.iter().map(|(name, exit)| (name.as_str(), exit.exit_code)).collect();
+            assert_eq!(
+                exits,
+                [("app", UNKNOWN_EXIT_CODE)],
+                "the container is recorded as exited in either case"
+            );
+            if is_from_current_boot {
+                assert!(!process.wait().unwrap().success(), "a remaining container process is killed");
             } else {
-                assert!(process.try_wait().unwrap().is_none(), "a stranger is let alone");
+                assert!(process.try_wait().unwrap().is_none(), "an unrelated process is not killed");
                 process.kill().unwrap();
                 process.wait().unwrap();
             }

@@ -1,4 +1,4 @@
-//! The runtime as the agent sees it: shims asked, records read.
+//! The [`Runtime`] implementation, which calls shims and reads their records.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_files::{Archive, FileStat, FilesError};
-use barque_host::cgroup::{self, Limits, Setup};
-use barque_host::door::Doors;
+use barque_host::cgroup::{self, CgroupLayout, Limits};
+use barque_host::metadata_listener::MetadataListeners;
 use barque_host::network::{Attachment, Bridge, TaskNetworks};
-use barque_host::privileges::{holds_every_capability, is_rootless};
+use barque_host::privileges::{has_all_capabilities, is_rootless};
 use barque_host::stats;
 use barque_image::{ImageError, ImageStore};
 use barque_runtime::{
-    ContainerId, ContainerSpec, ContainerStats, Disk, Door, EventHub, ExecSession, ExecSpec, ImageInfo,
-    KeptImage, LogLine, LogPosition, LogQuery, NetworkMode, ObservedContainer, PortStream, PullBehavior,
-    RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SIGTERM, SandboxSpec,
-    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, ability, is_plain_name,
+    ContainerId, ContainerSpec, ContainerStats, Disk, EventHub, ExecSession, ExecSpec, ImageInfo, LogLine,
+    LogPosition, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
+    PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SIGTERM,
+    SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, capability, is_plain_name,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -28,55 +28,59 @@ use tokio_util::task::TaskTracker;
 
 use super::client::{self};
 use super::config::OciConfig;
+use super::host::{Host, not_found, unavailable};
 use super::layout::{self, Network, StartedRecord, TaskDir, TaskRecord};
-use super::machine::{Machine, not_found, unavailable};
 use super::protocol::{Exec, Reply, Request};
 use super::zygote::Zygote;
-use super::{cdi, exec, images, inside};
+use super::{access, cdi, exec, images};
 use crate::logfile;
 
-/// How long a shim may take to send a signal: less than the caller waits, so that something can be done about one that hangs.
+/// Timeout for a shim to send a signal. It is shorter than the caller's timeout, so that a hung shim can be
+/// handled.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Ends a process that cannot say no.
 const SIGKILL: i32 = 9;
-/// Queues between a shim and a reader; when they are full the container's own writes wait.
-const QUEUE: usize = 64;
+/// Capacity of the channels between a shim and a reader. When they are full, the container's writes block.
+const CHANNEL_CAPACITY: usize = 64;
 
-/// Containers with nothing but the kernel.
+/// A [`Runtime`] that runs containers directly on the kernel, without a daemon.
 ///
-/// Dropping it leaves every container running; opening it again on the same directory finds them.
+/// Dropping it leaves all containers running. Reopening it on the same directory finds them again.
 #[derive(Debug, Clone)]
 pub struct OciRuntime {
-    machine: Arc<Machine>,
+    host: Arc<Host>,
 }
 
 impl OciRuntime {
-    /// Opens the runtime in its directory, finds its tasks and their shims, and settles what has no shim any more.
+    /// Opens the runtime in its directory, reconnects to the shims of its tasks, and recovers tasks whose
+    /// shim has died.
     ///
     /// # Errors
-    /// [`RuntimeErrorKind::Unavailable`] if the directory or the machine cannot be used; see [`super::probe`].
+    ///
+    /// Returns [`RuntimeErrorKind::Unavailable`] if the directory or the host is unusable; see
+    /// [`super::probe`].
     pub async fn open(config: OciConfig) -> Result<Self, RuntimeError> {
         let tasks = config.root.join("tasks");
-        // What containers wrote, and their secrets, are nobody else's on this machine.
+        // Container files and secrets must not be readable by other users on this host.
         fs::create_dir_all(&tasks)
             .and_then(|()| fs::set_permissions(&config.root, fs::Permissions::from_mode(0o700)))
-            .map_err(|err| unavailable(format!("cannot make {}: {err}", tasks.display())))?;
+            .map_err(|err| unavailable(format!("failed to create {}: {err}", tasks.display())))?;
         let (root, parent) = (config.root.clone(), config.cgroup_parent.clone());
-        let sweep = move || Setup::detect().map(|setup| super::orphans::remove(&root, &setup, &parent));
-        tokio::task::spawn_blocking(sweep).await.map_err(unavailable)?.map_err(unavailable)?;
+        let remove_orphans =
+            move || CgroupLayout::detect().map(|cgroups| super::orphans::remove(&root, &cgroups, &parent));
+        tokio::task::spawn_blocking(remove_orphans).await.map_err(unavailable)?.map_err(unavailable)?;
         let task_networks = if is_rootless() {
             None
         } else {
-            let attached = attached(&tasks).map_err(unavailable)?;
+            let attached = attachments(&tasks).map_err(unavailable)?;
             Some(TaskNetworks::open(config.root.clone(), config.bridge.clone(), attached).await)
         };
-        let machine = Arc::new(Machine {
+        let host = Arc::new(Host {
             images: ImageStore::open(&config.images)?,
             bridge: Bridge::new(config.bridge.clone()),
             task_networks,
-            setup: Setup::detect().map_err(unavailable)?,
+            cgroups: CgroupLayout::detect().map_err(unavailable)?,
             events: EventHub::default(),
-            doors: Doors::default(),
+            metadata_listeners: MetadataListeners::default(),
             zygote: Zygote::default(),
             shims: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
@@ -89,29 +93,32 @@ impl OciRuntime {
         for entry in fs::read_dir(&tasks).map_err(unavailable)?.filter_map(Result::ok) {
             let name = entry.file_name().to_string_lossy().into_owned();
             if name.starts_with('.') {
-                // A removal that was cut short.
+                // Finish an interrupted removal.
                 let _ = layout::remove_tree(&entry.path());
                 continue;
             }
             let task = TaskKey(name);
-            if machine.shim(&task).await.is_none() {
-                machine.settle(&task);
+            if host.shim(&task).await.is_none() {
+                host.recover(&task);
             }
         }
-        Ok(Self { machine })
+        Ok(Self { host })
     }
 
-    /// Opens the doors of what runs already.
-    async fn open_doors(&self) {
+    /// Opens the metadata listeners of running containers.
+    async fn open_metadata_listeners(&self) {
         for container in self.list().await.unwrap_or_default() {
-            self.machine.doors.open_running(&container, self.machine.ways(&container.id)).await;
+            self.host
+                .metadata_listeners
+                .open_running(&container, self.host.listener_options(&container.id))
+                .await;
         }
     }
 
-    /// The store its images come from.
+    /// Returns the runtime's image store.
     #[must_use]
     pub fn images(&self) -> &ImageStore {
-        &self.machine.images
+        &self.host.images
     }
 }
 
@@ -122,30 +129,34 @@ impl Runtime for OciRuntime {
     }
 
     fn capabilities(&self) -> Vec<String> {
-        let mut all = ability::everywhere(17..=41);
+        let mut capabilities = capability::common_capabilities(17..=41);
         let is_root = !is_rootless();
-        if is_root && !super::shim::guards_devices(&self.machine.setup) {
-            // A container would do with them what it likes.
-            all.retain(|name| *name != ability::barque("devices"));
+        if is_root && !super::shim::guards_devices(&self.host.cgroups) {
+            // Device access could not be restricted.
+            capabilities.retain(|name| *name != capability::barque("devices"));
         }
-        let further = [
-            (is_root && holds_every_capability("self"), ability::PRIVILEGED.to_owned()),
-            (is_root, ability::SHARED_NAMESPACES.to_owned()),
-            (is_root, ability::TASK_INTERFACE.to_owned()),
+        let optional = [
+            (is_root && has_all_capabilities("self"), capability::PRIVILEGED.to_owned()),
+            (is_root, capability::SHARED_NAMESPACES.to_owned()),
+            (is_root, capability::TASK_INTERFACE.to_owned()),
             (
-                self.machine.task_networks.as_ref().is_some_and(TaskNetworks::is_filtering),
-                ability::barque("security-groups"),
+                self.host.task_networks.as_ref().is_some_and(TaskNetworks::is_filtering),
+                capability::barque("security-groups"),
             ),
-            (is_root && is_apparmor_enabled(), ability::APPARMOR.to_owned()),
-            (is_root && cdi::has_gpus(&self.machine.config.cdi_directories), ability::barque(ability::GPU)),
-            (true, ability::barque("task-namespaces")),
-            (true, ability::barque(ability::WAITING_LOGS)),
-            (cgroup::accounts_swap(&self.machine.setup), ability::barque("swap")),
-            // Version 2 has none for a group.
-            (matches!(self.machine.setup, Setup::V1(_)), ability::barque("swappiness")),
+            (is_root && is_apparmor_enabled(), capability::APPARMOR.to_owned()),
+            (
+                is_root && cdi::has_gpus(&self.host.config.cdi_directories),
+                capability::barque(capability::GPU),
+            ),
+            (true, capability::barque("task-namespaces")),
+            (true, capability::barque(capability::BLOCKING_LOGS)),
+            (cgroup::accounts_swap(&self.host.cgroups), capability::barque("swap")),
+            // cgroup v2 has no per-cgroup swappiness.
+            (matches!(self.host.cgroups, CgroupLayout::V1(_)), capability::barque("swappiness")),
         ];
-        all.extend(further.into_iter().filter(|(is_here, _)| *is_here).map(|(_, name)| name));
-        all
+        capabilities
+            .extend(optional.into_iter().filter(|(is_supported, _)| *is_supported).map(|(_, name)| name));
+        capabilities
     }
 
     async fn pull(
@@ -154,49 +165,49 @@ impl Runtime for OciRuntime {
         behavior: PullBehavior,
         credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError> {
-        let machine = &self.machine;
-        let lock = machine.pulls.lock().entry(image.to_owned()).or_default().clone();
-        let one_at_a_time = lock.lock().await;
-        let result = machine.images.pull(image, behavior, credentials, &machine.config.pull).await;
-        drop(one_at_a_time);
-        // Whoever waits holds the lock itself; it is kept for nobody else.
-        machine.pulls.lock().retain(|_, lock| Arc::strong_count(lock) > 1);
+        let host = &self.host;
+        let lock = host.pulls.lock().entry(image.to_owned()).or_default().clone();
+        let guard = lock.lock().await;
+        let result = host.images.pull(image, behavior, credentials, &host.config.pull).await;
+        drop(guard);
+        // Waiting pulls hold their own reference, so unreferenced locks can be dropped.
+        host.pulls.lock().retain(|_, lock| Arc::strong_count(lock) > 1);
         Ok(result?)
     }
 
-    async fn images(&self) -> Result<Vec<KeptImage>, RuntimeError> {
-        images::kept(&self.machine.images).await
+    async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError> {
+        images::pulled(&self.host.images).await
     }
 
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError> {
-        images::remove(&self.machine.images, reference).await
+        images::remove(&self.host.images, reference).await
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, RuntimeError> {
-        let config = &self.machine.config;
-        let disks = [Disk::of(&config.images, true), Disk::of(&config.root, false)];
+        let config = &self.host.config;
+        let disks = [Disk::containing(&config.images, true), Disk::containing(&config.root, false)];
         Ok(disks.into_iter().flatten().collect())
     }
 
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
-        let machine = &self.machine;
+        let host = &self.host;
         if !is_plain_name(&sandbox.task.0) {
-            let message = format!("\"{}\" is no name of a task", sandbox.task.0);
+            let message = format!("\"{}\" is not a valid task ID", sandbox.task.0);
             return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
         }
         let interface = match sandbox.network_mode {
             NetworkMode::Awsvpc(_) if is_rootless() => {
-                let message = "an interface of its own needs an agent that runs as root";
+                let message = "the awsvpc network mode needs an agent that runs as root";
                 return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
             }
             NetworkMode::Awsvpc(interface) => Some(interface),
             NetworkMode::Bridge | NetworkMode::Host | NetworkMode::None => None,
         };
-        let lock = machine.lock(&sandbox.task);
-        let _changing = lock.lock().await;
-        let task = machine.task_dir(&sandbox.task);
+        let lock = host.lock(&sandbox.task);
+        let _guard = lock.lock().await;
+        let task = host.task_dir(&sandbox.task);
         fs::create_dir_all(task.containers()).map_err(unavailable)?;
-        let limits = Limits::of(&sandbox.limits, 0);
+        let limits = Limits::from_resources(&sandbox.limits, 0);
         let record = match layout::read_json::<TaskRecord>(&task.record()) {
             Some(record) => record,
             None => {
@@ -209,116 +220,115 @@ impl Runtime for OciRuntime {
                     generation: sandbox.generation,
                     limits: Some(limits),
                     cpu_units: sandbox.limits.cpu_units,
-                    processes: sandbox.processes,
-                    ipc: sandbox.ipc,
+                    pid_mode: sandbox.pid_mode,
+                    ipc_mode: sandbox.ipc_mode,
                     network: sandbox.network_mode.into(),
                     interface,
                     security_groups: sandbox.security_groups.clone(),
-                    finds_services: sandbox.finds_services,
-                    cgroup: format!(
-                        "{}/{}",
-                        machine.config.cgroup_parent.trim_end_matches('/'),
-                        sandbox.task.0
-                    ),
+                    uses_service_discovery: sandbox.uses_service_discovery,
+                    cgroup: format!("{}/{}", host.config.cgroup_parent.trim_end_matches('/'), sandbox.task.0),
                 };
                 if record.interface.is_some() {
-                    // Its end changes the record, and others wait for the address then.
-                    layout::keep_room(&task.record()).map_err(unavailable)?;
+                    // Disconnecting updates this record and must succeed on a full disk, because other tasks
+                    // wait for the address.
+                    layout::preallocate(&task.record()).map_err(unavailable)?;
                 }
                 layout::write_json(&task.record(), &record).map_err(unavailable)?;
                 record
             }
         };
-        if machine.shim_or_settled(&sandbox.task).await?.is_none() {
-            cgroup::limit_task(&machine.setup, &record.cgroup, &limits).map_err(unavailable)?;
-            machine.spawn_shim(&task).await?;
+        if host.shim_or_recover(&sandbox.task).await?.is_none() {
+            cgroup::limit_task(&host.cgroups, &record.cgroup, &limits).map_err(unavailable)?;
+            host.spawn_shim(&task).await?;
         }
-        machine
-            .shim(&sandbox.task)
+        host.shim(&sandbox.task)
             .await
             .map(|_| ())
-            .ok_or_else(|| unavailable("the shim is gone as soon as it was there"))
+            .ok_or_else(|| unavailable("the shim exited immediately after starting"))
     }
 
     async fn create_container(&self, container: &ContainerSpec) -> Result<(), RuntimeError> {
-        let machine = &self.machine;
+        let host = &self.host;
         if !is_plain_name(&container.id.name) {
-            let message = format!("\"{}\" is no name of a container", container.id.name);
+            let message = format!("\"{}\" is not a valid container name", container.id.name);
             return Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message));
         }
-        let lock = machine.lock(&container.id.task);
-        let _changing = lock.lock().await;
-        if machine.container_record(&container.id).is_some() {
+        let lock = host.lock(&container.id.task);
+        let _guard = lock.lock().await;
+        if host.container_record(&container.id).is_some() {
             return Ok(());
         }
         let no_task = || {
-            let message = format!("there is no task {} on this machine", container.id.task.0);
+            let message = format!("task {} not found on this host", container.id.task.0);
             RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
         };
         let task: TaskRecord =
-            layout::read_json(&machine.task_dir(&container.id.task).record()).ok_or_else(no_task)?;
+            layout::read_json(&host.task_dir(&container.id.task).record()).ok_or_else(no_task)?;
         let no_image =
             |err: ImageError| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, err.to_string());
-        let image = machine.images.get(&container.image).map_err(no_image)?;
+        let image = host.images.get(&container.image).map_err(no_image)?;
         let image = image.ok_or_else(|| no_image(ImageError::NotFound(container.image.clone())))?;
-        let dir = machine.container_dir(&container.id);
-        // What a creation that was cut short left.
+        let dir = host.container_dir(&container.id);
+        // Remove anything left by an interrupted creation.
         let _ = layout::remove_tree(&dir.0);
-        let result = machine.create(&task, container, &image).await;
-        if result.is_err() && machine.container_record(&container.id).is_none() {
-            // Leases end with their owner, which is this directory.
+        let result = host.create(&task, container, &image).await;
+        if result.is_err() && host.container_record(&container.id).is_none() {
+            // Removing the owning directory also releases its leases.
             let _ = layout::remove_tree(&dir.0);
         }
         result
     }
 
     async fn start_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
-        let machine = &self.machine;
-        let lock = machine.lock(&id.task);
-        let _changing = lock.lock().await;
-        let record = machine.container_record(id).ok_or_else(|| not_found(id))?;
-        let answer = |started: StartedRecord| StartedContainer {
+        let host = &self.host;
+        let lock = host.lock(&id.task);
+        let _guard = lock.lock().await;
+        let record = host.container_record(id).ok_or_else(|| not_found(id))?;
+        let to_started = |started: StartedRecord| StartedContainer {
             runtime_id: record.runtime_id.clone(),
             pid: started.pid,
             image_id: record.image_id.clone(),
             ports: started.ports.iter().map(layout::Port::published).collect(),
             started_at_ms: started.started_at_ms,
         };
-        if let Some(started) = layout::read_json::<StartedRecord>(&machine.container_dir(id).started()) {
-            return Ok(answer(started));
+        if let Some(started) = layout::read_json::<StartedRecord>(&host.container_dir(id).started()) {
+            return Ok(to_started(started));
         }
-        let shim = machine.shim_or_error(id).await?;
-        let timeout = machine.config.shim_timeout;
+        let shim = host.shim_or_error(id).await?;
+        let timeout = host.config.shim_timeout;
         let launched = shim.call(Request::Launch { name: id.name.clone() }, timeout).await?;
         let Reply::Launched { pid } = launched else {
-            return Err(unavailable("the shim speaks another protocol"));
+            return Err(unavailable("unexpected reply from the shim"));
         };
-        // Without root the shim has done it.
+        // In rootless mode the shim has already set up the network.
         if record.network != Network::Host && !is_rootless() {
-            machine.connect(id, &record, pid).await.map_err(|err| {
-                RuntimeError::new(RuntimeErrorKind::CannotStartContainer, format!("no network: {err}"))
+            host.connect(id, &record, pid).await.map_err(|err| {
+                RuntimeError::new(
+                    RuntimeErrorKind::CannotStartContainer,
+                    format!("failed to set up the container network: {err}"),
+                )
             })?;
-            machine.doors.open(id, pid, machine.ways(id)).await;
+            host.metadata_listeners.open(id, pid, host.listener_options(id)).await;
         }
         match shim.call(Request::Start { name: id.name.clone() }, timeout).await? {
-            Reply::Started(started) => Ok(answer(started)),
-            Reply::Done | Reply::Launched { .. } => Err(unavailable("the shim speaks another protocol")),
+            Reply::Started(started) => Ok(to_started(started)),
+            Reply::Done | Reply::Launched { .. } => Err(unavailable("unexpected reply from the shim")),
         }
     }
 
     async fn restart_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
-        let machine = &self.machine;
+        let host = &self.host;
         {
-            let lock = machine.lock(&id.task);
-            let _changing = lock.lock().await;
-            machine.container_record(id).ok_or_else(|| not_found(id))?;
-            if machine.container_dir(id).exit().exists() {
+            let lock = host.lock(&id.task);
+            let _guard = lock.lock().await;
+            host.container_record(id).ok_or_else(|| not_found(id))?;
+            if host.container_dir(id).exit().exists() {
                 let renew = async || {
                     let request = Request::Renew { name: id.name.clone() };
-                    machine.shim_for_another(id).await?.call(request, machine.config.shim_timeout).await
+                    host.shim_or_spawn(id).await?.call(request, host.config.shim_timeout).await
                 };
                 match renew().await {
-                    // It had nothing to keep, and has gone at this moment.
+                    // An idle shim may have just exited; retry with a new one.
                     Err(error) if error.kind == RuntimeErrorKind::Unavailable => renew().await?,
                     renewed => renewed?,
                 };
@@ -328,19 +338,22 @@ impl Runtime for OciRuntime {
     }
 
     async fn signal_container(&self, id: &ContainerId, signal: i32) -> Result<(), RuntimeError> {
-        let machine = &self.machine;
-        machine.container_record(id).ok_or_else(|| not_found(id))?;
-        if machine.container_dir(id).exit().exists() {
+        let host = &self.host;
+        host.container_record(id).ok_or_else(|| not_found(id))?;
+        if host.container_dir(id).exit().exists() {
             return Ok(());
         }
-        // Without a shim it has ended, at the latest now.
-        let Some(shim) = machine.shim_or_settled(&id.task).await? else { return Ok(()) };
+        // Without a shim, the container has exited or has just been killed by recovery.
+        let Some(shim) = host.shim_or_recover(&id.task).await? else { return Ok(()) };
         let request = Request::Signal { name: id.name.clone(), signal };
         match shim.call(request, SIGNAL_TIMEOUT).await {
-            // Nobody lives on because his keeper hangs.
+            // A hung shim must not keep a container from being killed.
             Err(error) if error.kind == RuntimeErrorKind::Timeout && signal == SIGKILL => {
-                tracing::warn!(task = id.task.0, "the task's shim hangs: it is killed with all containers");
-                machine.kill_shim(&id.task).await;
+                tracing::warn!(
+                    task = id.task.0,
+                    "the task's shim is not responding; killing it and all its containers"
+                );
+                host.kill_shim(&id.task).await;
                 Ok(())
             }
             signalled => signalled.map(|_| ()),
@@ -348,26 +361,26 @@ impl Runtime for OciRuntime {
     }
 
     async fn stop_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
-        let record = self.machine.container_record(id).ok_or_else(|| not_found(id))?;
+        let record = self.host.container_record(id).ok_or_else(|| not_found(id))?;
         let signal = if record.stop_signal == 0 { SIGTERM } else { record.stop_signal };
         self.signal_container(id, signal).await
     }
 
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
-        let machine = &self.machine;
-        let lock = machine.lock(&id.task);
-        let _changing = lock.lock().await;
-        let Some(record) = machine.container_record(id) else { return Ok(()) };
-        let dir = machine.container_dir(id);
-        if let Some(shim) = machine.shim_or_settled(&id.task).await? {
+        let host = &self.host;
+        let lock = host.lock(&id.task);
+        let _guard = lock.lock().await;
+        let Some(record) = host.container_record(id) else { return Ok(()) };
+        let dir = host.container_dir(id);
+        if let Some(shim) = host.shim_or_recover(&id.task).await? {
             let request = Request::Remove { name: id.name.clone() };
-            shim.call(request, machine.config.shim_timeout).await?;
+            shim.call(request, host.config.shim_timeout).await?;
         } else {
-            cgroup::remove(&machine.setup, &record.cgroup);
+            cgroup::remove(&host.cgroups, &record.cgroup);
             layout::remove_tree(&dir.0)
-                .map_err(|err| unavailable(format!("cannot remove {}: {err}", dir.0.display())))?;
+                .map_err(|err| unavailable(format!("failed to remove {}: {err}", dir.0.display())))?;
         }
-        machine.release(&record.runtime_id, record.ip, &dir);
+        host.release(&record.runtime_id, record.ip, &dir);
         Ok(())
     }
 
@@ -375,65 +388,65 @@ impl Runtime for OciRuntime {
         if !is_plain_name(&key.0) {
             return Ok(());
         }
-        let path = self.machine.task_dir(key).record();
+        let path = self.host.task_dir(key).record();
         let Some(mut record) = layout::read_json::<TaskRecord>(&path) else { return Ok(()) };
-        if let Some(networks) = &self.machine.task_networks {
+        if let Some(networks) = &self.host.task_networks {
             networks.disconnect(key).await.map_err(unavailable)?;
         }
         if record.interface.take().is_none() {
             return Ok(());
         }
-        layout::write_json_in_room(&path, &record).map_err(unavailable)
+        layout::write_json_preallocated(&path, &record).map_err(unavailable)
     }
 
-    async fn secure(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
-        match &self.machine.task_networks {
-            Some(networks) => networks.secure(groups).await.map_err(unavailable),
+    async fn apply_security_groups(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
+        match &self.host.task_networks {
+            Some(networks) => networks.apply_security_groups(groups).await.map_err(unavailable),
             None => Ok(()),
         }
     }
 
-    async fn join(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
-        match &self.machine.task_networks {
-            Some(networks) => networks.join(network).await.map_err(unavailable),
+    async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
+        match &self.host.task_networks {
+            Some(networks) => networks.join_network(network).await.map_err(unavailable),
             None => Ok(()),
         }
     }
 
     async fn remove_sandbox(&self, key: &TaskKey) -> Result<(), RuntimeError> {
-        let machine = &self.machine;
+        let host = &self.host;
         if !is_plain_name(&key.0) {
             return Ok(());
         }
-        let lock = machine.lock(key);
-        let _changing = lock.lock().await;
-        let task = machine.task_dir(key);
+        let lock = host.lock(key);
+        let _guard = lock.lock().await;
+        let task = host.task_dir(key);
         if !task.0.exists() {
             return Ok(());
         }
         let records = task.container_records();
-        machine.shut_down(key, &task).await;
+        host.shut_down(key, &task).await;
         self.disconnect(key).await?;
         for (dir, record) in records {
-            machine.release(&record.runtime_id, record.ip, &dir);
+            host.release(&record.runtime_id, record.ip, &dir);
         }
         let group = layout::read_json::<TaskRecord>(&task.record()).map(|record| record.cgroup);
         if let Some(group) = group {
-            cgroup::kill_all(&machine.setup, &group);
-            cgroup::remove(&machine.setup, &group);
+            cgroup::kill_all(&host.cgroups, &group);
+            cgroup::remove(&host.cgroups, &group);
         }
-        // Gone at once for every reader, and finished by the next start if it is cut short.
-        let doomed: PathBuf = machine.config.root.join("tasks").join(format!(".removed-{}", key.0));
-        let removed = fs::rename(&task.0, &doomed).and_then(|()| layout::remove_tree(&doomed));
-        machine.shims.lock().remove(key);
-        machine.locks.lock().remove(key);
-        removed.map_err(|err| unavailable(format!("cannot remove {}: {err}", task.0.display())))
+        // The rename hides the task atomically. If the removal is interrupted, the next start completes it.
+        let trash: PathBuf = host.config.root.join("tasks").join(format!(".removed-{}", key.0));
+        let removed = fs::rename(&task.0, &trash).and_then(|()| layout::remove_tree(&trash));
+        host.shims.lock().remove(key);
+        host.locks.lock().remove(key);
+        removed.map_err(|err| unavailable(format!("failed to remove {}: {err}", task.0.display())))
     }
 
     async fn list(&self) -> Result<Vec<ObservedContainer>, RuntimeError> {
-        let machine = &self.machine;
+        let host = &self.host;
         let mut containers = Vec::new();
-        let entries = fs::read_dir(machine.config.root.join("tasks")).map_err(unavailable)?;
+        let entries = fs::read_dir(host.config.root.join("tasks")).map_err(unavailable)?;
         for entry in entries.filter_map(Result::ok) {
             let dir = TaskDir(entry.path());
             let Some(task) = layout::read_json::<TaskRecord>(&dir.record()) else { continue };
@@ -441,7 +454,7 @@ impl Runtime for OciRuntime {
                 continue;
             }
             for (container, record) in dir.container_records() {
-                containers.extend(machine.observe(&dir, &task, &container, record).await);
+                containers.extend(host.observe(&dir, &task, &container, record).await);
             }
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
@@ -449,43 +462,43 @@ impl Runtime for OciRuntime {
     }
 
     fn events(&self) -> mpsc::Receiver<RuntimeEvent> {
-        self.machine.events.subscribe()
+        self.host.events.subscribe()
     }
 
-    /// Without root a container's network belongs to a namespace of users that only its shim is in.
-    fn doors(&self) -> Option<mpsc::Receiver<Door>> {
+    /// In rootless mode a container's network belongs to a user namespace that only its shim is in.
+    fn metadata_listeners(&self) -> Option<mpsc::Receiver<MetadataListener>> {
         if is_rootless() {
             return None;
         }
-        let doors = self.machine.doors.subscribe();
-        let (runtime, cancel) = (self.clone(), self.machine.cancel.clone());
-        self.machine.tracker.spawn(async move {
-            cancel.run_until_cancelled(runtime.open_doors()).await;
+        let listeners = self.host.metadata_listeners.subscribe();
+        let (runtime, cancel) = (self.clone(), self.host.cancel.clone());
+        self.host.tracker.spawn(async move {
+            cancel.run_until_cancelled(runtime.open_metadata_listeners()).await;
         });
-        Some(doors)
+        Some(listeners)
     }
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
-        let started: Option<StartedRecord> = layout::read_json(&self.machine.container_dir(id).started());
-        let stats = started.and_then(|started| stats::of_process(&self.machine.setup, started.pid));
+        let started: Option<StartedRecord> = layout::read_json(&self.host.container_dir(id).started());
+        let stats = started.and_then(|started| stats::for_process(&self.host.cgroups, started.pid));
         stats.ok_or_else(|| not_found(id))
     }
 
     async fn logs(&self, id: &ContainerId, query: LogQuery) -> Result<mpsc::Receiver<LogLine>, RuntimeError> {
-        let machine = &self.machine;
-        let log = machine.task_dir(&id.task).log(&id.name);
-        let plain = is_plain_name(&id.task.0) && is_plain_name(&id.name);
-        if !plain || !log.is_dir() {
+        let host = &self.host;
+        let log = host.task_dir(&id.task).log(&id.name);
+        let is_valid = is_plain_name(&id.task.0) && is_plain_name(&id.name);
+        if !is_valid || !log.is_dir() {
             return Err(not_found(id));
         }
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        let (dir, cancel) = (machine.container_dir(id), machine.cancel.clone());
-        machine.tracker.spawn(async move {
+        let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
+        let (dir, cancel) = (host.container_dir(id), host.cancel.clone());
+        host.tracker.spawn(async move {
             let done = || !query.follow || dir.exit().exists() || !dir.record().exists();
             tokio::select! {
                 result = logfile::follow(&log, query, &sender, done) => {
                     if let Err(err) = result {
-                        tracing::warn!(log = %log.display(), error = %err, "a log cannot be read");
+                        tracing::warn!(log = %log.display(), error = %err, "failed to read the container log");
                     }
                 }
                 () = cancel.cancelled() => {}
@@ -494,13 +507,13 @@ impl Runtime for OciRuntime {
         Ok(receiver)
     }
 
-    async fn log_delivered(&self, id: &ContainerId, position: LogPosition) -> Result<(), RuntimeError> {
-        logfile::mark_delivered(&self.machine.task_dir(&id.task).log(&id.name), position).map_err(unavailable)
+    async fn acknowledge_logs(&self, id: &ContainerId, position: LogPosition) -> Result<(), RuntimeError> {
+        logfile::mark_delivered(&self.host.task_dir(&id.task).log(&id.name), position).map_err(unavailable)
     }
 
     async fn exec(&self, id: &ContainerId, spec: ExecSpec) -> Result<ExecSession, RuntimeError> {
-        let machine = &self.machine;
-        machine.container_record(id).ok_or_else(|| not_found(id))?;
+        let host = &self.host;
+        host.container_record(id).ok_or_else(|| not_found(id))?;
         let request = Exec {
             name: id.name.clone(),
             args: spec.command,
@@ -509,19 +522,19 @@ impl Runtime for OciRuntime {
             columns: spec.columns,
             rows: spec.rows,
         };
-        let begin = async {
-            let mut stream = client::connect(&machine.task_dir(&id.task)).await.map_err(unavailable)?;
-            exec::begin(&mut stream, request).await.map(|()| stream)
+        let start = async {
+            let mut stream = client::connect(&host.task_dir(&id.task)).await.map_err(unavailable)?;
+            exec::start(&mut stream, request).await.map(|()| stream)
         };
-        let stream = tokio::time::timeout(machine.config.shim_timeout, begin).await.unwrap_or_else(|_| {
-            Err(RuntimeError::new(RuntimeErrorKind::Timeout, "the task's shim did not answer in time"))
+        let stream = tokio::time::timeout(host.config.shim_timeout, start).await.unwrap_or_else(|_| {
+            Err(RuntimeError::new(RuntimeErrorKind::Timeout, "the task's shim did not respond in time"))
         })?;
-        let (input, from_caller) = mpsc::channel(QUEUE);
-        let (to_caller, output) = mpsc::channel(QUEUE);
-        let cancel = machine.cancel.clone();
-        machine.tracker.spawn(async move {
+        let (input, from_caller) = mpsc::channel(CHANNEL_CAPACITY);
+        let (to_caller, output) = mpsc::channel(CHANNEL_CAPACITY);
+        let cancel = host.cancel.clone();
+        host.tracker.spawn(async move {
             tokio::select! {
-                () = exec::carry(stream, from_caller, to_caller) => {}
+                () = exec::relay(stream, from_caller, to_caller) => {}
                 () = cancel.cancelled() => {}
             }
         });
@@ -529,11 +542,11 @@ impl Runtime for OciRuntime {
     }
 
     async fn stat_file(&self, id: &ContainerId, path: &str) -> Result<Option<FileStat>, FilesError> {
-        inside::stat(&self.machine, id, path).await
+        access::stat(&self.host, id, path).await
     }
 
     async fn read_files(&self, id: &ContainerId, path: &str) -> Result<Archive, FilesError> {
-        inside::read(&self.machine, id, path).await
+        access::read(&self.host, id, path).await
     }
 
     async fn write_files(
@@ -542,11 +555,11 @@ impl Runtime for OciRuntime {
         directory: &str,
         archive: Archive,
     ) -> Result<(), FilesError> {
-        inside::write(&self.machine, id, directory, archive).await
+        access::write(&self.host, id, directory, archive).await
     }
 
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
-        Ok(Box::new(inside::connect(&self.machine, id, port).await?))
+        Ok(Box::new(access::connect(&self.host, id, port).await?))
     }
 }
 
@@ -554,8 +567,8 @@ fn is_apparmor_enabled() -> bool {
     fs::read_to_string("/sys/module/apparmor/parameters/enabled").is_ok_and(|text| text.starts_with('Y'))
 }
 
-/// What tasks have in their networks that were here before.
-fn attached(tasks: &Path) -> io::Result<BTreeMap<TaskKey, Attachment>> {
+/// Returns the network attachments of existing tasks.
+fn attachments(tasks: &Path) -> io::Result<BTreeMap<TaskKey, Attachment>> {
     let entries = fs::read_dir(tasks)?.filter_map(Result::ok);
     let entries = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     let records = entries.filter_map(|entry| layout::read_json(&TaskDir(entry.path()).record()));

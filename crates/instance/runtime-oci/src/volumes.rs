@@ -1,4 +1,4 @@
-//! Which volumes a container has, and where on this machine they are: decided before its shim hears of it.
+//! Resolves a container's volumes to host paths before the create request is sent to its shim.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,25 +8,26 @@ use barque_runtime::{
 };
 
 use super::error::CreateError;
-use super::layout::{self, Mounted, TaskDir};
-use super::machine::Machine;
+use super::host::Host;
+use super::layout::{self, TaskDir, VolumeMount};
 
-/// The only driver that there is without Docker.
+/// The only volume driver available without Docker.
 const LOCAL: &str = "local";
 
-impl Machine {
-    /// The volumes of a container: its own, those it takes from others, and those that its image declares at `declared`
-    /// paths, unless something is mounted there.
+impl Host {
+    /// Returns the volumes of a container: its own, those from other containers, and anonymous volumes for
+    /// the paths that its image declares, unless something else is mounted there.
     ///
     /// # Errors
-    /// In words: which volume cannot be had, and why.
+    ///
+    /// Returns a message if a volume is unsupported, missing or cannot be created.
     pub(super) fn volumes(
         &self,
         spec: &ContainerSpec,
         declared: impl Iterator<Item = String>,
-    ) -> Result<Vec<Mounted>, CreateError> {
+    ) -> Result<Vec<VolumeMount>, CreateError> {
         let task = self.task_dir(&spec.id.task);
-        let mut volumes: Vec<Mounted> = Vec::new();
+        let mut volumes: Vec<VolumeMount> = Vec::new();
         for mount in &spec.mounts {
             let (path, is_host) = match &mount.source {
                 MountSource::Host(path) => (path.clone(), true),
@@ -37,23 +38,22 @@ impl Machine {
         for from in &spec.volumes_from {
             for volume in self.volumes_of(spec, from)? {
                 let read_only = volume.read_only || from.read_only;
-                if !volumes.iter().any(|own| own.destination == volume.destination) {
-                    volumes.push(Mounted { read_only, ..volume });
+                if !volumes.iter().any(|existing| existing.destination == volume.destination) {
+                    volumes.push(VolumeMount { read_only, ..volume });
                 }
             }
         }
-        let in_memory =
-            |path: &str| spec.tmpfs.iter().any(|tmpfs| destination(&tmpfs.container_path) == path);
+        let is_tmpfs = |path: &str| spec.tmpfs.iter().any(|tmpfs| destination(&tmpfs.container_path) == path);
         for (number, path) in declared.enumerate() {
             let path = destination(&path);
-            if volumes.iter().any(|own| own.destination == path) || in_memory(&path) {
+            if volumes.iter().any(|existing| existing.destination == path) || is_tmpfs(&path) {
                 continue;
             }
-            // No name of a task definition has such a letter.
-            let place = task.volume(&format!("~{}~{number}", spec.id.name));
-            fs::create_dir_all(&place)
+            // Volume names in task definitions cannot contain `~`, so this cannot collide.
+            let host_path = task.volume(&format!("~{}~{number}", spec.id.name));
+            fs::create_dir_all(&host_path)
                 .map_err(|source| CreateError::CreateVolume { name: path.clone(), source })?;
-            add(&mut volumes, place, &path, false, false);
+            add(&mut volumes, host_path, &path, false, false);
         }
         for (number, volume) in volumes.iter_mut().enumerate() {
             volume.staging = task.staging(&spec.id.name, number);
@@ -61,7 +61,7 @@ impl Machine {
         Ok(volumes)
     }
 
-    fn volumes_of(&self, spec: &ContainerSpec, from: &VolumesFrom) -> Result<Vec<Mounted>, CreateError> {
+    fn volumes_of(&self, spec: &ContainerSpec, from: &VolumesFrom) -> Result<Vec<VolumeMount>, CreateError> {
         let other = ContainerId { task: spec.id.task.clone(), name: from.container.clone() };
         let record = self.container_record(&other);
         record
@@ -69,7 +69,7 @@ impl Machine {
             .ok_or_else(|| CreateError::MissingSourceContainer(from.container.clone()))
     }
 
-    /// Where a volume is, made if that is asked for.
+    /// Returns the host path of a volume, creating it if allowed.
     fn volume(&self, task: &TaskDir, volume: &Volume) -> Result<PathBuf, CreateError> {
         let name = &volume.name;
         if !is_plain_name(name) {
@@ -80,9 +80,9 @@ impl Machine {
         }
         let failed = |source| CreateError::CreateVolume { name: name.clone(), source };
         let VolumeScope::Shared { autoprovision } = volume.scope else {
-            let place = task.volume(name);
-            fs::create_dir_all(&place).map_err(failed)?;
-            return Ok(place);
+            let host_path = task.volume(name);
+            fs::create_dir_all(&host_path).map_err(failed)?;
+            return Ok(host_path);
         };
         let volume_dir = self.config.root.join("volumes").join(name);
         let data = volume_dir.join("data");
@@ -97,7 +97,7 @@ impl Machine {
     }
 }
 
-/// A path inside a container without a slash at its end.
+/// Removes trailing slashes from a container path.
 fn destination(path: &str) -> String {
     match path.trim_end_matches('/') {
         "" => "/".to_owned(),
@@ -105,15 +105,15 @@ fn destination(path: &str) -> String {
     }
 }
 
-fn add(volumes: &mut Vec<Mounted>, path: PathBuf, place: &str, read_only: bool, is_host: bool) {
-    // Our own directory may lie behind a link; what a task names does not any more.
+fn add(volumes: &mut Vec<VolumeMount>, path: PathBuf, container_path: &str, read_only: bool, is_host: bool) {
+    // The runtime's own directory may be behind a symlink. Host paths from tasks are already resolved.
     let path = if is_host { path } else { path.canonicalize().unwrap_or(path) };
-    volumes.push(Mounted {
+    volumes.push(VolumeMount {
         path,
-        destination: destination(place),
+        destination: destination(container_path),
         staging: PathBuf::new(),
         read_only,
-        make: is_host,
-        fill: !is_host,
+        create_if_missing: is_host,
+        populate: !is_host,
     });
 }

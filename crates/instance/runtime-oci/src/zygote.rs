@@ -1,4 +1,5 @@
-//! The agent's end of the zygote, which forks its shims (`shim::zygote`). It is started when the first one is needed.
+//! The agent's client for the zygote, which forks its shims (`shim::zygote`). The zygote is started on first
+//! use.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -21,57 +22,58 @@ pub(super) struct Zygote {
 }
 
 impl Zygote {
-    /// Has a shim forked, and answers with what that said. `program` is that of shims.
+    /// Forks a shim and returns its startup response. `command` is the shim command.
     ///
     /// # Errors
-    /// If no shim has said anything in time. The next one comes from another zygote then.
+    ///
+    /// Fails if no response arrives within `timeout`. The next call then starts a new zygote.
     pub(super) async fn fork(
         &self,
-        program: Command,
+        command: Command,
         task: &TaskDir,
         timeout: Duration,
     ) -> io::Result<Vec<u8>> {
-        let asked = tokio::time::timeout(timeout, self.ask(program, task)).await;
-        let answer = asked.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        if answer.is_err() {
+        let result = tokio::time::timeout(timeout, self.request_shim(command, task)).await;
+        let response = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if response.is_err() {
             self.requests.lock().await.take();
         }
-        answer
+        response
     }
 
-    async fn ask(&self, program: Command, task: &TaskDir) -> io::Result<Vec<u8>> {
-        let (mut ours, theirs) = pair()?;
-        // Whole before anybody can read it: a beginning of it would be another directory.
-        ours.write_all(task.0.as_os_str().as_bytes()).await?;
-        ours.shutdown().await?;
+    async fn request_shim(&self, command: Command, task: &TaskDir) -> io::Result<Vec<u8>> {
+        let (mut agent_end, child_end) = pair()?;
+        // Write the whole path before a shim can read it, because a prefix would name another directory.
+        agent_end.write_all(task.0.as_os_str().as_bytes()).await?;
+        agent_end.shutdown().await?;
         {
-            let mut known = self.requests.lock().await;
-            let requests = match known.take() {
+            let mut cached = self.requests.lock().await;
+            let requests = match cached.take() {
                 Some(requests) => requests,
-                None => start(program, task).await?,
+                None => start(command, task).await?,
             };
-            requests.async_io(Interest::WRITABLE, || descriptor::send(&requests, &theirs)).await?;
-            *known = Some(requests);
+            requests.async_io(Interest::WRITABLE, || descriptor::send(&requests, &child_end)).await?;
+            *cached = Some(requests);
         }
-        drop(theirs);
-        let mut answer = Vec::new();
-        match ours.read_to_end(&mut answer).await? {
+        drop(child_end);
+        let mut response = Vec::new();
+        match agent_end.read_to_end(&mut response).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            _ => Ok(answer),
+            _ => Ok(response),
         }
     }
 }
 
-async fn start(mut program: Command, first: &TaskDir) -> io::Result<UnixStream> {
-    let (ours, theirs) = pair()?;
+async fn start(mut command: Command, first: &TaskDir) -> io::Result<UnixStream> {
+    let (agent_end, child_end) = pair()?;
     let tasks = first.0.parent().unwrap_or(&first.0);
-    let status = program.arg(ZYGOTE).arg(tasks).stdin(theirs).stderr(Stdio::null()).status().await?;
-    if status.success() { Ok(ours) } else { Err(io::Error::other(status.to_string())) }
+    let status = command.arg(ZYGOTE).arg(tasks).stdin(child_end).stderr(Stdio::null()).status().await?;
+    if status.success() { Ok(agent_end) } else { Err(io::Error::other(status.to_string())) }
 }
 
-/// The ends of a socket: ours, and one that blocks.
+/// Creates a socket pair: a non-blocking end for the agent and a blocking one for the child.
 fn pair() -> io::Result<(UnixStream, OwnedFd)> {
-    let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
-    ours.set_nonblocking(true)?;
-    Ok((UnixStream::from_std(ours)?, theirs.into()))
+    let (agent_end, child_end) = std::os::unix::net::UnixStream::pair()?;
+    agent_end.set_nonblocking(true)?;
+    Ok((UnixStream::from_std(agent_end)?, child_end.into()))
 }

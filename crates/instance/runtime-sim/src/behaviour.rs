@@ -1,107 +1,107 @@
-//! What a simulated container does, read from its command and environment.
+//! The behaviour of a simulated container, derived from its command and environment.
 //!
 //! | command | behaviour |
 //! |---|---|
-//! | `exit N` | ends at once with code N |
-//! | `sleep S` | ends with code 0 after S seconds (`0.5` is fine) |
-//! | `echo WORD...` / `err WORD...` | writes a line and ends with code 0 |
-//! | `trap N` | runs until it is told to stop, then ends with code N |
-//! | `stubborn` | runs for ever and heeds only SIGKILL |
-//! | `alloc MIB` | uses that much memory: killed by the "kernel" beyond the container's limit |
-//! | anything else | runs for ever; a stop signal ends it with 128 + the signal |
+//! | `exit N` | exits immediately with code N |
+//! | `sleep S` | exits with code 0 after S seconds (fractions are allowed) |
+//! | `echo WORD...` / `err WORD...` | writes a line and exits with code 0 |
+//! | `trap N` | runs until it receives a stop signal, then exits with code N |
+//! | `stubborn` | runs forever and ignores every signal except SIGKILL |
+//! | `alloc MIB` | is OOM-killed if that exceeds the container's memory limit |
+//! | anything else | runs forever; a stop signal terminates it with 128 + the signal |
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `BARQUE_SIM_LIFETIME_MS` | ends by itself after so long |
-//! | `BARQUE_SIM_EXIT_CODE` | code of the end by itself |
-//! | `BARQUE_SIM_STOP_MS` | time between the stop signal and the end |
+//! | `BARQUE_SIM_LIFETIME_MS` | time after which the container exits on its own |
+//! | `BARQUE_SIM_EXIT_CODE` | exit code when it exits on its own |
+//! | `BARQUE_SIM_STOP_MS` | delay between the stop signal and the exit |
 
 use std::time::Duration;
 
 use barque_runtime::{ContainerSpec, LogSource};
 
-/// The exit code of a process that the kernel killed.
+/// The exit code of a process terminated by SIGKILL.
 pub(super) const EXIT_SIGKILL: i32 = 128 + 9;
 
-/// What a container does once it runs.
+/// The behaviour of a running container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Behaviour {
-    /// When and how it ends by itself; `None`: never.
-    pub(super) end: Option<End>,
-    /// Answer to a signal that asks it to stop.
+    /// When and how the container exits on its own, or `None` if it runs forever.
+    pub(super) exit: Option<NaturalExit>,
+    /// The reaction to a stop signal.
     pub(super) on_stop: OnStop,
-    /// Time between such a signal and the end, if the container says so itself.
+    /// The delay between a stop signal and the exit, if the container overrides it.
     pub(super) stop_after: Option<Duration>,
-    /// A line it writes as it starts.
+    /// A line that the container writes when it starts.
     pub(super) line: Option<(LogSource, String)>,
 }
 
-/// An end that nobody asked for.
+/// An exit that is not caused by a signal from the runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct End {
+pub(super) struct NaturalExit {
     pub(super) after: Duration,
     pub(super) exit_code: i32,
     pub(super) oom_killed: bool,
 }
 
-/// What a stop signal does.
+/// A container's reaction to a stop signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnStop {
-    /// 128 + the signal.
+    /// Exits with 128 + the signal.
     Die,
-    /// Cleans up and ends with this code.
+    /// Exits gracefully with this code.
     Exit(i32),
-    /// Nothing.
+    /// Keeps running.
     Ignore,
 }
 
 impl Behaviour {
-    /// Reads it from a container's specification.
-    pub(super) fn of(spec: &ContainerSpec) -> Self {
+    /// Derives the behaviour from a container specification.
+    pub(super) fn from_spec(spec: &ContainerSpec) -> Self {
         let words: Vec<&str> = spec.entry_point.iter().chain(&spec.command).map(String::as_str).collect();
-        let mut behaviour = Self::of_command(&words, spec.limits.memory_mib);
+        let mut behaviour = Self::from_command(&words, spec.limits.memory_mib);
         let number = |name: &str| spec.environment.get(name).and_then(|value| value.parse::<u64>().ok());
         let exit_code = spec.environment.get("BARQUE_SIM_EXIT_CODE").and_then(|code| code.parse().ok());
         if let Some(lifetime) = number("BARQUE_SIM_LIFETIME_MS") {
-            behaviour.end = Some(ends_after(Duration::from_millis(lifetime), 0));
+            behaviour.exit = Some(exit_after(Duration::from_millis(lifetime), 0));
         }
-        if let (Some(end), Some(exit_code)) = (behaviour.end.as_mut(), exit_code) {
-            end.exit_code = exit_code;
+        if let (Some(exit), Some(exit_code)) = (behaviour.exit.as_mut(), exit_code) {
+            exit.exit_code = exit_code;
         }
         behaviour.stop_after = number("BARQUE_SIM_STOP_MS").map(Duration::from_millis);
         behaviour
     }
 
-    fn of_command(words: &[&str], memory_limit_mib: u32) -> Self {
-        let forever = Self { end: None, on_stop: OnStop::Die, stop_after: None, line: None };
-        let at_once = |code| Some(ends_after(Duration::ZERO, code));
-        let says = |source, words: &[&str]| Self {
-            end: at_once(0),
+    fn from_command(words: &[&str], memory_limit_mib: u32) -> Self {
+        let forever = Self { exit: None, on_stop: OnStop::Die, stop_after: None, line: None };
+        let immediately = |code| Some(exit_after(Duration::ZERO, code));
+        let prints = |source, words: &[&str]| Self {
+            exit: immediately(0),
             line: Some((source, words.join(" "))),
             ..forever.clone()
         };
         match words {
-            ["exit", code] => Self { end: at_once(code.parse().unwrap_or(1)), ..forever },
+            ["exit", code] => Self { exit: immediately(code.parse().unwrap_or(1)), ..forever },
             ["sleep", seconds] => {
-                Self { end: lifetime(seconds).map(|after| ends_after(after, 0)), ..forever }
+                Self { exit: lifetime(seconds).map(|after| exit_after(after, 0)), ..forever }
             }
-            ["echo", words @ ..] => says(LogSource::Stdout, words),
-            ["err", words @ ..] => says(LogSource::Stderr, words),
+            ["echo", words @ ..] => prints(LogSource::Stdout, words),
+            ["err", words @ ..] => prints(LogSource::Stderr, words),
             ["trap", code] => Self { on_stop: OnStop::Exit(code.parse().unwrap_or(1)), ..forever },
             ["stubborn"] => Self { on_stop: OnStop::Ignore, ..forever },
             ["alloc", mib]
                 if memory_limit_mib > 0 && mib.parse().is_ok_and(|mib: u32| mib > memory_limit_mib) =>
             {
-                let end = End { after: Duration::ZERO, exit_code: EXIT_SIGKILL, oom_killed: true };
-                Self { end: Some(end), ..forever }
+                let exit = NaturalExit { after: Duration::ZERO, exit_code: EXIT_SIGKILL, oom_killed: true };
+                Self { exit: Some(exit), ..forever }
             }
             _ => forever,
         }
     }
 }
 
-fn ends_after(after: Duration, exit_code: i32) -> End {
-    End { after, exit_code, oom_killed: false }
+fn exit_after(after: Duration, exit_code: i32) -> NaturalExit {
+    NaturalExit { after, exit_code, oom_killed: false }
 }
 
 fn lifetime(seconds: &str) -> Option<Duration> {
@@ -115,17 +115,21 @@ mod tests {
 
     fn check(command: &str, expected: Expect) {
         let words: Vec<&str> = command.split_whitespace().collect();
-        let it = Behaviour::of_command(&words, 64);
-        let end = it.end.map(|end| {
-            let oom = if end.oom_killed { " oom" } else { "" };
-            format!("ends after {:?} with {}{oom}", end.after, end.exit_code)
+        let behaviour = Behaviour::from_command(&words, 64);
+        let exit = behaviour.exit.map(|exit| {
+            let oom = if exit.oom_killed { " oom" } else { "" };
+            format!("ends after {:?} with {}{oom}", exit.after, exit.exit_code)
         });
-        let line = it.line.map(|(source, text)| format!("{source:?} {text:?}, ")).unwrap_or_default();
-        expected.assert_eq(&format!("{line}{}, on stop {:?}", end.unwrap_or("for ever".into()), it.on_stop));
+        let line = behaviour.line.map(|(source, text)| format!("{source:?} {text:?}, ")).unwrap_or_default();
+        expected.assert_eq(&format!(
+            "{line}{}, on stop {:?}",
+            exit.unwrap_or("for ever".into()),
+            behaviour.on_stop
+        ));
     }
 
     #[test]
-    fn commands_say_what_a_container_does() {
+    fn command_determines_behaviour() {
         check("exit 3", expect!["ends after 0ns with 3, on stop Die"]);
         check("exit nonsense", expect!["ends after 0ns with 1, on stop Die"]);
         check("sleep 0.5", expect!["ends after 500ms with 0, on stop Die"]);

@@ -1,35 +1,35 @@
-//! How fast a simulated machine is, and how often it fails.
+//! Latencies and failure rates of a simulated host.
 
-/// A simulated machine.
+/// Configuration of a simulated host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SimConfig {
-    /// Where every latency and failure comes from.
+    /// The seed from which all latencies and failures are derived.
     pub seed: u64,
-    /// Name of the machine in its [`SimWorld`](super::SimWorld).
+    /// Name of the host in its [`SimWorld`](super::SimWorld).
     pub instance: String,
-    /// Time that asking the registry for an image takes.
-    pub pull_ms: Span,
-    /// Time that starting a container takes.
-    pub start_ms: Span,
-    /// Time between a stop signal and the end of a container that heeds it.
-    pub stop_ms: Span,
-    /// Pulls of 1000 that fail.
+    /// Latency of an image pull.
+    pub pull_ms: LatencyRange,
+    /// Latency of a container start.
+    pub start_ms: LatencyRange,
+    /// Delay between a stop signal and the exit of a container that honours it.
+    pub stop_ms: LatencyRange,
+    /// Pull failure rate, per 1000 pulls.
     pub pull_failure_permille: u32,
-    /// Starts of 1000 that fail.
+    /// Start failure rate, per 1000 starts.
     pub start_failure_permille: u32,
-    /// Containers of 1000 that end with code 1 as soon as they have started.
+    /// Rate of containers that exit with code 1 immediately after starting, per 1000.
     pub start_exit_permille: u32,
 }
 
 impl Default for SimConfig {
-    /// About what a small container takes on an idle machine; nothing fails.
+    /// Returns latencies typical of a small container on an idle host, with no failures.
     fn default() -> Self {
         Self {
             seed: 0,
             instance: "i-sim".to_owned(),
-            pull_ms: Span { min: 20, max: 120 },
-            start_ms: Span { min: 30, max: 150 },
-            stop_ms: Span { min: 5, max: 60 },
+            pull_ms: LatencyRange { min: 20, max: 120 },
+            start_ms: LatencyRange { min: 30, max: 150 },
+            stop_ms: LatencyRange { min: 5, max: 60 },
             pull_failure_permille: 0,
             start_failure_permille: 0,
             start_exit_permille: 0,
@@ -37,11 +37,11 @@ impl Default for SimConfig {
     }
 }
 
-/// A range of durations in milliseconds, both ends included.
+/// An inclusive range of durations in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
-    /// Shortest.
+pub struct LatencyRange {
+    /// The minimum.
     pub min: u64,
-    /// Longest; below `min` it counts as `min`.
+    /// The maximum. A value below `min` is treated as `min`.
     pub max: u64,
 }

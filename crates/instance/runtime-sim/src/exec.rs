@@ -1,14 +1,14 @@
-//! Commands "inside" simulated containers: enough to try what carries their bytes.
+//! Simulated exec commands, sufficient for testing the code that relays their streams.
 //!
-//! `echo WORD...` answers, `exit N` ends with N, `cat` gives back its input until that is closed, everything else
-//! is not found (127). A signal ends `cat` with 128 + its number.
+//! `echo WORD...` prints its arguments, `exit N` exits with code N, and `cat` echoes its input until that is
+//! closed or a signal terminates it with 128 + the signal. Any other command is not found (127).
 
 use barque_runtime::{ExecInput, ExecOutput, ExecSpec};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Plays a command to its end.
-pub(super) async fn play(
+/// Runs a simulated command to completion.
+pub(super) async fn run(
     exec: ExecSpec,
     mut inputs: mpsc::Receiver<ExecInput>,
     outputs: mpsc::Sender<ExecOutput>,
@@ -19,8 +19,8 @@ pub(super) async fn play(
         ["exit", code] => code.parse().unwrap_or(1),
         ["echo", words @ ..] => {
             let text = format!("{}\n", words.join(" "));
-            // A session that is gone wants no output; that is no failure of the command.
-            let _gone = outputs.send(ExecOutput::Stdout(text.into_bytes())).await;
+            // A dropped session is not a failure of the command.
+            let _ignored = outputs.send(ExecOutput::Stdout(text.into_bytes())).await;
             0
         }
         ["cat"] => tokio::select! {
@@ -30,18 +30,18 @@ pub(super) async fn play(
         },
         _ => {
             let text = format!("{}: not found in this simulated container\n", words.first().unwrap_or(&""));
-            let _gone = outputs.send(ExecOutput::Stderr(text.into_bytes())).await;
+            let _ignored = outputs.send(ExecOutput::Stderr(text.into_bytes())).await;
             127
         }
     };
-    let _gone = outputs.send(ExecOutput::Exited { exit_code }).await;
+    let _ignored = outputs.send(ExecOutput::Exited { exit_code }).await;
 }
 
 async fn cat(inputs: &mut mpsc::Receiver<ExecInput>, outputs: &mpsc::Sender<ExecOutput>) -> i32 {
     while let Some(input) = inputs.recv().await {
         match input {
             ExecInput::Stdin(bytes) => {
-                let _gone = outputs.send(ExecOutput::Stdout(bytes)).await;
+                let _ignored = outputs.send(ExecOutput::Stdout(bytes)).await;
             }
             ExecInput::StdinEnd => return 0,
             ExecInput::Resize { .. } => {}

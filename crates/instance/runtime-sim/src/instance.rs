@@ -1,24 +1,25 @@
-//! One simulated machine: its containers, ports and images. Plain data, changed only under the world's lock.
+//! The state of one simulated host: containers, ports and images. It is plain data, modified only under the
+//! world's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use barque_runtime::{
-    ContainerId, ContainerSpec, ContainerState, Disk, EventHub, HostPort, KeptImage, LogLine, LogPosition,
-    NetworkMode, ObservedContainer, PortMapping, Protocol, RuntimeError, RuntimeErrorKind, RuntimeEvent,
+    ContainerId, ContainerSpec, ContainerState, Disk, EventHub, HostPort, LogLine, LogPosition, NetworkMode,
+    ObservedContainer, PortMapping, Protocol, PulledImage, RuntimeError, RuntimeErrorKind, RuntimeEvent,
     SandboxSpec, StartedContainer, TaskKey,
 };
 use tempfile::TempDir;
 
 use super::behaviour::Behaviour;
-use super::chance;
+use super::random;
 
-/// The dynamic range of host ports, as Linux gives them out.
+/// Linux's default ephemeral port range.
 const DYNAMIC_PORT_MIN: u16 = 32768;
 const DYNAMIC_PORT_MAX: u16 = 60999;
-/// What every simulated image weighs.
+/// The size of every simulated image.
 pub(super) const IMAGE_BYTES: u64 = 4 * 1024 * 1024;
-/// Lines that a container's log keeps.
+/// Maximum number of lines retained in a container's log.
 const LOG_LINES_MAX: usize = 100;
 
 #[derive(Debug, Default)]
@@ -26,18 +27,18 @@ pub(super) struct Instance {
     pub(super) hub: EventHub,
     pub(super) containers: BTreeMap<ContainerId, Container>,
     pub(super) sandboxes: BTreeMap<TaskKey, SandboxSpec>,
-    /// Logs outlive their containers until the sandbox goes.
+    /// Logs outlive their containers until the sandbox is removed.
     pub(super) logs: BTreeMap<ContainerId, Vec<LogLine>>,
-    /// Images, with when each was asked for last.
+    /// Images, with their time of last use in Unix milliseconds.
     pub(super) images: BTreeMap<String, u64>,
-    /// The disk that it fills, if it is to have one.
+    /// The simulated disk, if any.
     pub(super) disk: Option<Disk>,
-    /// How often each image was asked for.
+    /// Number of pulls per image.
     pub(super) pulls: BTreeMap<String, u64>,
     ports: BTreeSet<(Protocol, u16)>,
-    /// Events vanish, as if the stream had broken unnoticed.
+    /// Whether to drop events, as if the stream had failed silently.
     pub(super) lose_events: bool,
-    /// Signals do nothing, not even SIGKILL.
+    /// Whether all signals are ignored, including SIGKILL.
     pub(super) hang_stops: bool,
 }
 
@@ -45,16 +46,16 @@ pub(super) struct Instance {
 pub(super) struct Container {
     pub(super) behaviour: Behaviour,
     pub(super) state: ContainerState,
-    /// A stop signal is on its way to end it.
+    /// Whether a stop signal has already scheduled the container's exit.
     pub(super) stopping: bool,
-    /// Tells a container from an earlier one of the same name, for timers that come too late.
+    /// Distinguishes this container from earlier ones with the same name, so that stale timers are ignored.
     pub(super) incarnation: u64,
     generation: u64,
     image: String,
     runtime_id: String,
-    wanted_ports: Vec<PortMapping>,
+    port_mappings: Vec<PortMapping>,
     pub(super) ports: Vec<HostPort>,
-    /// Its root directory, once somebody has asked for files.
+    /// The root directory, created on first file access.
     pub(super) files: Option<Arc<TempDir>>,
 }
 
@@ -63,22 +64,23 @@ impl Instance {
         if self.containers.contains_key(&spec.id) {
             return Ok(());
         }
-        let cannot = |message: String| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message);
+        let create_error =
+            |message: String| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message);
         let task = &spec.id.task;
-        let missing_sandbox = || cannot(format!("task {} has no sandbox here: create it first", task.0));
+        let missing_sandbox = || create_error(format!("task {} has no sandbox: create it first", task.0));
         let sandbox = self.sandboxes.get(task).ok_or_else(missing_sandbox)?;
         if !self.images.contains_key(&spec.image) {
-            return Err(cannot(format!("No such image: {}", spec.image)));
+            return Err(create_error(format!("No such image: {}", spec.image)));
         }
         let container = Container {
-            behaviour: Behaviour::of(spec),
+            behaviour: Behaviour::from_spec(spec),
             state: ContainerState::Created,
             stopping: false,
             incarnation,
             generation: sandbox.generation,
             image: spec.image.clone(),
-            runtime_id: chance::digest(&spec.id.to_string()),
-            wanted_ports: spec.port_mappings.clone(),
+            runtime_id: random::digest(&spec.id.to_string()),
+            port_mappings: spec.port_mappings.clone(),
             ports: Vec::new(),
             files: None,
         };
@@ -86,7 +88,7 @@ impl Instance {
         Ok(())
     }
 
-    /// Makes an ended container one that has not been started.
+    /// Resets an exited container to the created state.
     pub(super) fn renew(&mut self, id: &ContainerId, incarnation: u64) -> Result<(), RuntimeError> {
         let container = self.containers.get_mut(id).ok_or_else(|| not_found(id))?;
         if matches!(container.state, ContainerState::Exited { .. }) {
@@ -97,11 +99,11 @@ impl Instance {
         Ok(())
     }
 
-    /// Sets a created container running, with its ports.
+    /// Starts a created container and publishes its ports.
     pub(super) fn start(&mut self, id: &ContainerId, now_ms: u64) -> Result<(), RuntimeError> {
         let mode = self.sandboxes.get(&id.task).map_or(NetworkMode::Bridge, |sandbox| sandbox.network_mode);
-        let wanted = self.container(id)?.wanted_ports.clone();
-        let ports = self.publish(mode, &wanted)?;
+        let mappings = self.container(id)?.port_mappings.clone();
+        let ports = self.publish(mode, &mappings)?;
         let container = self.containers.get_mut(id).ok_or_else(|| not_found(id))?;
         container.ports = ports;
         container.state = ContainerState::Running { pid: 0, started_at_ms: now_ms };
@@ -116,14 +118,14 @@ impl Instance {
         Ok(())
     }
 
-    /// Ends a running container and tells whoever listens. False if it does not run.
-    pub(super) fn end(&mut self, id: &ContainerId, exit_code: i32, oom_killed: bool, at_ms: u64) -> bool {
+    /// Marks a running container as exited and publishes the event. Returns `false` if it is not running.
+    pub(super) fn exit(&mut self, id: &ContainerId, exit_code: i32, oom_killed: bool, at_ms: u64) -> bool {
         let Some(container) = self.containers.get_mut(id) else { return false };
         if !matches!(container.state, ContainerState::Running { .. }) {
             return false;
         }
         container.state = ContainerState::Exited { exit_code, oom_killed, finished_at_ms: at_ms };
-        for port in std::mem::take(&mut container.ports).iter().flat_map(each) {
+        for port in std::mem::take(&mut container.ports).iter().flat_map(host_ports) {
             self.ports.remove(&port);
         }
         if !self.lose_events {
@@ -132,17 +134,17 @@ impl Instance {
         true
     }
 
-    /// Removes everything of a task.
-    pub(super) fn forget(&mut self, task: &TaskKey) {
-        let of_task: Vec<_> = self.containers.keys().filter(|id| id.task == *task).cloned().collect();
-        for id in of_task {
+    /// Removes all state of a task.
+    pub(super) fn remove_task(&mut self, task: &TaskKey) {
+        let ids: Vec<_> = self.containers.keys().filter(|id| id.task == *task).cloned().collect();
+        for id in ids {
             for port in self
                 .containers
                 .remove(&id)
                 .map(|container| container.ports)
                 .unwrap_or_default()
                 .iter()
-                .flat_map(each)
+                .flat_map(host_ports)
             {
                 self.ports.remove(&port);
             }
@@ -155,9 +157,9 @@ impl Instance {
         self.containers.get(id).ok_or_else(|| not_found(id))
     }
 
-    /// Its images, as those who clean up see them.
-    pub(super) fn kept_images(&self) -> Vec<KeptImage> {
-        let image = |(reference, used_at_ms): (&String, &u64)| KeptImage {
+    /// Returns the images as image garbage collection sees them.
+    pub(super) fn pulled_images(&self) -> Vec<PulledImage> {
+        let image = |(reference, used_at_ms): (&String, &u64)| PulledImage {
             reference: reference.clone(),
             used_at_ms: *used_at_ms,
             is_used: self.containers.values().any(|container| container.image == *reference),
@@ -179,27 +181,31 @@ impl Instance {
         self.containers.iter().map(observe).collect()
     }
 
-    /// All of the ports or none.
-    fn publish(&mut self, mode: NetworkMode, wanted: &[PortMapping]) -> Result<Vec<HostPort>, RuntimeError> {
+    /// Publishes all of the ports, or none on failure.
+    fn publish(
+        &mut self,
+        mode: NetworkMode,
+        mappings: &[PortMapping],
+    ) -> Result<Vec<HostPort>, RuntimeError> {
         let mut taken = self.ports.clone();
         let mut ports = Vec::new();
         let is_published = matches!(mode, NetworkMode::Bridge | NetworkMode::Host);
-        for port in if is_published { wanted } else { &[] } {
-            let asked = if mode == NetworkMode::Host { port.container_port } else { port.host_port };
+        for port in if is_published { mappings } else { &[] } {
+            let requested = if mode == NetworkMode::Host { port.container_port } else { port.host_port };
             let PortMapping { container_port, port_count, protocol, .. } = *port;
-            let row =
-                |first: u16| (0..port_count).map(move |further| (protocol, first.saturating_add(further)));
-            let is_free = |first: &u16| row(*first).all(|port| !taken.contains(&port));
-            let mut possible = if asked == 0 {
+            let range =
+                |first: u16| (0..port_count).map(move |offset| (protocol, first.saturating_add(offset)));
+            let is_free = |first: &u16| range(*first).all(|port| !taken.contains(&port));
+            let mut candidates = if requested == 0 {
                 DYNAMIC_PORT_MIN..=DYNAMIC_PORT_MAX.saturating_sub(port_count - 1)
             } else {
-                asked..=asked
+                requested..=requested
             };
-            let host_port = possible.find(is_free).ok_or_else(|| {
-                let message = format!("Bind for 0.0.0.0:{asked} failed: port is already allocated");
+            let host_port = candidates.find(is_free).ok_or_else(|| {
+                let message = format!("Bind for 0.0.0.0:{requested} failed: port is already allocated");
                 RuntimeError::new(RuntimeErrorKind::CannotStartContainer, message)
             })?;
-            taken.extend(row(host_port));
+            taken.extend(range(host_port));
             let bind_ip = "0.0.0.0".to_owned();
             ports.push(HostPort { bind_ip, container_port, host_port, port_count, protocol });
         }
@@ -208,20 +214,20 @@ impl Instance {
     }
 }
 
-/// Each port of the host that is published.
-fn each(port: &HostPort) -> impl Iterator<Item = (Protocol, u16)> + use<> {
+/// Expands a published port range into single host ports.
+fn host_ports(port: &HostPort) -> impl Iterator<Item = (Protocol, u16)> + use<> {
     let (protocol, first) = (port.protocol, port.host_port);
-    (0..port.port_count).map(move |further| (protocol, first.saturating_add(further)))
+    (0..port.port_count).map(move |offset| (protocol, first.saturating_add(offset)))
 }
 
 impl Container {
-    /// Whether it pretends to listen on a port.
+    /// Returns whether the container simulates listening on a port.
     pub(super) fn listens(&self, port: u16) -> bool {
         let is_tcp = |mapping: &&PortMapping| mapping.protocol == Protocol::Tcp;
-        self.wanted_ports.iter().filter(is_tcp).any(|mapping| mapping.container_port == port)
+        self.port_mappings.iter().filter(is_tcp).any(|mapping| mapping.container_port == port)
     }
 
-    /// What starting it gave; `None` if it has not been started.
+    /// Returns the result of the container's start, or `None` if it has not started.
     pub(super) fn started(&self) -> Option<StartedContainer> {
         let started_at_ms = match self.state {
             ContainerState::Created => return None,
@@ -238,11 +244,11 @@ impl Container {
     }
 }
 
-/// The id that a simulated image has everywhere.
+/// Returns the ID of a simulated image, which is the same on every host.
 pub(super) fn image_id(reference: &str) -> String {
-    format!("sha256:{}", chance::digest(reference))
+    format!("sha256:{}", random::digest(reference))
 }
 
 pub(super) fn not_found(id: &ContainerId) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::NotFound, format!("no container {id} here"))
+    RuntimeError::new(RuntimeErrorKind::NotFound, format!("container {id} not found"))
 }

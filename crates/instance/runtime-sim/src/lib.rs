@@ -1,64 +1,67 @@
-//! No containers at all: a machine that only pretends, cheap enough for thousands of them in one process.
+//! The `sim` runtime: a simulated host without real containers, cheap enough to run thousands in one process.
 //!
-//! What a container does follows from its command and environment (see [`behaviour`](self#behaviour)); how long
-//! things take and what fails follows from a seed and from whom it concerns, so a run can be repeated whatever the
-//! order of its calls.
+//! A container's [behaviour](self#behaviour) is derived from its command and environment. Latencies and
+//! failures are derived from a seed and the affected object, so a run is reproducible regardless of the order
+//! of calls.
 //!
 //! **Invariants**
-//! - A container costs a few hundred bytes and no task: one task per [`SimWorld`] watches one queue of timers.
-//! - The world outlives the runtime: an agent that is started again finds its containers as it left them, ended
-//!   ones with their codes.
-//! - Time is tokio's: a test that pauses the clock pauses the world.
+//! - A container costs a few hundred bytes and no tokio task: each [`SimWorld`] has one task that drives one
+//!   timer queue.
+//! - The world outlives the runtime: a restarted agent finds its containers as it left them, including the
+//!   exit codes of those that exited.
+//! - Time is tokio's clock, so a test that pauses the clock pauses the world.
 //!
-//! **Not here**: processes, images' files, networks. What needs them the conformance suite skips. See `inside` for what is copied and
-//! connected to all the same.
+//! **Not here**: processes, image contents and networks. The conformance suite skips tests that need them.
+//! See `access` for simulated file copies and port connections.
 //!
 //! # Behaviour
 //!
-//! `exit N`, `sleep S`, `echo WORD...`, `err WORD...`, `trap N`, `stubborn`, `alloc MIB`; everything else runs for
-//! ever. `BARQUE_SIM_LIFETIME_MS`, `BARQUE_SIM_EXIT_CODE` and `BARQUE_SIM_STOP_MS` in the environment overrule.
-//! An image whose registry ends in `.invalid` does not exist; every other does.
+//! The recognized commands are `exit N`, `sleep S`, `echo WORD...`, `err WORD...`, `trap N`, `stubborn` and
+//! `alloc MIB`; any other command runs forever. The environment variables `BARQUE_SIM_LIFETIME_MS`,
+//! `BARQUE_SIM_EXIT_CODE` and `BARQUE_SIM_STOP_MS` override the command. Every image exists unless its
+//! registry name ends in `.invalid`.
 
+mod access;
 mod behaviour;
-mod chance;
 mod config;
 mod exec;
-mod inside;
 mod instance;
+mod random;
 mod world;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use barque_files::{Archive, FileStat, FilesError, Owners, Top, pack, unpack};
+use barque_files::{Archive, FileStat, FilesError, Ownership, TopLevel, pack, unpack};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use config::{SimConfig, Span};
+pub use config::{LatencyRange, SimConfig};
 pub use world::SimWorld;
 
-use barque_runtime::ability;
+use barque_runtime::capability;
 use barque_runtime::{
-    ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, Door, ExecSession, ExecSpec, ImageInfo,
-    KeptImage, LogLine, LogQuery, ObservedContainer, PortStream, PullBehavior, RegistryCredentials, Runtime,
-    RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec, StartedContainer, TaskKey,
+    ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo,
+    LogLine, LogQuery, MetadataListener, ObservedContainer, PortStream, PullBehavior, PulledImage,
+    RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec,
+    StartedContainer, TaskKey,
 };
 use behaviour::{EXIT_SIGKILL, OnStop};
-use chance::Draw;
 use instance::{IMAGE_BYTES, image_id, not_found};
-use world::Ending;
+use random::Draw;
+use world::PendingExit;
 
-/// Engine API versions that a simulated machine claims to speak, so that every task may be placed on it.
+/// Docker API versions that a simulated host advertises, so that any task can be placed on it.
 const API_MINORS: std::ops::RangeInclusive<usize> = 17..=44;
-/// Signals that ask a process to end.
+/// Signals that request termination.
 const STOP_SIGNALS: [i32; 4] = [1, 2, 3, 15];
 const SIGKILL: i32 = 9;
-/// Lines, inputs and outputs that may wait for the other side.
-const WAITING_MAX: usize = 64;
+/// Capacity of the log and exec channels.
+const CHANNEL_CAPACITY: usize = 64;
 
-/// A [`Runtime`] that acts on one machine of a [`SimWorld`].
+/// A [`Runtime`] for one host of a [`SimWorld`].
 pub struct SimRuntime {
     config: SimConfig,
     world: SimWorld,
@@ -67,49 +70,49 @@ pub struct SimRuntime {
 }
 
 impl SimRuntime {
-    /// A machine in a world of its own.
+    /// Creates a host in a new world.
     #[must_use]
     pub fn new(config: SimConfig) -> Self {
         Self::in_world(config, &SimWorld::new())
     }
 
-    /// The machine called `config.instance` of `world`, as it is; a new one if there is none.
+    /// Attaches to the host named `config.instance` in `world`, creating it if necessary.
     #[must_use]
     pub fn in_world(config: SimConfig, world: &SimWorld) -> Self {
         Self { config, world: world.clone(), tasks: TaskTracker::new(), cancel: CancellationToken::new() }
     }
 
-    /// The world it acts in, for tests that want to disturb it.
+    /// Returns the world, so that tests can inject faults.
     #[must_use]
     pub fn world(&self) -> &SimWorld {
         &self.world
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut instance::Instance) -> T) -> T {
+    fn update<T>(&self, change: impl FnOnce(&mut instance::Instance) -> T) -> T {
         self.world.0.drive();
-        self.world.0.change(&self.config.instance, change)
+        self.world.0.update(&self.config.instance, change)
     }
 
     fn draw(&self, subject: &str, purpose: &str, nth: u64) -> Draw {
         Draw::new(self.config.seed, &self.config.instance, subject, purpose, nth)
     }
 
-    fn schedule(&self, id: &ContainerId, incarnation: u64, ending: Ending) {
+    fn schedule(&self, id: &ContainerId, incarnation: u64, ending: PendingExit) {
         self.world.0.schedule(&self.config.instance, id, incarnation, ending);
     }
 
-    /// Asks the pretended registry.
+    /// Simulates a pull from a registry.
     async fn fetch(&self, image: &str) -> Result<(), RuntimeError> {
-        let attempt = self.change(|machine| {
-            let count = machine.pulls.entry(image.to_owned()).or_default();
+        let attempt = self.update(|host| {
+            let count = host.pulls.entry(image.to_owned()).or_default();
             *count += 1;
             *count
         });
         tokio::time::sleep(self.draw(image, "pull latency", attempt).within(self.config.pull_ms)).await;
-        let host = image.split('/').next().unwrap_or_default();
-        let host = host.split(':').next().unwrap_or_default();
-        let message = if host.ends_with(".invalid") {
-            format!("Error response from daemon: no image {image} in the simulated registry {host}")
+        let registry = image.split('/').next().unwrap_or_default();
+        let registry = registry.split(':').next().unwrap_or_default();
+        let message = if registry.ends_with(".invalid") {
+            format!("Error response from daemon: no image {image} in the simulated registry {registry}")
         } else if self.draw(image, "pull failure", attempt).happens(self.config.pull_failure_permille) {
             format!("Error response from daemon: simulated failure of pull {attempt} of {image}")
         } else {
@@ -118,13 +121,13 @@ impl SimRuntime {
         Err(RuntimeError::new(RuntimeErrorKind::CannotPullContainer, message))
     }
 
-    /// How a container ends that nobody stops, if it does.
-    fn natural_end(&self, id: &ContainerId, behaviour: &behaviour::Behaviour) -> Option<Ending> {
+    /// Returns how a container exits on its own, if it does.
+    fn natural_exit(&self, id: &ContainerId, behaviour: &behaviour::Behaviour) -> Option<PendingExit> {
         if self.draw(&id.to_string(), "exit at start", 0).happens(self.config.start_exit_permille) {
-            return Some(Ending { after: Duration::ZERO, exit_code: 1, oom_killed: false });
+            return Some(PendingExit { after: Duration::ZERO, exit_code: 1, oom_killed: false });
         }
-        let end = behaviour.end?;
-        Some(Ending { after: end.after, exit_code: end.exit_code, oom_killed: end.oom_killed })
+        let end = behaviour.exit?;
+        Some(PendingExit { after: end.after, exit_code: end.exit_code, oom_killed: end.oom_killed })
     }
 }
 
@@ -141,11 +144,11 @@ impl Runtime for SimRuntime {
     }
 
     fn capabilities(&self) -> Vec<String> {
-        let mut all = ability::everywhere(API_MINORS);
-        let fixed = [ability::PRIVILEGED, ability::SHARED_NAMESPACES, ability::TASK_INTERFACE];
-        all.extend(fixed.map(str::to_owned));
-        all.extend(ability::OF_SOME.map(ability::barque));
-        all
+        let mut capabilities = capability::common_capabilities(API_MINORS);
+        let fixed = [capability::PRIVILEGED, capability::SHARED_NAMESPACES, capability::TASK_INTERFACE];
+        capabilities.extend(fixed.map(str::to_owned));
+        capabilities.extend(capability::HOST_DEPENDENT.map(capability::barque));
+        capabilities
     }
 
     async fn pull(
@@ -154,10 +157,10 @@ impl Runtime for SimRuntime {
         behavior: PullBehavior,
         _credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError> {
-        let is_here = self.change(|machine| machine.images.contains_key(image));
+        let is_cached = self.update(|host| host.images.contains_key(image));
         let fetched = match behavior {
-            PullBehavior::Once | PullBehavior::PreferCached if is_here => Ok(()),
-            PullBehavior::Default if is_here => self.fetch(image).await.or(Ok(())),
+            PullBehavior::Once | PullBehavior::PreferCached if is_cached => Ok(()),
+            PullBehavior::Default if is_cached => self.fetch(image).await.or(Ok(())),
             PullBehavior::Default
             | PullBehavior::Always
             | PullBehavior::Once
@@ -165,7 +168,7 @@ impl Runtime for SimRuntime {
         };
         fetched?;
         let now_ms = self.world.0.now_ms();
-        self.change(|machine| machine.images.insert(image.to_owned(), now_ms));
+        self.update(|host| host.images.insert(image.to_owned(), now_ms));
         Ok(ImageInfo {
             reference: image.to_owned(),
             image_id: image_id(image),
@@ -177,33 +180,31 @@ impl Runtime for SimRuntime {
         })
     }
 
-    async fn images(&self) -> Result<Vec<KeptImage>, RuntimeError> {
-        Ok(self.world.0.look(&self.config.instance, |machine| machine.kept_images()))
+    async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError> {
+        Ok(self.world.0.with_host(&self.config.instance, |host| host.pulled_images()))
     }
 
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError> {
-        self.change(|machine| machine.images.remove(reference));
+        self.update(|host| host.images.remove(reference));
         Ok(())
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, RuntimeError> {
-        Ok(self.world.0.look(&self.config.instance, |machine| machine.disk.iter().cloned().collect()))
+        Ok(self.world.0.with_host(&self.config.instance, |host| host.disk.iter().cloned().collect()))
     }
 
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
-        self.change(|machine| machine.sandboxes.insert(sandbox.task.clone(), sandbox.clone()));
+        self.update(|host| host.sandboxes.insert(sandbox.task.clone(), sandbox.clone()));
         Ok(())
     }
 
     async fn create_container(&self, container: &ContainerSpec) -> Result<(), RuntimeError> {
         let incarnation = self.world.0.next_incarnation();
-        self.change(|machine| machine.create(container, incarnation))
+        self.update(|host| host.create(container, incarnation))
     }
 
     async fn start_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
-        if let Some(started) =
-            self.change(|machine| machine.container(id).map(instance::Container::started))?
-        {
+        if let Some(started) = self.update(|host| host.container(id).map(instance::Container::started))? {
             return Ok(started);
         }
         let subject = id.to_string();
@@ -213,18 +214,18 @@ impl Runtime for SimRuntime {
             return Err(RuntimeError::new(RuntimeErrorKind::CannotStartContainer, message));
         }
         let now_ms = self.world.0.now_ms();
-        let (started, to_come) = self.change(|machine| -> Result<_, RuntimeError> {
-            // Another call may have started it while this one waited.
-            if let Some(started) = machine.container(id)?.started() {
+        let (started, pending) = self.update(|host| -> Result<_, RuntimeError> {
+            // A concurrent call may have started the container during the delay.
+            if let Some(started) = host.container(id)?.started() {
                 return Ok((started, None));
             }
-            machine.start(id, now_ms)?;
-            let container = machine.container(id)?;
+            host.start(id, now_ms)?;
+            let container = host.container(id)?;
             let started = container.started().ok_or_else(|| not_found(id))?;
             Ok((started, Some((container.incarnation, container.behaviour.clone()))))
         })?;
-        if let Some((incarnation, behaviour)) = to_come
-            && let Some(ending) = self.natural_end(id, &behaviour)
+        if let Some((incarnation, behaviour)) = pending
+            && let Some(ending) = self.natural_exit(id, &behaviour)
         {
             self.schedule(id, incarnation, ending);
         }
@@ -233,80 +234,79 @@ impl Runtime for SimRuntime {
 
     async fn restart_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
         let incarnation = self.world.0.next_incarnation();
-        self.change(|machine| machine.renew(id, incarnation))?;
+        self.update(|host| host.renew(id, incarnation))?;
         self.start_container(id).await
     }
 
     async fn signal_container(&self, id: &ContainerId, signal: i32) -> Result<(), RuntimeError> {
         let now_ms = self.world.0.now_ms();
         let latency = self.draw(&id.to_string(), "stop latency", 0).within(self.config.stop_ms);
-        let to_come = self.change(|machine| -> Result<_, RuntimeError> {
-            let hangs = machine.hang_stops;
-            let container = machine.containers.get_mut(id).ok_or_else(|| not_found(id))?;
+        let pending = self.update(|host| -> Result<_, RuntimeError> {
+            let hangs = host.hang_stops;
+            let container = host.containers.get_mut(id).ok_or_else(|| not_found(id))?;
             if hangs {
                 return Ok(None);
             }
             if signal == SIGKILL {
-                machine.end(id, EXIT_SIGKILL, false, now_ms);
+                host.exit(id, EXIT_SIGKILL, false, now_ms);
                 return Ok(None);
             }
-            let heeded = STOP_SIGNALS.contains(&signal) && container.behaviour.on_stop != OnStop::Ignore;
+            let is_honoured = STOP_SIGNALS.contains(&signal) && container.behaviour.on_stop != OnStop::Ignore;
             let running = matches!(container.state, ContainerState::Running { .. });
-            if !heeded || !running || std::mem::replace(&mut container.stopping, true) {
+            if !is_honoured || !running || std::mem::replace(&mut container.stopping, true) {
                 return Ok(None);
             }
             let exit_code =
                 if let OnStop::Exit(code) = container.behaviour.on_stop { code } else { 128 + signal };
             let after = container.behaviour.stop_after.unwrap_or(latency);
-            Ok(Some((container.incarnation, Ending { after, exit_code, oom_killed: false })))
+            Ok(Some((container.incarnation, PendingExit { after, exit_code, oom_killed: false })))
         })?;
-        if let Some((incarnation, ending)) = to_come {
+        if let Some((incarnation, ending)) = pending {
             self.schedule(id, incarnation, ending);
         }
         Ok(())
     }
 
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
-        self.change(|machine| {
-            let state = machine.containers.get(id).map(|container| &container.state);
+        self.update(|host| {
+            let state = host.containers.get(id).map(|container| &container.state);
             if matches!(state, Some(ContainerState::Running { .. })) {
-                let message = format!("container {id} still runs: stop it first");
+                let message = format!("container {id} is still running: stop it first");
                 return Err(RuntimeError::new(RuntimeErrorKind::CannotStopContainer, message));
             }
-            machine.containers.remove(id);
+            host.containers.remove(id);
             Ok(())
         })
     }
 
     async fn remove_sandbox(&self, task: &TaskKey) -> Result<(), RuntimeError> {
-        self.change(|machine| machine.forget(task));
+        self.update(|host| host.remove_task(task));
         Ok(())
     }
 
     async fn list(&self) -> Result<Vec<ObservedContainer>, RuntimeError> {
-        Ok(self.world.0.look(&self.config.instance, |machine| machine.observed()))
+        Ok(self.world.0.with_host(&self.config.instance, |host| host.observed()))
     }
 
     fn events(&self) -> mpsc::Receiver<RuntimeEvent> {
-        self.change(|machine| machine.hub.subscribe())
+        self.update(|host| host.hub.subscribe())
     }
 
-    /// What pretends to run asks nobody anything.
-    fn doors(&self) -> Option<mpsc::Receiver<Door>> {
+    /// Simulated containers make no metadata requests.
+    fn metadata_listeners(&self) -> Option<mpsc::Receiver<MetadataListener>> {
         None
     }
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
-        self.change(|machine| machine.container(id).map(|_| ContainerStats::default()))
+        self.update(|host| host.container(id).map(|_| ContainerStats::default()))
     }
 
     async fn logs(&self, id: &ContainerId, query: LogQuery) -> Result<mpsc::Receiver<LogLine>, RuntimeError> {
-        let known =
-            self.change(|machine| machine.containers.contains_key(id) || machine.logs.contains_key(id));
+        let known = self.update(|host| host.containers.contains_key(id) || host.logs.contains_key(id));
         if !known {
             return Err(not_found(id));
         }
-        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
         let reader =
             LogReader { world: self.world.clone(), instance: self.config.instance.clone(), id: id.clone() };
         let cancel = self.cancel.clone();
@@ -320,10 +320,10 @@ impl Runtime for SimRuntime {
     }
 
     async fn exec(&self, id: &ContainerId, exec: ExecSpec) -> Result<ExecSession, RuntimeError> {
-        self.inside(id, |_| ())?;
-        let (input, inputs) = mpsc::channel(WAITING_MAX);
-        let (outputs, output) = mpsc::channel(WAITING_MAX);
-        self.tasks.spawn(exec::play(exec, inputs, outputs, self.cancel.clone()));
+        self.with_running(id, |_| ())?;
+        let (input, inputs) = mpsc::channel(CHANNEL_CAPACITY);
+        let (outputs, output) = mpsc::channel(CHANNEL_CAPACITY);
+        self.tasks.spawn(exec::run(exec, inputs, outputs, self.cancel.clone()));
         Ok(ExecSession { input, output })
     }
 
@@ -333,7 +333,7 @@ impl Runtime for SimRuntime {
     }
 
     async fn read_files(&self, id: &ContainerId, path: &str) -> Result<Archive, FilesError> {
-        Ok(pack(self.root(id)?.0, PathBuf::from(path), Top::Kept, Owners::Kept))
+        Ok(pack(self.root(id)?.0, PathBuf::from(path), TopLevel::Kept, Ownership::Kept))
     }
 
     async fn write_files(
@@ -343,7 +343,7 @@ impl Runtime for SimRuntime {
         archive: Archive,
     ) -> Result<(), FilesError> {
         let (root, _files) = self.root(id)?;
-        unpack(root, PathBuf::from(directory), archive, Top::Kept, Owners::Kept).await.map(drop)
+        unpack(root, PathBuf::from(directory), archive, TopLevel::Kept, Ownership::Kept).await.map(drop)
     }
 
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
@@ -351,7 +351,7 @@ impl Runtime for SimRuntime {
     }
 }
 
-/// Reads one log of the world.
+/// Reads the log of one simulated container.
 struct LogReader {
     world: SimWorld,
     instance: String,
@@ -361,22 +361,22 @@ struct LogReader {
 impl LogReader {
     async fn read(self, query: LogQuery, sender: mpsc::Sender<LogLine>) {
         let mut changes = self.world.0.changes.subscribe();
-        let mut given = 0;
-        // The tail is that of what is there at first; what comes later is wanted anyway.
+        let mut sent = 0;
+        // The tail limit applies only to the lines that exist at the start.
         let mut tail = if query.tail == 0 { usize::MAX } else { query.tail as usize };
         loop {
             changes.mark_unchanged();
-            let (lines, runs) = self.look();
-            let is_wanted = |line: &&LogLine| line.at_ms >= query.since_ms && line.position > query.after;
-            let wanted: Vec<_> = lines.iter().skip(given).filter(is_wanted).collect();
-            for line in wanted.iter().skip(wanted.len().saturating_sub(tail)) {
+            let (lines, is_running) = self.snapshot();
+            let matches_query = |line: &&LogLine| line.at_ms >= query.since_ms && line.position > query.after;
+            let matching: Vec<_> = lines.iter().skip(sent).filter(matches_query).collect();
+            for line in matching.iter().skip(matching.len().saturating_sub(tail)) {
                 if sender.send((*line).clone()).await.is_err() {
                     return;
                 }
             }
-            given = lines.len();
+            sent = lines.len();
             tail = usize::MAX;
-            if !query.follow || !runs {
+            if !query.follow || !is_running {
                 return;
             }
             tokio::select! {
@@ -386,13 +386,13 @@ impl LogReader {
         }
     }
 
-    /// The lines there are, and whether more may come.
-    fn look(&self) -> (Vec<LogLine>, bool) {
-        self.world.0.look(&self.instance, |machine| {
-            let ended =
+    /// Returns the current lines and whether more may follow.
+    fn snapshot(&self) -> (Vec<LogLine>, bool) {
+        self.world.0.with_host(&self.instance, |host| {
+            let has_exited =
                 |container: &instance::Container| matches!(container.state, ContainerState::Exited { .. });
-            let runs = machine.containers.get(&self.id).is_some_and(|container| !ended(container));
-            (machine.logs.get(&self.id).cloned().unwrap_or_default(), runs)
+            let is_running = host.containers.get(&self.id).is_some_and(|container| !has_exited(container));
+            (host.logs.get(&self.id).cloned().unwrap_or_default(), is_running)
         })
     }
 }

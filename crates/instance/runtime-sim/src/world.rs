@@ -1,4 +1,4 @@
-//! The simulated world: every machine in it, one clock, one queue of what will happen.
+//! The simulated world: all hosts, one clock and one timer queue.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -15,33 +15,33 @@ use tokio::time::Instant;
 
 use super::instance::{Container, Instance};
 
-/// A world of simulated machines. It outlives the runtimes that act in it, as a real machine outlives its agent:
-/// clones of this handle are the same world.
+/// A handle to a world of simulated hosts. The world outlives the runtimes that use it, as a real host
+/// outlives its agent. Clones refer to the same world.
 #[derive(Debug, Clone)]
 pub struct SimWorld(pub(super) Arc<World>);
 
-/// The world itself.
+/// The state shared by all handles.
 #[derive(Debug)]
 pub(super) struct World {
     origin: Instant,
     origin_ms: u64,
-    machines: Mutex<Machines>,
-    /// Tells the driver that something nearer than its next timer was put into the queue.
+    state: Mutex<WorldState>,
+    /// Wakes the driver when a timer is added.
     wake: Arc<Notify>,
-    /// Counts changes, for those who follow a log.
+    /// A change counter for log followers.
     pub(super) changes: watch::Sender<u64>,
     driver: Mutex<Option<AbortHandle>>,
 }
 
-/// What the lock protects.
+/// The state protected by the world's lock.
 #[derive(Debug, Default)]
-pub(super) struct Machines {
+pub(super) struct WorldState {
     pub(super) instances: BTreeMap<String, Instance>,
     timers: BinaryHeap<Reverse<Timer>>,
     incarnations: u64,
 }
 
-/// The end of a container that is to come.
+/// A scheduled container exit.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Timer {
     due: Instant,
@@ -52,9 +52,9 @@ struct Timer {
     oom_killed: bool,
 }
 
-/// How a container will end.
+/// When and how a container will exit.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Ending {
+pub(super) struct PendingExit {
     pub(super) after: Duration,
     pub(super) exit_code: i32,
     pub(super) oom_killed: bool,
@@ -67,42 +67,43 @@ impl Default for SimWorld {
 }
 
 impl SimWorld {
-    /// An empty world whose clock starts now.
+    /// Creates an empty world whose clock starts now.
     #[must_use]
     pub fn new() -> Self {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self(Arc::new(World {
             origin: Instant::now(),
             origin_ms: u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX),
-            machines: Mutex::default(),
+            state: Mutex::default(),
             wake: Arc::new(Notify::new()),
             changes: watch::Sender::new(0),
             driver: Mutex::new(None),
         }))
     }
 
-    /// Ends a running container from outside, as the kernel or an operator would. False if it does not run.
+    /// Terminates a running container externally, as the kernel or an operator would. Returns `false` if it
+    /// is not running.
     pub fn kill(&self, instance: &str, id: &ContainerId, exit_code: i32) -> bool {
         let now_ms = self.0.now_ms();
-        self.0.change(instance, |machine| machine.end(id, exit_code, false, now_ms))
+        self.0.update(instance, |host| host.exit(id, exit_code, false, now_ms))
     }
 
-    /// From now on (until told otherwise) no event of this machine reaches anybody, and nobody is told.
+    /// Sets whether a host silently drops all events.
     pub fn lose_events(&self, instance: &str, lose: bool) {
-        self.0.change(instance, |machine| machine.lose_events = lose);
+        self.0.update(instance, |host| host.lose_events = lose);
     }
 
-    /// Tells the listeners of a machine that they lag.
+    /// Sends a lag event to a host's subscribers.
     pub fn lag(&self, instance: &str) {
-        self.0.change(instance, |machine| machine.hub.publish(&RuntimeEvent::Lagged));
+        self.0.update(instance, |host| host.hub.publish(&RuntimeEvent::Lagged));
     }
 
-    /// From now on (until told otherwise) signals do nothing on this machine, not even SIGKILL.
+    /// Sets whether a host ignores all signals, including SIGKILL.
     pub fn hang_stops(&self, instance: &str, hang: bool) {
-        self.0.change(instance, |machine| machine.hang_stops = hang);
+        self.0.update(instance, |host| host.hang_stops = hang);
     }
 
-    /// Gives a machine a disk, or takes it away: so much free of so much in all, with its images on it.
+    /// Sets or removes a host's image disk, given as (free bytes, total bytes).
     pub fn set_disk(&self, instance: &str, bytes: Option<(u64, u64)>) {
         let disk = bytes.map(|(free_bytes, total_bytes)| Disk {
             path: PathBuf::from("/simulated"),
@@ -110,49 +111,50 @@ impl SimWorld {
             total_bytes,
             has_images: true,
         });
-        self.0.change(instance, |machine| machine.disk = disk);
+        self.0.update(instance, |host| host.disk = disk);
     }
 
-    /// The names of the images on a machine.
+    /// Returns the names of the images on a host.
     #[must_use]
     pub fn images(&self, instance: &str) -> Vec<String> {
-        self.0.look(instance, |machine| machine.images.keys().cloned().collect())
+        self.0.with_host(instance, |host| host.images.keys().cloned().collect())
     }
 
-    /// The machine loses power: its containers are gone, its images and its listeners too.
+    /// Simulates a power loss: the host's containers, images and subscribers are all removed.
     pub fn crash(&self, instance: &str) {
-        self.0.machines.lock().instances.remove(instance);
+        self.0.state.lock().instances.remove(instance);
         self.0.changed();
     }
 
-    /// Every container on a machine, running or ended.
+    /// Returns all containers on a host, running or exited.
     #[must_use]
     pub fn containers(&self, instance: &str) -> Vec<ObservedContainer> {
-        self.0.look(instance, |machine| machine.observed())
+        self.0.with_host(instance, |host| host.observed())
     }
 
-    /// The tasks of which a container runs on a machine: cheap, for those who look all the time.
+    /// Returns the tasks with a running container on a host. This is cheap enough for frequent polling.
     #[must_use]
     pub fn running_tasks(&self, instance: &str) -> Vec<TaskKey> {
-        self.0.look(instance, |machine| {
-            let runs = |container: &Container| matches!(container.state, ContainerState::Running { .. });
-            let running = machine.containers.iter().filter(|(_, container)| runs(container));
+        self.0.with_host(instance, |host| {
+            let is_running =
+                |container: &Container| matches!(container.state, ContainerState::Running { .. });
+            let running = host.containers.iter().filter(|(_, container)| is_running(container));
             running.map(|(id, _)| id.task.clone()).collect()
         })
     }
 
-    /// Containers that run, on all machines together.
+    /// Returns the number of running containers across all hosts.
     #[must_use]
     pub fn running_count(&self) -> usize {
         self.0.fire_due();
-        let machines = self.0.machines.lock();
-        let containers = machines.instances.values().flat_map(|machine| machine.containers.values());
+        let state = self.0.state.lock();
+        let containers = state.instances.values().flat_map(|host| host.containers.values());
         containers.filter(|container| matches!(container.state, ContainerState::Running { .. })).count()
     }
 }
 
 impl World {
-    /// Unix time in milliseconds.
+    /// Returns the simulated Unix time in milliseconds.
     pub(super) fn now_ms(&self) -> u64 {
         self.ms_at(Instant::now())
     }
@@ -162,81 +164,81 @@ impl World {
         self.origin_ms.saturating_add(u64::try_from(elapsed).unwrap_or(u64::MAX))
     }
 
-    /// Changes one machine, after all that was due has happened.
-    pub(super) fn change<T>(&self, instance: &str, change: impl FnOnce(&mut Instance) -> T) -> T {
-        let changed = self.look(instance, change);
+    /// Fires due timers, modifies one host and wakes log followers.
+    pub(super) fn update<T>(&self, instance: &str, change: impl FnOnce(&mut Instance) -> T) -> T {
+        let changed = self.with_host(instance, change);
         self.changed();
         changed
     }
 
-    /// Looks at one machine, after all that was due has happened. Whoever follows a log is not woken.
-    pub(super) fn look<T>(&self, instance: &str, look: impl FnOnce(&mut Instance) -> T) -> T {
+    /// Fires due timers and accesses one host without waking log followers.
+    pub(super) fn with_host<T>(&self, instance: &str, look: impl FnOnce(&mut Instance) -> T) -> T {
         self.fire_due();
-        let mut machines = self.machines.lock();
-        if !machines.instances.contains_key(instance) {
-            machines.instances.insert(instance.to_owned(), Instance::default());
+        let mut state = self.state.lock();
+        if !state.instances.contains_key(instance) {
+            state.instances.insert(instance.to_owned(), Instance::default());
         }
-        let machine = machines.instances.get_mut(instance).expect("inserted just above");
-        look(machine)
+        let host = state.instances.get_mut(instance).expect("the instance was just inserted");
+        look(host)
     }
 
-    /// Tells two containers of the same name apart.
+    /// Returns a new number that distinguishes containers with the same name.
     pub(super) fn next_incarnation(&self) -> u64 {
-        let mut machines = self.machines.lock();
-        machines.incarnations += 1;
-        machines.incarnations
+        let mut state = self.state.lock();
+        state.incarnations += 1;
+        state.incarnations
     }
 
-    /// Puts the end of a container into the queue.
+    /// Schedules a container's exit.
     pub(super) fn schedule(
         self: &Arc<Self>,
         instance: &str,
         id: &ContainerId,
         incarnation: u64,
-        ending: Ending,
+        exit: PendingExit,
     ) {
-        let due = Instant::now() + ending.after;
-        let (exit_code, oom_killed) = (ending.exit_code, ending.oom_killed);
+        let due = Instant::now() + exit.after;
+        let (exit_code, oom_killed) = (exit.exit_code, exit.oom_killed);
         let timer =
             Timer { due, instance: instance.to_owned(), id: id.clone(), incarnation, exit_code, oom_killed };
-        self.machines.lock().timers.push(Reverse(timer));
+        self.state.lock().timers.push(Reverse(timer));
         self.wake.notify_one();
         self.drive();
     }
 
-    /// Makes sure that somebody watches the queue. The driver ends with the tokio runtime it was started in, so a
-    /// world that is used from a later one starts another.
+    /// Ensures that the timer driver is running. The driver ends with its tokio runtime, so a world that is
+    /// used from a later runtime starts a new one.
     pub(super) fn drive(self: &Arc<Self>) {
         let mut driver = self.driver.lock();
         if driver.as_ref().is_some_and(|driver| !driver.is_finished()) {
             return;
         }
         if let Ok(handle) = Handle::try_current() {
-            let task = handle.spawn(watch_queue(Arc::downgrade(self), Arc::clone(&self.wake)));
+            let task = handle.spawn(drive_timers(Arc::downgrade(self), Arc::clone(&self.wake)));
             *driver = Some(task.abort_handle());
         }
     }
 
-    /// Lets all happen whose time has come; answers with the time of what comes next.
+    /// Fires all due timers and returns the deadline of the next one.
     fn fire_due(&self) -> Option<Instant> {
         let now = Instant::now();
-        let mut machines = self.machines.lock();
+        let mut state = self.state.lock();
         let mut fired = false;
-        while let Some(Reverse(timer)) = machines.timers.peek() {
+        while let Some(Reverse(timer)) = state.timers.peek() {
             if timer.due > now {
                 break;
             }
-            let Some(Reverse(timer)) = machines.timers.pop() else { break };
+            let Some(Reverse(timer)) = state.timers.pop() else { break };
             fired = true;
             let at_ms = self.ms_at(timer.due);
-            let Some(machine) = machines.instances.get_mut(&timer.instance) else { continue };
-            let same = |container: &Container| container.incarnation == timer.incarnation;
-            if machine.containers.get(&timer.id).is_some_and(same) {
-                machine.end(&timer.id, timer.exit_code, timer.oom_killed, at_ms);
+            let Some(host) = state.instances.get_mut(&timer.instance) else { continue };
+            let is_same_incarnation = |container: &Container| container.incarnation == timer.incarnation;
+            if host.containers.get(&timer.id).is_some_and(is_same_incarnation) {
+                host.exit(&timer.id, timer.exit_code, timer.oom_killed, at_ms);
             }
         }
-        let next = machines.timers.peek().map(|Reverse(timer)| timer.due);
-        drop(machines);
+        let next = state.timers.peek().map(|Reverse(timer)| timer.due);
+        drop(state);
         if fired {
             self.changed();
         }
@@ -250,13 +252,13 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        // The driver finds no world any more and ends.
+        // Wake the driver so that it notices that the world is gone and exits.
         self.wake.notify_one();
     }
 }
 
-/// Sleeps until the next timer and lets it happen. One task for the whole world.
-async fn watch_queue(world: Weak<World>, wake: Arc<Notify>) {
+/// The world's single driver task, which sleeps until the next timer and fires it.
+async fn drive_timers(world: Weak<World>, wake: Arc<Notify>) {
     loop {
         let next = match world.upgrade() {
             Some(world) => world.fire_due(),

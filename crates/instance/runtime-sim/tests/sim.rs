@@ -1,4 +1,4 @@
-//! What only a simulated machine does: repeat itself, be disturbed on purpose, and be one of thousands.
+//! Tests specific to the simulated runtime: determinism, fault injection and scale.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use barque_runtime::{
     ContainerId, ContainerSpec, ContainerState, NetworkMode, PullBehavior, Runtime, RuntimeEvent,
     SandboxSpec, TaskKey,
 };
-use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld, Span};
+use barque_runtime_sim::{LatencyRange, SimConfig, SimRuntime, SimWorld};
 
 const IMAGE: &str = "registry.example/app:1";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn config(instance: &str) -> SimConfig {
-    let quick = Span { min: 0, max: 2 };
+    let quick = LatencyRange { min: 0, max: 2 };
     let instance = instance.to_owned();
     SimConfig { seed: 7, instance, pull_ms: quick, start_ms: quick, stop_ms: quick, ..SimConfig::default() }
 }
@@ -52,10 +52,13 @@ fn code(world: &SimWorld, instance: &str, spec: &ContainerSpec) -> Option<i32> {
 }
 
 async fn next(events: &mut tokio::sync::mpsc::Receiver<RuntimeEvent>) -> RuntimeEvent {
-    tokio::time::timeout(PATIENCE, events.recv()).await.expect("an event").expect("the stream stays open")
+    tokio::time::timeout(TIMEOUT, events.recv())
+        .await
+        .expect("an event arrives in time")
+        .expect("the stream stays open")
 }
 
-/// Which of 200 starts fail, asked in the given order.
+/// Returns which of 200 starts fail when they are issued in the given order.
 async fn failures(seed: u64, backwards: bool) -> Vec<usize> {
     let config = SimConfig { seed, start_failure_permille: 200, ..config("i-1") };
     let runtime = SimRuntime::new(config);
@@ -76,7 +79,7 @@ async fn failures(seed: u64, backwards: bool) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn what_fails_follows_from_the_seed_whatever_the_order_of_calls() {
+async fn failures_depend_on_seed_not_call_order() {
     let forwards = failures(1, false).await;
     assert!((20..60).contains(&forwards.len()), "{} of 200 at 200 permille", forwards.len());
     assert_eq!(forwards, failures(1, true).await);
@@ -84,7 +87,7 @@ async fn what_fails_follows_from_the_seed_whatever_the_order_of_calls() {
 }
 
 #[tokio::test]
-async fn a_failing_registry_and_a_crashing_container_are_told_apart() {
+async fn injects_pull_failures_and_early_exits() {
     let runtime = SimRuntime::new(SimConfig { pull_failure_permille: 1000, ..config("i-1") });
     let error = runtime.pull(IMAGE, PullBehavior::Default, None).await.expect_err("every pull fails");
     assert!(error.to_string().starts_with("CannotPullContainerError: Error response from daemon"), "{error}");
@@ -97,7 +100,7 @@ async fn a_failing_registry_and_a_crashing_container_are_told_apart() {
 }
 
 #[tokio::test]
-async fn the_environment_overrules_the_command() {
+async fn environment_overrides_command() {
     let runtime = SimRuntime::new(config("i-1"));
     let mut events = runtime.events();
     let mut app = spec("task", &["serve"]);
@@ -108,27 +111,27 @@ async fn the_environment_overrules_the_command() {
 }
 
 #[tokio::test]
-async fn a_container_killed_from_outside_is_told() {
+async fn external_kill_publishes_exit() {
     let runtime = SimRuntime::new(config("i-1"));
     let mut events = runtime.events();
     let app = spec("task", &["serve"]);
     run(&runtime, &app).await;
     assert!(runtime.world().kill("i-1", &app.id, 137));
     assert!(matches!(next(&mut events).await, RuntimeEvent::Exited { exit_code: 137, .. }));
-    assert!(!runtime.world().kill("i-1", &app.id, 137), "it is dead already");
+    assert!(!runtime.world().kill("i-1", &app.id, 137), "the container has already exited");
 }
 
 #[tokio::test]
-async fn lost_events_are_seen_in_the_list_only() {
+async fn lost_exits_appear_only_in_list() {
     let runtime = SimRuntime::new(config("i-1"));
     let mut events = runtime.events();
-    let (lost, told) = (spec("lost", &["serve"]), spec("told", &["serve"]));
+    let (lost, reported) = (spec("lost", &["serve"]), spec("told", &["serve"]));
     run(&runtime, &lost).await;
-    run(&runtime, &told).await;
+    run(&runtime, &reported).await;
     runtime.world().lose_events("i-1", true);
     assert!(runtime.world().kill("i-1", &lost.id, 1));
     runtime.world().lose_events("i-1", false);
-    assert!(runtime.world().kill("i-1", &told.id, 2));
+    assert!(runtime.world().kill("i-1", &reported.id, 2));
     assert!(matches!(next(&mut events).await, RuntimeEvent::Exited { exit_code: 2, .. }));
     assert_eq!(code(runtime.world(), "i-1", &lost), Some(1));
     runtime.world().lag("i-1");
@@ -136,13 +139,13 @@ async fn lost_events_are_seen_in_the_list_only() {
 }
 
 #[tokio::test]
-async fn a_hanging_stop_hangs_until_it_is_let_go() {
+async fn signals_are_ignored_while_stops_hang() {
     let runtime = SimRuntime::new(config("i-1"));
     let app = spec("task", &["serve"]);
     run(&runtime, &app).await;
     runtime.world().hang_stops("i-1", true);
     for signal in [15, 9] {
-        runtime.signal_container(&app.id, signal).await.expect("taken, and without effect");
+        runtime.signal_container(&app.id, signal).await.expect("the signal is accepted but ignored");
     }
     assert_eq!(code(runtime.world(), "i-1", &app), None);
     runtime.world().hang_stops("i-1", false);
@@ -151,21 +154,22 @@ async fn a_hanging_stop_hangs_until_it_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_crashed_machine_is_empty_and_others_are_not() {
+async fn crash_clears_only_that_host() {
     let world = SimWorld::new();
-    let machines = ["i-1", "i-2"].map(|name| SimRuntime::in_world(config(name), &world));
-    for machine in &machines {
-        run(machine, &spec("task", &["serve"])).await;
+    let hosts = ["i-1", "i-2"].map(|name| SimRuntime::in_world(config(name), &world));
+    for host in &hosts {
+        run(host, &spec("task", &["serve"])).await;
     }
     assert_eq!(world.running_count(), 2);
     world.crash("i-1");
-    assert_eq!(machines[0].list().await.expect("list"), []);
+    assert_eq!(hosts[0].list().await.expect("list"), []);
     assert_eq!(world.running_count(), 1);
 }
 
-/// An agent's process dies with its tokio runtime; the world goes on, and the next agent's tokio runtime drives it.
+/// An agent's process ends with its tokio runtime. The world persists, and the next agent's tokio runtime
+/// drives it.
 #[test]
-fn the_world_outlives_the_process_that_drove_it() {
+fn world_outlives_tokio_runtime() {
     let world = SimWorld::new();
     let process = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("tokio");
     let (short, long) = (spec("short", &["exit", "5"]), spec("long", &["serve"]));
@@ -185,19 +189,19 @@ fn the_world_outlives_the_process_that_drove_it() {
     });
 }
 
-/// Three thousand machines with ten containers each, in one world and in this test's one thread.
+/// Runs 3000 hosts with ten containers each, in one world on one thread.
 #[tokio::test]
-async fn thousands_of_machines_need_one_task() {
+async fn thousands_of_hosts_need_one_task() {
     let world = SimWorld::new();
-    let machines: Vec<_> =
+    let hosts: Vec<_> =
         (0..3_000).map(|number| SimRuntime::in_world(config(&format!("i-{number}")), &world)).collect();
-    let starts = machines.iter().map(|machine| async move {
+    let starts = hosts.iter().map(|host| async move {
         for number in 0..10 {
-            run(machine, &spec(&format!("task-{number}"), &["serve"])).await;
+            run(host, &spec(&format!("task-{number}"), &["serve"])).await;
         }
     });
     futures::future::join_all(starts).await;
     assert_eq!(world.running_count(), 30_000);
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
-    assert_eq!(tasks, 1, "the driver of the queue, and nothing per machine or container");
+    assert_eq!(tasks, 1, "only the timer driver runs, with no task per host or container");
 }

@@ -1,26 +1,27 @@
-//! Room on the disks that containers fill.
+//! Free space on the disks that the runtime writes to.
 
 use std::path::{Path, PathBuf};
 
-/// A disk that images, containers or logs fill.
+/// A disk that stores images, containers or logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Disk {
-    /// A directory on it.
+    /// A directory on the disk.
     pub path: PathBuf,
-    /// What is left.
+    /// Available space in bytes.
     pub free_bytes: u64,
-    /// What it has in all.
+    /// Total size in bytes.
     pub total_bytes: u64,
-    /// Images are on it: it has more room without them.
+    /// Whether the disk stores images, so that removing images frees space on it.
     pub has_images: bool,
 }
 
 impl Disk {
-    /// The disk that a directory is on; `None` if nothing is there, or a file system that does not say how large it is.
-    pub fn of(path: &Path, has_images: bool) -> Option<Self> {
-        let found = rustix::fs::statvfs(path).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-        let (free_bytes, total_bytes) = (bytes(found.f_bavail), bytes(found.f_blocks));
+    /// Returns the disk that contains `path`, or `None` if the path does not exist or its file system reports
+    /// no size.
+    pub fn containing(path: &Path, has_images: bool) -> Option<Self> {
+        let stat = rustix::fs::statvfs(path).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+        let (free_bytes, total_bytes) = (bytes(stat.f_bavail), bytes(stat.f_blocks));
         (total_bytes > 0).then(|| Self { path: path.to_owned(), free_bytes, total_bytes, has_images })
     }
 }

@@ -1,28 +1,28 @@
-//! Why a runtime could not do what it was asked, in ECS's words.
+//! Runtime errors, classified as ECS classifies them.
 
 use thiserror::Error;
 
-/// The kinds of failure that ECS names in a container's `reason`.
+/// The error kinds that ECS reports in a container's `reason`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RuntimeErrorKind {
-    /// The image could not be had.
+    /// The image could not be pulled.
     CannotPullContainer,
-    /// The container could not be made.
+    /// The container could not be created.
     CannotCreateContainer,
     /// The container could not be started.
     CannotStartContainer,
     /// The container could not be stopped.
     CannotStopContainer,
-    /// The runtime did not answer in time.
+    /// The runtime call timed out.
     Timeout,
-    /// No such container here.
+    /// The container does not exist.
     NotFound,
-    /// The runtime itself fails (its daemon is gone, the disk is full).
+    /// The runtime itself failed, for example because its daemon is down or the disk is full.
     Unavailable,
 }
 
 impl RuntimeErrorKind {
-    /// The name that stands before the message in ECS's `reason`.
+    /// Returns the prefix of the message in ECS's `reason`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -36,25 +36,25 @@ impl RuntimeErrorKind {
         }
     }
 
-    /// Whether the same call may succeed later with nothing changed by the user.
+    /// Returns whether retrying the call may succeed without user action.
     #[must_use]
     pub fn is_transient(self) -> bool {
         matches!(self, Self::Timeout | Self::Unavailable)
     }
 }
 
-/// A failure of a runtime: `CannotPullContainerError: no image "x" ...`.
+/// A runtime error, displayed as `CannotPullContainerError: message`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}: {message}", kind.name())]
 pub struct RuntimeError {
-    /// What kind.
+    /// The error kind.
     pub kind: RuntimeErrorKind,
-    /// For people: what happened, and what to do where that is known.
+    /// A human-readable description, with a remedy if one is known.
     pub message: String,
 }
 
 impl RuntimeError {
-    /// A failure of `kind` with its message.
+    /// Creates an error of `kind`.
     pub fn new(kind: RuntimeErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }

@@ -1,62 +1,62 @@
-//! What a runtime tells by itself, and what it finds when asked.
+//! Runtime events and observed container state.
 
 use crate::spec::{ContainerId, HostPort};
 
-/// A change that nobody asked for.
+/// An asynchronous notification from the runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RuntimeEvent {
-    /// A container has ended.
+    /// A container has exited.
     Exited {
-        /// Which one.
+        /// The container that exited.
         id: ContainerId,
-        /// 128 + n when signal n ended it.
+        /// The exit code; 128 + n if terminated by signal n.
         exit_code: i32,
-        /// The kernel killed it for its memory.
+        /// Whether the container was OOM-killed.
         oom_killed: bool,
         /// Unix time in milliseconds.
         at_ms: u64,
     },
-    /// Events were lost: read the list again.
+    /// Events were dropped. The subscriber must list the containers again.
     Lagged,
 }
 
-/// Where a container stands.
+/// The lifecycle state of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ContainerState {
-    /// Created, never started.
+    /// Created but never started.
     Created,
-    /// Its first process runs.
+    /// The init process is running.
     Running {
-        /// Process id on the host; 0 where there is none.
+        /// Process ID on the host, or 0 if there is none.
         pid: u32,
         /// Unix time in milliseconds.
         started_at_ms: u64,
     },
-    /// Its first process has ended.
+    /// The init process has exited.
     Exited {
-        /// 128 + n when signal n ended it; -1 if nobody could keep it.
+        /// The exit code; 128 + n if terminated by signal n, or -1 if it was not recorded.
         exit_code: i32,
-        /// The kernel killed it for its memory.
+        /// Whether the container was OOM-killed.
         oom_killed: bool,
         /// Unix time in milliseconds.
         finished_at_ms: u64,
     },
 }
 
-/// One container of ours, as found on the machine.
+/// A container owned by this runtime, as observed on the host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedContainer {
-    /// Identity.
+    /// The container ID.
     pub id: ContainerId,
-    /// Log index of the assignment it was made for.
+    /// Raft log index of the assignment that the container was created for.
     pub generation: u64,
-    /// The runtime's own id.
+    /// The runtime's native ID for the container.
     pub runtime_id: String,
-    /// Image reference it was made from.
+    /// The image reference that the container was created from.
     pub image: String,
-    /// `sha256:...` of the image's configuration.
+    /// The `sha256:` digest of the image configuration.
     pub image_id: String,
-    /// Where it stands.
+    /// The lifecycle state.
     pub state: ContainerState,
     /// Published ports.
     pub ports: Vec<HostPort>,

@@ -1,43 +1,44 @@
-//! Hands the events of one runtime to everybody who listens, without ever waiting for a slow listener.
+//! Broadcasts runtime events to subscribers without blocking on slow ones.
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use crate::RuntimeEvent;
 
-/// Events that a listener may leave unread before it is told that it lags. A whole machine's worth of containers
-/// ending at once fits.
+/// Number of unread events after which a subscriber lags. It is large enough for all containers of a host to
+/// exit at once.
 const EVENTS_MAX: usize = 1024;
 
-/// The listeners of one runtime.
+/// The event subscribers of one runtime.
 ///
-/// The last free place of a listener's queue is kept for [`RuntimeEvent::Lagged`]: whatever is dropped after it
-/// happened before the listener gets to read it, and so before the listener reads the list again.
+/// The last slot of each subscriber's queue is reserved for [`RuntimeEvent::Lagged`]. Any event dropped after
+/// that marker happened before the subscriber reads the marker, and therefore before it lists the containers
+/// again.
 #[derive(Debug, Default)]
 pub struct EventHub {
-    listeners: Mutex<Vec<mpsc::Sender<RuntimeEvent>>>,
+    subscribers: Mutex<Vec<mpsc::Sender<RuntimeEvent>>>,
 }
 
 impl EventHub {
-    /// Adds a listener for the events from now on.
+    /// Subscribes to future events.
     pub fn subscribe(&self) -> mpsc::Receiver<RuntimeEvent> {
         let (sender, receiver) = mpsc::channel(EVENTS_MAX + 1);
-        self.listeners.lock().push(sender);
+        self.subscribers.lock().push(sender);
         receiver
     }
 
-    /// Tells every listener; those that are gone are forgotten.
+    /// Sends an event to every subscriber and removes closed subscribers.
     pub fn publish(&self, event: &RuntimeEvent) {
-        self.listeners.lock().retain(|listener| offer(listener, event));
+        self.subscribers.lock().retain(|subscriber| offer(subscriber, event));
     }
 }
 
-/// False if the listener is gone.
-fn offer(listener: &mpsc::Sender<RuntimeEvent>, event: &RuntimeEvent) -> bool {
-    let sent = match listener.capacity() {
-        0 => return !listener.is_closed(),
-        1 => listener.try_send(RuntimeEvent::Lagged),
-        _ => listener.try_send(event.clone()),
+/// Sends an event without blocking. Returns `false` if the subscriber is closed.
+fn offer(subscriber: &mpsc::Sender<RuntimeEvent>, event: &RuntimeEvent) -> bool {
+    let sent = match subscriber.capacity() {
+        0 => return !subscriber.is_closed(),
+        1 => subscriber.try_send(RuntimeEvent::Lagged),
+        _ => subscriber.try_send(event.clone()),
     };
     !matches!(sent, Err(TrySendError::Closed(_)))
 }
@@ -53,29 +54,33 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_that_does_not_read_is_told_once_that_it_lags() {
+    fn slow_subscriber_receives_one_lagged_event() {
         let hub = EventHub::default();
         let mut slow = hub.subscribe();
         for code in 0..5_000 {
             hub.publish(&exited(code));
         }
-        let mut got = Vec::new();
+        let mut received = Vec::new();
         while let Ok(event) = slow.try_recv() {
-            got.push(event);
+            received.push(event);
         }
-        assert_eq!(got.len(), EVENTS_MAX + 1);
-        assert_eq!(got.last(), Some(&RuntimeEvent::Lagged));
-        assert_eq!(got.iter().filter(|event| **event == RuntimeEvent::Lagged).count(), 1);
+        assert_eq!(received.len(), EVENTS_MAX + 1);
+        assert_eq!(received.last(), Some(&RuntimeEvent::Lagged));
+        assert_eq!(received.iter().filter(|event| **event == RuntimeEvent::Lagged).count(), 1);
 
         hub.publish(&exited(7));
-        assert_eq!(slow.try_recv().ok(), Some(exited(7)), "who has caught up gets events again");
+        assert_eq!(
+            slow.try_recv().ok(),
+            Some(exited(7)),
+            "a subscriber that has caught up receives events again"
+        );
     }
 
     #[test]
-    fn a_listener_that_is_gone_is_forgotten() {
+    fn closed_subscriber_is_removed() {
         let hub = EventHub::default();
         drop(hub.subscribe());
         hub.publish(&exited(1));
-        assert!(hub.listeners.lock().is_empty());
+        assert!(hub.subscribers.lock().is_empty());
     }
 }

@@ -15,13 +15,13 @@
 //! (`barque-image`), host networking and cgroups (`barque-host`), when to start or stop anything (`barque-task-engine`), what the control plane knows
 //! (`barque-agent`).
 
-pub mod ability;
+pub mod capability;
 mod disk;
-mod door;
 mod error;
 mod event;
 mod event_hub;
 mod file_name;
+mod metadata_listener;
 mod port;
 pub mod registry;
 pub mod resolv_conf;
@@ -29,19 +29,19 @@ mod spec;
 mod stats;
 
 pub use disk::Disk;
-pub use door::{DOOR, Door, NAMES, NameSockets};
 pub use error::{RuntimeError, RuntimeErrorKind};
 pub use event::{ContainerState, ObservedContainer, RuntimeEvent};
 pub use event_hub::EventHub;
 pub use file_name::is_plain_name;
+pub use metadata_listener::{DNS_ADDR, DnsSockets, METADATA_ADDR, MetadataListener};
 pub use port::{Duplex, PortStream};
 pub use registry::RegistryCredentials;
 pub use spec::{
-    ContainerId, ContainerSpec, Device, ExecSpec, Gpu, HostPort, ImageInfo, Interface, KeptImage, Link,
-    LinuxSettings, LogLine, LogPosition, LogQuery, LogSettings, LogSource, Mount, MountSource, NameSettings,
-    NetworkMode, PortMapping, Protocol, PullBehavior, ResourceLimits, SandboxSpec, SecurityGroups, Sharing,
-    StartedContainer, TaskKey, TaskNetwork, Tmpfs, Traffic, TrafficPeer, TrafficRule, Ulimit, Volume,
-    VolumeScope, VolumesFrom, parse_bytes,
+    ContainerId, ContainerSpec, Device, ExecSpec, Gpu, HostPort, ImageInfo, Interface, Link, LinuxSettings,
+    LogLine, LogPosition, LogQuery, LogSettings, LogSource, Mount, MountSource, NameSettings, NamespaceMode,
+    NetworkMode, PortMapping, Protocol, PullBehavior, PulledImage, ResourceLimits, SandboxSpec,
+    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Tmpfs, Traffic, TrafficPeer, TrafficRule, Ulimit,
+    Volume, VolumeScope, VolumesFrom, parse_bytes,
 };
 
 pub use stats::{ContainerStats, NetworkStats};
@@ -51,21 +51,22 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Asks a process to end.
+/// The default stop signal.
 pub const SIGTERM: i32 = 15;
 
-/// Runs containers. Object safe: the agent holds an `Arc<dyn Runtime>`.
+/// A container runtime. The trait is object safe because the agent holds an `Arc<dyn Runtime>`.
 #[async_trait::async_trait]
 pub trait Runtime: Send + Sync + 'static {
-    /// `oci`, `docker` or `sim`.
+    /// Returns the name of the runtime: `oci`, `docker` or `sim`.
     fn name(&self) -> &'static str;
 
-    /// Attributes that this runtime lets an instance advertise, such as
-    /// `com.amazonaws.ecs.capability.docker-remote-api.1.21`. What is not advertised is never placed here.
+    /// Returns the capability attributes that the instance may advertise, such as
+    /// `com.amazonaws.ecs.capability.docker-remote-api.1.21`. Tasks that require any other capability are not
+    /// placed on the instance.
     fn capabilities(&self) -> Vec<String>;
 
-    /// Makes `image` available locally; asks its registry as the user of `credentials`, or as nobody. Reported errors use ECS's
-    /// `CannotPullContainerError`.
+    /// Makes `image` available locally, authenticating to its registry with `credentials` or anonymously.
+    /// Failures are reported as ECS's `CannotPullContainerError`.
     async fn pull(
         &self,
         image: &str,
@@ -73,97 +74,102 @@ pub trait Runtime: Send + Sync + 'static {
         credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError>;
 
-    /// Images that pulls have brought here and that could be pulled again. What a person loaded or made here is none of them, nor
-    /// is what others than tasks of ours have put into a shared runtime.
-    async fn images(&self) -> Result<Vec<KeptImage>, RuntimeError>;
+    /// Returns the images that were pulled and can be pulled again. Excludes images that were loaded or built
+    /// locally and, in a shared runtime, images that were not pulled for this agent's tasks.
+    async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError>;
 
-    /// Takes an image's name away, and all that no other name and no container needs. One that is not there is no error; one
-    /// that cannot be removed now is a transient one.
+    /// Removes an image reference and any content that no other reference or container uses. Removing a
+    /// missing image succeeds. The error for an image that cannot be removed yet is transient.
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError>;
 
-    /// The disks that it fills, as far as they are of this machine.
+    /// Returns the local disks that the runtime writes to.
     async fn disks(&self) -> Result<Vec<Disk>, RuntimeError>;
 
-    /// Prepares what the containers of one task share (network namespace, directories, cgroup parent).
+    /// Creates the resources that the containers of a task share: network namespace, directories and parent
+    /// cgroup.
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError>;
 
-    /// Creates a container, not started.
+    /// Creates a container without starting it.
     async fn create_container(&self, container: &ContainerSpec) -> Result<(), RuntimeError>;
 
-    /// Starts a created container; answers with its process id and the host ports it got.
+    /// Starts a created container and returns its process ID and assigned host ports.
     async fn start_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError>;
 
-    /// Starts an ended container again, with its files, its address and its log; answers as [`Runtime::start_container`] does.
-    /// One that runs is left as it is.
+    /// Restarts an exited container, keeping its files, address and log. Returns the same as
+    /// [`Runtime::start_container`]. A running container is left unchanged.
     async fn restart_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError>;
 
-    /// Sends a signal (a Linux number) to the container's first process. A container that has ended is no error.
+    /// Sends a Linux signal to the container's init process. Succeeds if the container has already exited.
     async fn signal_container(&self, id: &ContainerId, signal: i32) -> Result<(), RuntimeError>;
 
-    /// Asks the container's first process to end: by the signal that its image names, else SIGTERM. A container that has
-    /// ended is no error.
+    /// Sends the image's stop signal (SIGTERM by default) to the container's init process. Succeeds if the
+    /// container has already exited.
     async fn stop_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
         self.signal_container(id, SIGTERM).await
     }
 
-    /// Removes an ended container and its writable layer. Its logs stay until the sandbox is removed.
+    /// Removes an exited container and its writable layer. Its logs are retained until the sandbox is
+    /// removed.
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError>;
 
-    /// Lets go of what the containers of a task that has ended had together. If that was an interface of its own, others may get its
-    /// address then. What the task left is still kept.
+    /// Releases the namespaces that the containers of a stopped task shared. The address of the task's
+    /// network interface, if any, can then be reused. The task's files and logs are retained.
     async fn disconnect(&self, _task: &TaskKey) -> Result<(), RuntimeError> {
         Ok(())
     }
 
-    /// Tells of the network that tasks with an interface of their own share with those of other machines: now, and
-    /// whenever it has changed.
-    async fn join(&self, _network: &TaskNetwork) -> Result<(), RuntimeError> {
+    /// Configures the cross-host network for `awsvpc` tasks. Called at startup and after every change.
+    async fn join_network(&self, _network: &TaskNetwork) -> Result<(), RuntimeError> {
         Ok(())
     }
 
-    /// Tells what security groups allow: now, and whenever it has changed. It holds for tasks that run as soon as this is done;
-    /// those that come wait for the first word of it.
-    async fn secure(&self, _groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
+    /// Applies security group rules. Called at startup and after every change. The rules are in effect for
+    /// running tasks when this returns; new tasks wait for the first call.
+    async fn apply_security_groups(&self, _groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
         Ok(())
     }
 
-    /// Removes everything a task left: containers (killed if they still run), network, logs, directories.
+    /// Removes all resources of a task: containers (killed if still running), network, logs and directories.
     async fn remove_sandbox(&self, task: &TaskKey) -> Result<(), RuntimeError>;
 
-    /// Every container of ours on this machine, running or ended. The truth after a restart.
+    /// Lists all containers that this runtime owns, running or exited. This is the source of truth after a
+    /// restart.
     async fn list(&self) -> Result<Vec<ObservedContainer>, RuntimeError>;
 
-    /// Opens the stream of events from now on. Bounded; a receiver that lags is told by [`RuntimeEvent::Lagged`]
-    /// and reads [`Runtime::list`] again.
+    /// Subscribes to future events. The channel is bounded: a slow receiver gets [`RuntimeEvent::Lagged`] and
+    /// must call [`Runtime::list`] again.
     fn events(&self) -> mpsc::Receiver<RuntimeEvent>;
 
-    /// Log lines of a container, oldest first; with `follow`, new ones until the container has ended and all is read.
+    /// Streams a container's log lines, oldest first. With `follow`, the stream continues until the container
+    /// has exited and all lines have been read.
     async fn logs(&self, id: &ContainerId, query: LogQuery) -> Result<mpsc::Receiver<LogLine>, RuntimeError>;
 
-    /// Hears that the lines of a container's log up to `position` are where they should be, for
+    /// Acknowledges that a container's log has been delivered up to `position`. See
     /// [`LogSettings::waits_for_delivery`].
-    async fn log_delivered(&self, _id: &ContainerId, _position: LogPosition) -> Result<(), RuntimeError> {
+    async fn acknowledge_logs(&self, _id: &ContainerId, _position: LogPosition) -> Result<(), RuntimeError> {
         Ok(())
     }
 
-    /// The doors of containers to their agent, those that run already first. Whoever asks last serves them. `None` where
-    /// containers have none.
-    fn doors(&self) -> Option<mpsc::Receiver<Door>>;
+    /// Streams the containers' metadata listeners, starting with those of running containers. Only the most
+    /// recent caller receives them. Returns `None` if the runtime provides no metadata listeners.
+    fn metadata_listeners(&self) -> Option<mpsc::Receiver<MetadataListener>>;
 
-    /// What a running container uses.
+    /// Returns the resource usage of a running container.
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError>;
 
     /// Runs a command inside a running container.
     async fn exec(&self, id: &ContainerId, exec: ExecSpec) -> Result<ExecSession, RuntimeError>;
 
-    /// What stands at a path of a running container; `None` if nothing does. A link at its end is followed if `/` comes after it.
+    /// Returns the metadata of a path in a running container, or `None` if the path does not exist. A final
+    /// symlink is followed if the path ends with `/`.
     async fn stat_file(&self, id: &ContainerId, path: &str) -> Result<Option<FileStat>, FilesError>;
 
-    /// What stands at a path of a running container, with all that is below. Names in the archive begin with the last one of the path,
-    /// or below the directory if the path ends with `/.`.
+    /// Archives a path in a running container, recursively. Entry names start with the last component of the
+    /// path, or are relative to the directory if the path ends with `/.`.
     async fn read_files(&self, id: &ContainerId, path: &str) -> Result<Archive, FilesError>;
 
-    /// Unpacks an archive into a directory of a running container. Owners are as the archive says.
+    /// Extracts an archive into a directory of a running container, preserving the ownership recorded in the
+    /// archive.
     async fn write_files(
         &self,
         id: &ContainerId,
@@ -171,26 +177,26 @@ pub trait Runtime: Send + Sync + 'static {
         archive: Archive,
     ) -> Result<(), FilesError>;
 
-    /// Connects to a TCP port in the network of a running container, published or not, on its loopback too.
-    /// [`io::ErrorKind::ConnectionRefused`] says that nobody listens there.
+    /// Connects to a TCP port in the network namespace of a running container, including unpublished and
+    /// loopback ports. Fails with [`io::ErrorKind::ConnectionRefused`] if no process listens on the port.
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream>;
 }
 
 /// A command running inside a container. Dropping `input` closes its standard input; dropping the session kills it.
 #[derive(Debug)]
 pub struct ExecSession {
-    /// To the command.
+    /// Input for the command.
     pub input: mpsc::Sender<ExecInput>,
-    /// From the command, ending with exactly one [`ExecOutput::Exited`].
+    /// Output of the command, ending with exactly one [`ExecOutput::Exited`].
     pub output: mpsc::Receiver<ExecOutput>,
 }
 
-/// What goes to a command inside a container.
+/// Input for a command running in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExecInput {
     /// Bytes for standard input.
     Stdin(Vec<u8>),
-    /// No more of them; sizes and signals may still come.
+    /// End of standard input. Resize requests and signals may still follow.
     StdinEnd,
     /// New size of the terminal, in characters.
     Resize { columns: u16, rows: u16 },
@@ -198,13 +204,13 @@ pub enum ExecInput {
     Signal(i32),
 }
 
-/// What comes from a command inside a container.
+/// Output of a command running in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExecOutput {
-    /// Bytes of standard output (of both, with a terminal).
+    /// Bytes from standard output. With a terminal, this includes standard error.
     Stdout(Vec<u8>),
     /// Bytes of standard error.
     Stderr(Vec<u8>),
-    /// The command has ended; 128 + n when signal n ended it.
+    /// The command has exited. The exit code is 128 + n if it was terminated by signal n.
     Exited { exit_code: i32 },
 }

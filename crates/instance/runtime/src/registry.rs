@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-/// A user of a registry.
+/// Credentials for a registry.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RegistryCredentials {
-    /// The user's name.
+    /// The user name.
     pub user: String,
-    /// The password, or a token that stands for it.
+    /// The password or access token.
     pub password: String,
 }
 
@@ -17,13 +17,14 @@ impl fmt::Debug for RegistryCredentials {
     }
 }
 
-/// What to do about a registry that refuses; `user` is whom it was asked as.
+/// Returns a hint for a request that the registry denied. `user` is the user that the request authenticated
+/// as, if any.
 #[must_use]
-pub fn advice(user: Option<&str>) -> String {
+pub fn access_denied_hint(user: Option<&str>) -> String {
     match user {
         Some(user) => format!("the password of \"{user}\" may be wrong, or this user may not pull it"),
-        None => "it may not exist or needs credentials, which the container's `repositoryCredentials` or the agent's \
-                 `[registries]` give"
+        None => "the image does not exist or needs credentials; set the container's `repositoryCredentials` \
+         or the agent's `[registries]`"
             .to_owned(),
     }
 }

@@ -1,34 +1,34 @@
-//! `/etc/resolv.conf`: whom programs ask for names.
+//! Parses and rewrites `/etc/resolv.conf`.
 
 use std::fs;
 use std::net::IpAddr;
 
-use crate::NAMES;
+use crate::DNS_ADDR;
 
-/// Servers that programs ask at most; what comes after them is not read.
+/// Maximum number of name servers that resolvers use. Any further entries are ignored.
 const SERVERS_MAX: usize = 3;
 
-/// The machine's own file, as far as it means something in the network of a container.
+/// Returns the host's `resolv.conf` without the name servers that are unreachable from a container.
 #[must_use]
-pub fn of_containers() -> String {
+pub fn for_containers() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    // systemd-resolved shows programs an address of the host's loopback; here is what is behind it.
-    let (resolv, behind) = (read("/etc/resolv.conf"), read("/run/systemd/resolve/resolv.conf"));
-    reachable(if has_reachable(&resolv) || behind.is_empty() { &resolv } else { &behind })
+    // systemd-resolved advertises a stub on the host's loopback. This file lists its upstream servers.
+    let (resolv, upstream) = (read("/etc/resolv.conf"), read("/run/systemd/resolve/resolv.conf"));
+    reachable(if has_reachable(&resolv) || upstream.is_empty() { &resolv } else { &upstream })
 }
 
-/// Lets programs ask the agent of their container first, and the others when it does not answer.
+/// Makes the agent the first name server, with the existing ones as fallbacks.
 #[must_use]
-pub fn ask_agent(resolv: &str) -> String {
-    let mut lines = vec![format!("nameserver {}", NAMES.ip())];
+pub fn prepend_agent(resolv: &str) -> String {
+    let mut lines = vec![format!("nameserver {}", DNS_ADDR.ip())];
     for line in resolv.lines() {
         let servers = lines.iter().filter(|line| line.starts_with("nameserver")).count();
-        if server(line).is_some_and(|server| server == *NAMES.ip() || servers == SERVERS_MAX) {
+        if server(line).is_some_and(|server| server == *DNS_ADDR.ip() || servers == SERVERS_MAX) {
             continue;
         }
         let mut words = line.split_whitespace();
         if words.next() == Some("options") {
-            // The others do not know what the agent knows: asked in turns they would deny it.
+            // Drop `rotate`, because the other servers would report the agent's names as nonexistent.
             let kept: Vec<&str> = words.filter(|word| *word != "rotate").collect();
             lines.extend((!kept.is_empty()).then(|| format!("options {}", kept.join(" "))));
         } else {
@@ -38,22 +38,22 @@ pub fn ask_agent(resolv: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// The servers that a file names.
+/// Returns the name servers in a `resolv.conf`.
 #[must_use]
 pub fn servers(resolv: &str) -> Vec<IpAddr> {
     resolv.lines().filter_map(server).take(SERVERS_MAX).collect()
 }
 
-/// The domains that short names are looked up in.
+/// Returns the search domains in a `resolv.conf`.
 #[must_use]
 pub fn search_domains(resolv: &str) -> Vec<&str> {
     let lines = resolv.lines().map(str::split_whitespace);
     let mut domains = lines.filter_map(|mut words| (words.next() == Some("search")).then(|| words.collect()));
-    // The last line counts.
+    // The last `search` line wins.
     domains.next_back().unwrap_or_default()
 }
 
-/// Without the name servers that only the host itself can reach.
+/// Removes loopback name servers, which only the host can reach.
 fn reachable(resolv: &str) -> String {
     resolv.lines().filter(|line| !is_loopback_server(line)).map(|line| format!("{line}\n")).collect()
 }
@@ -70,7 +70,7 @@ fn is_loopback_server(line: &str) -> bool {
 
 fn server(line: &str) -> Option<IpAddr> {
     let mut words = line.split_whitespace();
-    // An interface may follow an address that counts only there.
+    // A link-local address may be followed by `%interface`.
     (words.next()? == "nameserver").then_some(words.next()?.split('%').next()?.parse().ok()?)
 }
 
@@ -79,18 +79,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_agent_is_asked_first_and_alone() {
-        let machine = "# made by hand\nsearch example.com\nnameserver 192.0.2.1\nnameserver 192.0.2.2\n\
+    fn prepends_agent_and_removes_rotate() {
+        let original = "# made by hand\nsearch example.com\nnameserver 192.0.2.1\nnameserver 192.0.2.2\n\
                        nameserver 192.0.2.3\noptions rotate ndots:2\n";
-        let asks = "nameserver 169.254.170.2\n# made by hand\nsearch example.com\nnameserver 192.0.2.1\n\
+        let rewritten = "nameserver 169.254.170.2\n# made by hand\nsearch example.com\nnameserver 192.0.2.1\n\
                     nameserver 192.0.2.2\noptions ndots:2\n";
-        assert_eq!(ask_agent(machine), asks);
-        assert_eq!(ask_agent(asks), asks, "once is enough");
-        assert_eq!(ask_agent("options rotate\n"), "nameserver 169.254.170.2\n");
+        assert_eq!(prepend_agent(original), rewritten);
+        assert_eq!(prepend_agent(rewritten), rewritten, "the rewrite is idempotent");
+        assert_eq!(prepend_agent("options rotate\n"), "nameserver 169.254.170.2\n");
     }
 
     #[test]
-    fn name_servers_of_the_hosts_loopback_are_left_out() {
+    fn removes_loopback_name_servers() {
         let resolv = "search example.com\nnameserver 127.0.0.53\nnameserver 192.0.2.1\nnameserver ::1\n";
         assert_eq!(reachable(resolv), "search example.com\nnameserver 192.0.2.1\n");
         assert!(has_reachable(resolv));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_are_read_as_resolvers_read_them() {
+    fn parses_servers_and_search_domains() {
         let resolv = "nameserver 192.0.2.1\n nameserver\tfe80::1%eth0\n#nameserver 192.0.2.9\nnameserver x\n";
         assert_eq!(servers(resolv), ["192.0.2.1".parse::<IpAddr>().unwrap(), "fe80::1".parse().unwrap()]);
         assert_eq!(search_domains("search a\nsearch b.test  c.test\n"), ["b.test", "c.test"]);

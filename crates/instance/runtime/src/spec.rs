@@ -1,4 +1,4 @@
-//! What a runtime is asked to run. Plain values: everything is decided before it gets here.
+//! Specifications of what a runtime runs. These are plain values that the caller has fully resolved.
 
 mod linux;
 mod logs;
@@ -6,7 +6,7 @@ mod names;
 mod storage;
 mod traffic;
 
-pub use linux::{Device, Gpu, LinuxSettings, Sharing, Ulimit};
+pub use linux::{Device, Gpu, LinuxSettings, NamespaceMode, Ulimit};
 pub use logs::{LogSettings, parse_bytes};
 pub use names::{Link, NameSettings};
 pub use storage::{Mount, MountSource, Tmpfs, Volume, VolumeScope, VolumesFrom};
@@ -19,23 +19,25 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Identity of a task on this machine: the 32 hexadecimal digits of its task id.
+/// The ID of a task on this host: the 32 hexadecimal digits of its ECS task ID.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct TaskKey(pub String);
 
-/// Identity of a container: its task and its name in the task definition.
+/// The ID of a container: its task and its name in the task definition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ContainerId {
-    /// The task it belongs to.
+    /// The task that the container belongs to.
     pub task: TaskKey,
     /// `containerDefinitions[].name`.
     pub name: String,
 }
 
 impl ContainerId {
-    /// What it is called on its machine, as with ECS: `ecs-<family>-<revision>-<container>-<20 hexadecimal digits>`.
+    /// Returns the container's name on its host, in ECS's format: `ecs-<family>-<revision>-<container>-<20
+    /// hexadecimal digits>`.
     ///
-    /// The digits follow from the identity: creating the same container twice meets its own name, whoever asks.
+    /// The digits are derived from the ID, so any attempt to create the same container twice causes a name
+    /// conflict.
     #[must_use]
     pub fn docker_name(&self, family: &str, revision: u32) -> String {
         let digest = Sha256::digest(self.to_string());
@@ -49,40 +51,40 @@ impl fmt::Display for ContainerId {
     }
 }
 
-/// How a task is connected.
+/// The network mode of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum NetworkMode {
-    /// A network namespace of its own behind the bridge of this machine; ports are published on the host.
+    /// A private network namespace attached to the host's bridge. Ports are published on the host.
     #[default]
     Bridge,
     /// The host's network namespace.
     Host,
     /// A network namespace with loopback only.
     None,
-    /// A network namespace that all containers of the task share, with an interface of its own.
+    /// A network namespace with its own interface, shared by all containers of the task.
     Awsvpc(Interface),
 }
 
-/// The interface of a task that has one for itself. The masters choose its address, and give it to nobody else.
+/// The network interface of an `awsvpc` task. The masters assign it a unique address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Interface {
-    /// Its address.
+    /// The task's address.
     pub address: Ipv4Addr,
-    /// First address of the network of all such tasks, which it reaches without a router.
+    /// The network address of the subnet that all such tasks share and reach without a router.
     pub network: Ipv4Addr,
-    /// How many bits the addresses of that network share.
+    /// The prefix length of the subnet.
     pub prefix: u8,
 }
 
-/// The network of all tasks with an interface of their own, on this machine and on others.
+/// The network of all `awsvpc` tasks, across hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskNetwork {
-    /// Its first address.
-    pub first: Ipv4Addr,
-    /// How many bits its addresses share.
+    /// The network address.
+    pub address: Ipv4Addr,
+    /// The prefix length.
     pub prefix: u8,
-    /// Where the machines that have part in it reach each other.
-    pub machines: Vec<Ipv4Addr>,
+    /// The addresses at which the participating hosts reach each other.
+    pub hosts: Vec<Ipv4Addr>,
 }
 
 /// Transport protocol of a port.
@@ -99,15 +101,15 @@ pub enum Protocol {
 pub struct PortMapping {
     /// Port inside the container.
     pub container_port: u16,
-    /// Port on the host; 0 asks for a free one of the dynamic range.
+    /// Port on the host; 0 requests a free port from the dynamic range.
     pub host_port: u16,
-    /// So many ports in a row, of which those are the first; at least 1.
+    /// Number of contiguous ports, starting at `container_port` and `host_port`; at least 1.
     pub port_count: u16,
     /// Transport protocol.
     pub protocol: Protocol,
 }
 
-/// A published port, as it came to be.
+/// A published port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPort {
     /// Address on the host, `0.0.0.0` for all.
@@ -116,32 +118,32 @@ pub struct HostPort {
     pub container_port: u16,
     /// Port on the host.
     pub host_port: u16,
-    /// So many ports in a row, of which those are the first.
+    /// Number of contiguous ports, starting at `container_port` and `host_port`.
     pub port_count: u16,
     /// Transport protocol.
     pub protocol: Protocol,
 }
 
-/// Bounds of one container (or of a task: the sandbox's).
+/// Resource limits of a container, or of a whole task in a [`SandboxSpec`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ResourceLimits {
-    /// Relative CPU weight in CPU units (1024 = one core); 0 means the least.
+    /// Relative CPU weight in CPU units (1024 = one core); 0 means the minimum.
     pub cpu_units: u32,
     /// Hard CPU limit in thousandths of a core; 0 means none.
     pub cpu_quota_millis: u32,
-    /// Hard memory limit in MiB; 0 means none. Beyond it the kernel kills the process.
+    /// Hard memory limit in MiB; 0 means none. The kernel kills a process that exceeds it.
     pub memory_mib: u32,
     /// Soft memory limit in MiB; 0 means none.
     pub memory_reservation_mib: u32,
-    /// Most processes and threads; 0 means the runtime's default.
+    /// Maximum number of processes and threads; 0 means the runtime's default.
     pub pids_max: u32,
-    /// Swap in MiB beyond the hard memory limit, which must be there for it; `None` means none.
+    /// Swap in MiB in addition to the hard memory limit, which must be set; `None` means no swap.
     pub swap_mib: Option<u32>,
-    /// How readily it is swapped out, 0 to 100; `None` means as the machine.
+    /// Swappiness from 0 to 100; `None` uses the host's setting.
     pub swappiness: Option<u32>,
 }
 
-/// What the containers of one task share.
+/// The settings shared by the containers of one task.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SandboxSpec {
     /// The task.
@@ -154,29 +156,30 @@ pub struct SandboxSpec {
     pub family: String,
     /// Task definition revision.
     pub revision: u32,
-    /// Log index of the assignment that asked for it, for labels.
+    /// Raft log index of the task's assignment, for labels.
     pub generation: u64,
-    /// How the task is connected.
+    /// The task's network mode.
     pub network_mode: NetworkMode,
-    /// What its containers know themselves by if it has an interface of its own; empty means each by its own name.
+    /// The hostname shared by the containers of an `awsvpc` task. If empty, each container uses its own.
     pub hostname: String,
-    /// Ids of the security groups of its own interface ([`SecurityGroups`]); none lets everything through.
+    /// IDs of the interface's security groups ([`SecurityGroups`]). If empty, all traffic is allowed.
     pub security_groups: Vec<String>,
     /// Limits of the task as a whole.
     pub limits: ResourceLimits,
-    /// Whose processes its containers see.
-    pub processes: Sharing,
-    /// Whose shared memory, semaphores and queues its containers use.
-    pub ipc: Sharing,
-    /// Its containers ask their agent for names ([`crate::NameSockets`]), where one serves their doors and they have a network to
-    /// reach somebody by. None of them may then serve on port 53.
-    pub finds_services: bool,
+    /// The PID namespace mode.
+    pub pid_mode: NamespaceMode,
+    /// The IPC namespace mode (shared memory, semaphores and message queues).
+    pub ipc_mode: NamespaceMode,
+    /// Whether the containers use the agent for DNS ([`crate::DnsSockets`]). This applies only if an agent
+    /// serves their metadata listeners and they have a network. The containers must then not listen on port
+    /// 53.
+    pub uses_service_discovery: bool,
 }
 
-/// One container to create. The sandbox of its task exists already.
+/// A container to create. The sandbox of its task must already exist.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerSpec {
-    /// Identity.
+    /// The container ID.
     pub id: ContainerId,
     /// Image reference as in the task definition.
     pub image: String,
@@ -184,94 +187,94 @@ pub struct ContainerSpec {
     pub entry_point: Vec<String>,
     /// Replaces the image's command if not empty.
     pub command: Vec<String>,
-    /// Environment, over the image's.
+    /// Environment variables, which override the image's.
     pub environment: BTreeMap<String, String>,
     /// Working directory; empty means the image's.
     pub working_directory: String,
     /// `user`, `uid`, `user:group`, `uid:gid`; empty means the image's.
     pub user: String,
-    /// Host name; empty means the short container id.
+    /// Hostname; empty means the short container ID.
     pub hostname: String,
-    /// No writes to the root file system.
+    /// Whether the root file system is read-only.
     pub readonly_root_filesystem: bool,
-    /// All capabilities and devices of the host.
+    /// Whether the container gets all capabilities and devices of the host.
     pub privileged: bool,
     /// Labels of the container.
     pub labels: BTreeMap<String, String>,
-    /// Ports to publish (bridge), or to report as they are (host).
+    /// Ports to publish (`bridge` mode) or to report unchanged (`host` mode).
     pub port_mappings: Vec<PortMapping>,
     /// Limits of the container.
     pub limits: ResourceLimits,
-    /// Storage at paths of the container.
+    /// Volumes and host paths to mount.
     pub mounts: Vec<Mount>,
-    /// Containers whose mounts it has, too; its own come first.
+    /// Containers whose mounts are inherited. The container's own mounts take precedence.
     pub volumes_from: Vec<VolumesFrom>,
-    /// File systems in memory.
+    /// tmpfs mounts.
     pub tmpfs: Vec<Tmpfs>,
-    /// What it asks of the kernel.
+    /// Linux-specific settings.
     pub linux: LinuxSettings,
-    /// GPUs that it has, with all that programs need to use them.
+    /// GPUs to expose, along with their driver libraries.
     pub gpus: Vec<Gpu>,
-    /// Whom it finds by name.
+    /// DNS settings, extra hosts and links.
     pub names: NameSettings,
-    /// No network but loopback, whatever its task has.
+    /// Whether the container gets only loopback, regardless of the task's network mode.
     pub disable_networking: bool,
-    /// Where its output goes.
+    /// Log driver settings.
     pub logs: LogSettings,
-    /// Its standard input stays open.
+    /// Whether to keep standard input open.
     pub interactive: bool,
-    /// Its standard streams are a terminal.
+    /// Whether to allocate a terminal for the standard streams.
     pub pseudo_terminal: bool,
 }
 
-/// When to look at the registry for an image.
+/// When to pull an image from its registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PullBehavior {
-    /// Ask the registry; use the local image when that fails.
+    /// Pulls the image, and falls back to the local image if that fails.
     #[default]
     Default,
-    /// Ask the registry; its failure is final.
+    /// Pulls the image, and fails if the pull fails.
     Always,
-    /// Ask only if no local image of this name was ever pulled.
+    /// Pulls the image only if it has not been pulled before.
     Once,
-    /// Use a local image if there is one.
+    /// Uses the local image if there is one.
     PreferCached,
 }
 
-/// An image on this machine.
+/// An image on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageInfo {
-    /// The reference it was asked for by.
+    /// The reference by which the image was requested.
     pub reference: String,
-    /// `sha256:...` of its configuration.
+    /// The `sha256:` digest of the image configuration.
     pub image_id: String,
-    /// `sha256:...` by which the registry knows it that it came from; empty if it came from none.
+    /// The `sha256:` manifest digest in the source registry, or empty if the image was not pulled.
     pub digest: String,
-    /// Size of its layers in bytes.
+    /// Size of the layers in bytes.
     pub size_bytes: u64,
 }
 
-/// An image that a task's pull has brought here, and that could be pulled again.
+/// An image that was pulled for a task and can be pulled again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptImage {
-    /// Its name.
+pub struct PulledImage {
+    /// The image reference.
     pub reference: String,
-    /// When it was asked for last: Unix time in milliseconds.
+    /// Time of last use, as Unix time in milliseconds.
     pub used_at_ms: u64,
-    /// A container of this machine has it, running or ended.
+    /// Whether a container on this host, running or exited, uses the image.
     pub is_used: bool,
-    /// Size of its layers in bytes.
+    /// Size of the layers in bytes.
     pub size_bytes: u64,
 }
 
-/// What starting a container gave.
+/// The result of starting a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartedContainer {
-    /// The runtime's own id of the container (Docker's id; a 64-digit hexadecimal one for `oci`).
+    /// The runtime's native ID: the Docker ID, or 64 hexadecimal digits for `oci`.
     pub runtime_id: String,
-    /// Process id of its first process on the host; 0 where there is none.
+    /// Host PID of the init process, or 0 if there is none.
     pub pid: u32,
-    /// `sha256:...` of the image's configuration.
+    /// The `sha256:` digest of the image configuration.
     pub image_id: String,
     /// Published ports.
     pub ports: Vec<HostPort>,
@@ -279,25 +282,25 @@ pub struct StartedContainer {
     pub started_at_ms: u64,
 }
 
-/// Which log lines to read.
+/// Selects the log lines to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogQuery {
-    /// Go on with new lines until the container ends.
+    /// Whether to stream new lines until the container exits.
     pub follow: bool,
     /// Only lines at or after this Unix time in milliseconds; 0 means all.
     pub since_ms: u64,
-    /// Only the last so many lines; 0 means all.
+    /// Only this many lines from the end; 0 means all.
     pub tail: u32,
-    /// Only lines after this one; the default means all.
+    /// Only lines after this position; the default means all.
     pub after: LogPosition,
 }
 
-/// Where a line ends in the log of its container: later lines have greater ones, also across restarts of the agent. What the
-/// numbers count is the runtime's own. The default is the beginning of every log.
+/// The position of the end of a line in a container's log. Positions increase monotonically, even across
+/// agent restarts. The meaning of the numbers depends on the runtime. The default is the start of every log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct LogPosition(pub u64, pub u64);
 
-/// Where a log line came from.
+/// The stream that a log line was written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogSource {
     /// Standard output.
@@ -306,32 +309,32 @@ pub enum LogSource {
     Stderr,
 }
 
-/// One line of a container's log, without its line end. Lines over 16 KiB come in parts.
+/// One line of a container's log, without the newline. Lines longer than 16 KiB are split.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
     /// Unix time in milliseconds.
     pub at_ms: u64,
-    /// Where it came from.
+    /// The stream that the line was written to.
     pub source: LogSource,
     /// The bytes written.
     pub bytes: Vec<u8>,
-    /// The line goes on with the next one of its source.
+    /// Whether the line continues in the next line from the same source.
     pub is_partial: bool,
-    /// Where it stands in its log.
+    /// The line's position in the log.
     pub position: LogPosition,
 }
 
 /// A command to run inside a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ExecSpec {
-    /// Program and arguments.
+    /// The executable and its arguments.
     pub command: Vec<String>,
-    /// Give it a terminal.
+    /// Whether to allocate a terminal.
     pub tty: bool,
-    /// Size of that terminal in characters.
+    /// Terminal width in characters.
     pub columns: u16,
-    /// Size of that terminal in characters.
+    /// Terminal height in characters.
     pub rows: u16,
-    /// Added to the container's environment.
+    /// Variables added to the container's environment.
     pub environment: BTreeMap<String, String>,
 }

@@ -2,30 +2,30 @@
 
 use std::collections::BTreeMap;
 
-/// What a container has used so far, and uses now.
+/// A container's cumulative and current resource usage.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerStats {
-    /// CPU time of all its processes, in nanoseconds.
+    /// CPU time of all the container's processes, in nanoseconds.
     pub cpu_usage_ns: u64,
-    /// CPU time of the whole machine at the same moment, idle time included, in nanoseconds.
+    /// Total CPU time of the host at the same moment, including idle time, in nanoseconds.
     pub system_cpu_ns: u64,
-    /// Processors of the machine.
+    /// Number of CPUs on the host.
     pub online_cpus: u32,
     /// Memory in use, in bytes.
     pub memory_usage_bytes: u64,
-    /// Most memory that it may use, in bytes; 0 means no bound.
+    /// Memory limit in bytes; 0 means unlimited.
     pub memory_limit_bytes: u64,
-    /// Processes and threads.
+    /// Number of processes and threads.
     pub pids: u64,
     /// Bytes read from disks.
     pub block_read_bytes: u64,
     /// Bytes written to disks.
     pub block_write_bytes: u64,
-    /// Its interfaces, but for loopback.
+    /// Counters by interface name, excluding loopback.
     pub networks: BTreeMap<String, NetworkStats>,
 }
 
-/// What went through an interface.
+/// Traffic counters of a network interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct NetworkStats {
     /// Bytes received.
@@ -42,6 +42,6 @@ pub struct NetworkStats {
     pub tx_packets: u64,
     /// Send errors.
     pub tx_errors: u64,
-    /// Packets to send that were dropped.
+    /// Outgoing packets that were dropped.
     pub tx_dropped: u64,
 }

@@ -1,23 +1,23 @@
-//! What can go wrong, in words for an operator.
+//! Backup errors, worded for operators.
 
-/// A backup that cannot be made or read.
+/// An error creating or reading a backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// Another secret opens it.
-    #[error("it was encrypted with another key or passphrase")]
+    /// The backup was encrypted with a different secret.
+    #[error("the backup was encrypted with another key or passphrase")]
     WrongSecret,
-    /// It is none, or not whole.
-    #[error("it cannot be read: {0}")]
+    /// The data is not a backup, or is truncated or corrupt.
+    #[error("the backup cannot be read: {0}")]
     Damaged(String),
-    /// Where backups are cannot be read or written.
+    /// The store cannot be read or written.
     #[error("{location}: {reason}")]
     Store {
-        /// Where.
+        /// Location of the store.
         location: String,
-        /// What it says.
+        /// The store's error message.
         reason: String,
     },
-    /// The masters cannot say what their state is.
-    #[error("there is nothing to back up now: {0}")]
+    /// The current state is unavailable.
+    #[error("the state is not available for a backup: {0}")]
     NotReady(String),
 }

@@ -1,9 +1,9 @@
-//! The form of a backup.
+//! The backup file format.
 //!
 //! ```text
 //! "BQBACK\0\x01" | length: u32le | key, wrapped by the operator's secret (JSON) | sealed: header length: u32le | BackupHeader | zstd(state)
 //! ```
-//! The key is its own, so that no two backups have one key; `barque-seal` says how it is wrapped and what is sealed.
+//! Each backup has its own data key. `barque-seal` defines the key wrapping and the encryption.
 
 use crate::error::BackupError;
 use barque_proto::backup::v1::BackupHeader;
@@ -13,19 +13,19 @@ use prost::Message as _;
 use std::io::{self, BufReader, Read, Write};
 
 const MAGIC: &[u8; 8] = b"BQBACK\0\x01";
-/// Version of what is sealed.
+/// Format version of the encrypted part.
 const FORMAT: u32 = 1;
-/// Backups are read seldom and kept long.
+/// Backups are rarely read and kept for a long time, so they use stronger compression.
 const ZSTD_LEVEL: i32 = 6;
-/// No wrapped key is longer, and no header.
-const HEAD_BYTES_MAX: u32 = 1 << 20;
+/// Maximum size of the wrapped key and of the header.
+const PART_BYTES_MAX: u32 = 1 << 20;
 
-/// What a backup holds.
+/// The contents of a backup.
 #[derive(Clone, PartialEq)]
 pub struct Backup {
-    /// Where it is from, with the installation's authority.
+    /// The backup's origin, including the installation's CA.
     pub header: BackupHeader,
-    /// The state.
+    /// The replicated state.
     pub state: StateCopy,
 }
 
@@ -36,10 +36,11 @@ impl std::fmt::Debug for Backup {
 }
 
 impl Backup {
-    /// Encrypts a backup. Takes a while: not for threads that others wait for.
+    /// Encodes and encrypts the backup. This is CPU-intensive, so call it on a blocking thread.
     ///
     /// # Errors
-    /// If a value of the state is too large to be read again.
+    ///
+    /// Returns an error if a value in the state exceeds the maximum record size.
     pub fn write(&self, secret: &[u8]) -> io::Result<Vec<u8>> {
         let key = DataKey::generate();
         let wrapped = serde_json::to_vec(&WrappedKey::new(&key, secret))?;
@@ -52,30 +53,31 @@ impl Backup {
         state.finish()?.finish()
     }
 
-    /// Decrypts a backup and reads all of it. Takes a while, too.
+    /// Decrypts and decodes a whole backup. This is CPU-intensive, so call it on a blocking thread.
     ///
     /// # Errors
-    /// If the secret is another one, or it is damaged or of a later release.
+    ///
+    /// Returns an error if the secret is wrong, or the backup is corrupt or from a later release.
     pub fn read(mut bytes: Vec<u8>, secret: &[u8]) -> Result<Self, BackupError> {
         let damaged = |error: &dyn std::fmt::Display| BackupError::Damaged(error.to_string());
-        let mut head = bytes.as_slice();
+        let mut rest = bytes.as_slice();
         let mut magic = [0; MAGIC.len()];
-        if head.read_exact(&mut magic).is_err() || &magic != MAGIC {
-            return Err(damaged(&"it does not begin as a backup does"));
+        if rest.read_exact(&mut magic).is_err() || &magic != MAGIC {
+            return Err(damaged(&"the file has no valid backup header"));
         }
-        let wrapped = read_part(&mut head).map_err(|error| damaged(&error))?;
+        let wrapped = read_part(&mut rest).map_err(|error| damaged(&error))?;
         let wrapped: WrappedKey = serde_json::from_slice(&wrapped).map_err(|error| damaged(&error))?;
-        let begin = bytes.len() - head.len();
+        let begin = bytes.len() - rest.len();
         let key = wrapped.open(secret).map_err(|_| BackupError::WrongSecret)?;
         let sealed =
             SealedFile::open(&Sealer::new(key), bytes.split_off(begin)).map_err(|error| damaged(&error))?;
-        let mut text = BufReader::with_capacity(1 << 20, Text { sealed, offset: 0 });
-        let header = read_part(&mut text).map_err(|error| damaged(&error))?;
+        let mut plaintext = BufReader::with_capacity(1 << 20, PlaintextReader { sealed, offset: 0 });
+        let header = read_part(&mut plaintext).map_err(|error| damaged(&error))?;
         let header = BackupHeader::decode(header.as_slice()).map_err(|error| damaged(&error))?;
         if header.format > FORMAT {
-            return Err(damaged(&"it was made by a later release: use that one"));
+            return Err(damaged(&"it was created by a later release: restore it with that release"));
         }
-        let mut state = zstd::Decoder::with_buffer(text).map_err(|error| damaged(&error))?;
+        let mut state = zstd::Decoder::with_buffer(plaintext).map_err(|error| damaged(&error))?;
         let state = StateCopy::read(&mut state).map_err(|error| damaged(&error))?;
         Ok(Self { header, state })
     }
@@ -91,7 +93,7 @@ fn read_part(reader: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     reader.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
-    if length > HEAD_BYTES_MAX {
+    if length > PART_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "a length is out of bounds"));
     }
     let mut part = vec![0; length as usize];
@@ -99,13 +101,13 @@ fn read_part(reader: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(part)
 }
 
-/// What is sealed, from its beginning to its end.
-struct Text {
+/// Reads the decrypted contents sequentially.
+struct PlaintextReader {
     sealed: SealedFile<Vec<u8>>,
     offset: u64,
 }
 
-impl Read for Text {
+impl Read for PlaintextReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.sealed.read_at(buffer, self.offset)?;
         self.offset += count as u64;
@@ -118,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_secret_opens_it_and_only_as_a_whole() {
+    fn decrypts_only_intact_backup_with_correct_secret() {
         let header =
             BackupHeader { cluster_id: "c-1".into(), authority_pem: "a secret".into(), ..Default::default() };
         let backup = Backup { header, state: StateCopy::default() };

@@ -1,29 +1,33 @@
-//! Backups of the masters' state: made, proved and kept where the operator says.
+//! Creates, verifies and retains backups of the masters' state in a store that the operator configures.
 //!
 //! ```text
-//! replica --the state at one index--> file: keys and state, encrypted --> store --read back--> kept, and old ones go
+//! replica --state at one index--> file: keys and state, encrypted --> store --read back--> retained, old ones deleted
 //! ```
 //!
 //! **Invariants**
-//! - A backup holds everything that was acknowledged before it began, as it was at one index of the log, and what it takes to go on
-//!   from there: the installation's authority.
-//! - It counts only once it was read back from where it lies and understood to its end: until then it has another name.
-//! - Nothing in it can be read without the secret of its operator, and a master's own disk does not have to outlive it.
-//! - Only backups of this installation are ever deleted, and never the last one.
-//! - The leader makes those that are due; when, the store says and not a memory: a new leader goes on, and makes none too many.
+//! - A backup is the state at one log index, including every write acknowledged before it began. It also
+//!   contains the installation's CA, which is needed to continue from it.
+//! - A backup gets its final name only after it has been read back from the store and fully decoded.
+//! - A backup is unreadable without the operator's secret, and restoring it does not depend on any master's
+//!   disk.
+//! - Only this installation's backups are deleted, and never the newest one.
+//! - The leader creates scheduled backups. The schedule is derived from the store's contents, so a new leader
+//!   continues it without creating extra backups.
 //!
-//! **Not here**: what a state means (`barque-state`), how a cluster begins with one (`barque-replica`), `barque restore` (`barque`).
+//! **Not here**: the meaning of the state (`barque-state`), creating a cluster from it (`barque-replica`),
+//! `barque restore` (`barque`).
 //!
-//! Map: `file` the form | `store` a directory or S3 | `name` what they are called and which are outdated | `keeper` makes them
+//! Modules: `file` defines the format, `store` accesses a directory or S3, `name` handles naming and
+//! retention, and `scheduler` creates backups.
 
 mod error;
 mod file;
-mod keeper;
 mod name;
+mod scheduler;
 mod store;
 
 pub use error::BackupError;
 pub use file::Backup;
-pub use keeper::{Backups, Keeper, Origin, Plan};
-pub use name::Stored;
+pub use name::StoredBackup;
+pub use scheduler::{BackupPolicy, BackupScheduler, Backups, Origin};
 pub use store::{S3, Store};

@@ -1,4 +1,4 @@
-//! What backups are called, and which of them are outdated.
+//! Backup naming, scheduling and retention.
 
 use barque_model::Timestamp;
 use jiff::tz::TimeZone;
@@ -8,63 +8,65 @@ use std::time::Duration;
 const SUFFIX: &str = ".backup";
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
-/// A backup as the store lists it.
+/// A backup as listed by the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredBackup {
     /// `barque-INSTALLATION-TIME-INDEX.backup`.
     pub name: String,
-    /// When it was made.
-    pub made_at: Timestamp,
-    /// Index of the last log entry in it.
+    /// Creation time.
+    pub created_at: Timestamp,
+    /// Index of the last log entry in the backup.
     pub index: u64,
-    /// How large it is.
+    /// Size in bytes.
     pub size_bytes: u64,
 }
 
-/// What the names of an installation's backups begin with. It stays when the cluster is recovered or restored.
+/// Returns the name prefix of an installation's backups. It is unchanged by a recovery or restore.
 pub(crate) fn prefix(cluster_id: &str, former_cluster_ids: &[String]) -> String {
     let first = former_cluster_ids.first().map_or(cluster_id, String::as_str);
     format!("barque-{}-", hex::encode(&Sha256::digest(first)[..4]))
 }
 
-/// The name of a backup.
-pub(crate) fn name(prefix: &str, made_at: Timestamp, index: u64) -> String {
-    let seconds = i64::try_from(made_at.0 / 1000).unwrap_or_default();
+/// Returns the name of a backup.
+pub(crate) fn name(prefix: &str, created_at: Timestamp, index: u64) -> String {
+    let seconds = i64::try_from(created_at.0 / 1000).unwrap_or_default();
     let time = jiff::Timestamp::from_second(seconds).unwrap_or_default();
     format!("{prefix}{}-{index}{SUFFIX}", time.strftime(TIME))
 }
 
-/// What a master calls one that nobody has read back yet.
+/// Returns the name under which a master writes a backup before verifying it.
 pub(crate) fn draft(prefix: &str, master: &str) -> String {
     format!("{prefix}{master}.draft")
 }
 
-/// How long until another one is due. One from the far future was made by a wrong clock, and must not be the last for years.
-pub(crate) fn due_in(stored: &[Stored], now: Timestamp, every: Duration) -> Duration {
-    let nearest = stored.iter().map(|stored| now.0.abs_diff(stored.made_at.0)).min();
-    nearest.map_or(Duration::ZERO, |age| every.saturating_sub(Duration::from_millis(age)))
+/// Returns the time until the next backup is due. A backup dated far in the future comes from a wrong clock
+/// and must not suspend the schedule.
+pub(crate) fn due_in(stored: &[StoredBackup], now: Timestamp, interval: Duration) -> Duration {
+    let nearest = stored.iter().map(|stored| now.0.abs_diff(stored.created_at.0)).min();
+    nearest.map_or(Duration::ZERO, |age| interval.saturating_sub(Duration::from_millis(age)))
 }
 
-/// Reads a name, whatever installation's; `None` if it is no backup's.
-pub(crate) fn read(name: &str, size_bytes: u64) -> Option<Stored> {
+/// Parses a backup name of any installation. Returns `None` for other names.
+pub(crate) fn parse(name: &str, size_bytes: u64) -> Option<StoredBackup> {
     let parts: Vec<&str> = name.strip_suffix(SUFFIX)?.split('-').collect();
     let ["barque", _, time, index] = parts[..] else { return None };
     let time = jiff::civil::DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
-    let made_at = Timestamp(u64::try_from(time.timestamp().as_millisecond()).ok()?);
-    Some(Stored { name: name.to_owned(), made_at, index: index.parse().ok()?, size_bytes })
+    let created_at = Timestamp(u64::try_from(time.timestamp().as_millisecond()).ok()?);
+    Some(StoredBackup { name: name.to_owned(), created_at, index: index.parse().ok()?, size_bytes })
 }
 
-/// Those that are to go: the oldest that are too many, and those that are too old. The newest one stays, however old.
-/// `stored` has the newest first.
+/// Returns the backups that exceed the count or age limit. The newest is always kept. `stored` must be sorted
+/// newest first.
 pub(crate) fn outdated(
-    stored: &[Stored],
+    stored: &[StoredBackup],
     now: Timestamp,
     count_max: usize,
-    kept: Duration,
-) -> impl Iterator<Item = &Stored> {
-    let oldest = now.0.saturating_sub(u64::try_from(kept.as_millis()).unwrap_or(u64::MAX));
-    let is_outdated = move |(at, one): &(usize, &Stored)| *at >= count_max || one.made_at.0 < oldest;
-    stored.iter().enumerate().skip(1).filter(is_outdated).map(|(_, one)| one)
+    retention: Duration,
+) -> impl Iterator<Item = &StoredBackup> {
+    let oldest = now.0.saturating_sub(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
+    let is_outdated =
+        move |(at, backup): &(usize, &StoredBackup)| *at >= count_max || backup.created_at.0 < oldest;
+    stored.iter().enumerate().skip(1).filter(is_outdated).map(|(_, backup)| backup)
 }
 
 #[cfg(test)]
@@ -72,24 +74,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_whose_it_is_and_of_when() {
+    fn name_encodes_installation_time_and_index() {
         let ours = prefix("c-1", &[]);
-        assert_eq!(ours, prefix("c-2", &["c-1".into()]), "after a recovery, too");
+        assert_eq!(ours, prefix("c-2", &["c-1".into()]), "the prefix should survive a recovery");
         let name = name(&ours, Timestamp(1_797_541_552_318), 42);
         assert_eq!(name, format!("{ours}20261217T210552Z-42.backup"));
-        let stored = read(&name, 7).unwrap();
-        assert_eq!((stored.made_at, stored.index), (Timestamp(1_797_541_552_000), 42));
+        let stored = parse(&name, 7).unwrap();
+        assert_eq!((stored.created_at, stored.index), (Timestamp(1_797_541_552_000), 42));
         assert!(!name.starts_with(&prefix("another", &[])));
         for other in ["notes.txt", &name[..name.len() - 1], &format!("{ours}today-42.backup")] {
-            assert_eq!(read(other, 7), None, "{other}");
+            assert_eq!(parse(other, 7), None, "{other}");
         }
     }
 
     #[test]
-    fn the_next_one_is_due_after_the_last_one_and_not_after_a_wrong_clock() {
+    fn schedule_ignores_backups_from_wrong_clock() {
         let day = |day: u64| Timestamp(day * 86_400_000);
-        let stored = |days: &[u64]| -> Vec<Stored> {
-            let at = |at: &u64| Stored { name: String::new(), made_at: day(*at), index: 0, size_bytes: 0 };
+        let stored = |days: &[u64]| -> Vec<StoredBackup> {
+            let at = |at: &u64| StoredBackup {
+                name: String::new(),
+                created_at: day(*at),
+                index: 0,
+                size_bytes: 0,
+            };
             days.iter().map(at).collect()
         };
         let days = |count: u64| Duration::from_secs(count * 86_400);
@@ -100,26 +107,26 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_by_count_and_by_age_and_the_newest_stays() {
-        let stored = |days: &[u64]| -> Vec<Stored> {
-            let at = |day: &u64| Stored {
+    fn retention_applies_count_and_age_but_keeps_newest() {
+        let stored = |days: &[u64]| -> Vec<StoredBackup> {
+            let at = |day: &u64| StoredBackup {
                 name: day.to_string(),
-                made_at: Timestamp(day * 86_400_000),
+                created_at: Timestamp(day * 86_400_000),
                 index: 0,
                 size_bytes: 0,
             };
             days.iter().map(at).collect()
         };
         let check = |days: &[u64], count_max: usize, kept_days: u64| -> Vec<String> {
-            let kept = Duration::from_secs(kept_days * 86_400);
+            let retention = Duration::from_secs(kept_days * 86_400);
             let stored = stored(days);
-            outdated(&stored, Timestamp(100 * 86_400_000), count_max, kept)
-                .map(|one| one.name.clone())
+            outdated(&stored, Timestamp(100 * 86_400_000), count_max, retention)
+                .map(|backup| backup.name.clone())
                 .collect()
         };
         assert_eq!(check(&[99, 98, 97, 96], 2, 30), ["97", "96"]);
         assert_eq!(check(&[99, 60, 50], 9, 30), ["60", "50"]);
-        assert_eq!(check(&[60, 50], 9, 30), ["50"], "the last one is better than none");
+        assert_eq!(check(&[60, 50], 9, 30), ["50"], "the newest backup should always be kept");
         assert!(check(&[60], 0, 30).is_empty() && check(&[], 0, 0).is_empty());
     }
 }

@@ -1,7 +1,7 @@
-//! Where backups are: a directory, or a bucket of S3 or of what speaks like it.
+//! Backup storage: a local directory or an S3-compatible bucket.
 
 use crate::error::BackupError;
-use crate::name::{self, Stored};
+use crate::name::{self, StoredBackup};
 use futures::TryStreamExt;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
@@ -13,22 +13,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const SCHEME: &str = "s3://";
-/// A backup of a large installation has some hundred megabytes.
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+/// Timeout for one transfer. A backup of a large installation is several hundred megabytes.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// How to reach a bucket. What is not said here is looked for where AWS's programs look: the environment, and the machine's role.
+/// S3 connection settings. Unset values come from the standard AWS sources: the environment and the instance
+/// role.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct S3 {
-    /// Address of what speaks S3; Amazon's own of the region if it is `None`.
+    /// URL of an S3-compatible endpoint. `None` selects the regional Amazon S3 endpoint.
     pub endpoint: Option<String>,
     /// The bucket's region.
     pub region: Option<String>,
-    /// Signs with this key, and its secret.
+    /// Access key ID and secret access key used to sign requests.
     pub access_key: Option<(String, String)>,
 }
 
 impl std::fmt::Debug for S3 {
-    /// Without the secret.
+    /// Omits the access key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("S3")
             .field("endpoint", &self.endpoint)
@@ -37,7 +38,7 @@ impl std::fmt::Debug for S3 {
     }
 }
 
-/// The backups in one place.
+/// A storage location for backups.
 #[derive(Debug, Clone)]
 pub struct Store {
     location: String,
@@ -45,10 +46,12 @@ pub struct Store {
 }
 
 impl Store {
-    /// A directory, or `s3://BUCKET/PREFIX`.
+    /// Opens the store at `location`, which is a directory or `s3://BUCKET/PREFIX`.
     ///
     /// # Errors
-    /// If it cannot be reached like that.
+    ///
+    /// Returns [`BackupError::Store`] if the directory cannot be created or opened, or the S3 settings are
+    /// invalid.
     pub fn open(location: &str, s3: &S3) -> Result<Self, BackupError> {
         let failed = |reason: &dyn std::fmt::Display| BackupError::Store {
             location: location.to_owned(),
@@ -60,10 +63,10 @@ impl Store {
                 let directory = LocalFileSystem::new_with_prefix(location).map_err(|error| failed(&error))?;
                 Arc::new(directory.with_fsync(true))
             }
-            Some(place) => {
-                // Another part of this program may have chosen it already.
+            Some(bucket_and_prefix) => {
+                // Fails harmlessly if a crypto provider is already installed.
                 let _ = rustls::crypto::ring::default_provider().install_default();
-                let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+                let (bucket, prefix) = bucket_and_prefix.split_once('/').unwrap_or((bucket_and_prefix, ""));
                 let bucket = s3.builder(bucket).build().map_err(|error| failed(&error))?;
                 Arc::new(PrefixStore::new(bucket, prefix.trim_matches('/')))
             }
@@ -71,37 +74,38 @@ impl Store {
         Ok(Self { location: location.to_owned(), objects })
     }
 
-    /// Where it is.
+    /// Returns the directory path or S3 URL.
     #[must_use]
     pub fn location(&self) -> &str {
         &self.location
     }
 
-    /// The backups whose names begin so, the newest first.
-    pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<Stored>, BackupError> {
+    /// Lists the backups whose names start with `prefix`, newest first.
+    pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<StoredBackup>, BackupError> {
         let listed: Result<Vec<_>, _> = self.objects.list(None).try_collect().await;
         let listed = listed.map_err(|error| self.failed(&error))?;
-        let read = |object: &ObjectMeta| name::read(object.location.filename()?, object.size);
-        let mut stored: Vec<Stored> = listed.iter().filter_map(read).collect();
+        let read = |object: &ObjectMeta| name::parse(object.location.filename()?, object.size);
+        let mut stored: Vec<StoredBackup> = listed.iter().filter_map(read).collect();
         stored.retain(|stored| stored.name.starts_with(prefix));
-        stored.sort_by_key(|stored| Reverse((stored.made_at, stored.index)));
+        stored.sort_by_key(|stored| Reverse((stored.created_at, stored.index)));
         Ok(stored)
     }
 
-    /// Name and contents of a backup; of the newest there is if none is named.
+    /// Returns the name and contents of the named backup, or of the newest backup if `name` is `None`.
     ///
     /// # Errors
-    /// If there is none, or it cannot be read.
+    ///
+    /// Returns [`BackupError::Store`] if the backup does not exist or cannot be read.
     pub async fn get(&self, name: Option<&str>) -> Result<(String, Vec<u8>), BackupError> {
         let name = match name {
             Some(name) => name.to_owned(),
             None => {
                 let newest = self.list("").await?.into_iter().next();
-                newest.ok_or_else(|| self.failed(&"there is no backup"))?.name
+                newest.ok_or_else(|| self.failed(&"no backups found"))?.name
             }
         };
-        let got = async { self.objects.get(&Path::from(name.as_str())).await?.bytes().await };
-        let bytes = got.await.map_err(|error| self.failed(&error))?;
+        let download = async { self.objects.get(&Path::from(name.as_str())).await?.bytes().await };
+        let bytes = download.await.map_err(|error| self.failed(&error))?;
         Ok((name, bytes.into()))
     }
 
@@ -127,7 +131,7 @@ impl Store {
 impl S3 {
     fn builder(&self, bucket: &str) -> AmazonS3Builder {
         let options = ClientOptions::new()
-            .with_timeout(TRANSFER_TIME_MAX)
+            .with_timeout(TRANSFER_TIMEOUT)
             .with_allow_http(self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://")));
         let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_client_options(options);
         if let Some(endpoint) = &self.endpoint {
@@ -149,7 +153,7 @@ mod tests {
     use barque_model::Timestamp;
 
     #[tokio::test]
-    async fn a_draft_is_no_backup() {
+    async fn list_excludes_drafts() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path().to_str().unwrap(), &S3::default()).unwrap();
         let (draft, name) = (name::draft("barque-1-", "master-1"), name::name("barque-1-", Timestamp(0), 7));

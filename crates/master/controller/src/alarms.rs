@@ -1,5 +1,5 @@
-//! Asking how the alarms are that guard deployments. What people and other programs say of them counts as much
-//! (`SetAlarmState`).
+//! Polls the state of the alarms that guard deployments. States set through `SetAlarmState` by users or other
+//! tools have the same effect.
 
 use barque_model::{Alarm, ServiceStatus};
 use barque_replica::Replica;
@@ -12,34 +12,39 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-use crate::carry::{DEADLINE, PRINCIPAL};
 use crate::error::ProviderError;
+use crate::execute::{PRINCIPAL, PROPOSE_TIMEOUT};
 
-/// How often the source is asked. An alarm looks at metrics of ten seconds or more before it goes off.
-const LOOK: Duration = Duration::from_secs(2);
+/// Interval between polls. An alarm evaluates at least ten seconds of metrics before it triggers.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Whoever knows how alarms are.
+/// A source of alarm states.
 pub trait AlarmSource: Debug + Send + Sync + 'static {
-    /// How these alarms are, and since when. What is left out stays as somebody else said.
-    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>>;
+    /// Fetches the state of the named alarms and when each last changed. Omitted alarms keep their current
+    /// state.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the source cannot be queried.
+    fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>>;
 }
 
-/// Knows nothing: alarms are as somebody says (`barque alarm set`).
+/// A source that reports nothing, so that alarm states are only set manually (`barque alarm set`).
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Hearsay;
+pub struct ManualAlarms;
 
-impl AlarmSource for Hearsay {
-    fn look<'a>(&'a self, _names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
+impl AlarmSource for ManualAlarms {
+    fn fetch<'a>(&'a self, _names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 }
 
-/// Asks again and again, as long as this master leads.
+/// Polls the source while this master is the leader, until `stop` is cancelled.
 pub(crate) async fn watch(replica: Replica, source: Arc<dyn AlarmSource>, stop: CancellationToken) {
     let watching = async {
         loop {
-            tokio::time::sleep(LOOK).await;
-            look(&replica, source.as_ref()).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            poll(&replica, source.as_ref()).await;
         }
     };
     tokio::select! {
@@ -48,16 +53,16 @@ pub(crate) async fn watch(replica: Replica, source: Arc<dyn AlarmSource>, stop: 
     }
 }
 
-async fn look(replica: &Replica, source: &dyn AlarmSource) {
+async fn poll(replica: &Replica, source: &dyn AlarmSource) {
     let Some(token) = replica.consensus().leader_token() else { return };
-    let names = replica.with_state(guarding);
+    let names = replica.with_state(guard_alarms);
     if names.is_empty() {
         return;
     }
-    let alarms = match source.look(&names).await {
+    let alarms = match source.fetch(&names).await {
         Ok(alarms) => alarms,
         Err(error) => {
-            tracing::warn!(%error, "nobody says how the alarms are that guard deployments");
+            tracing::warn!(%error, "failed to fetch the states of deployment alarms");
             return;
         }
     };
@@ -68,14 +73,16 @@ async fn look(replica: &Replica, source: &dyn AlarmSource) {
     for Alarm { name, state, reason, changed_at } in alarms.into_iter().filter(is_new) {
         let command = SetAlarmState { name, state: Some(state), reason, since: Some(changed_at) };
         let (request, command) = (RequestId(rand::random()), Command::SetAlarmState(command));
-        if let Err(error) = replica.propose_under(&token, request, PRINCIPAL, command, DEADLINE).await {
-            tracing::warn!(%error, "the state of an alarm was not proposed");
+        if let Err(error) = replica.propose_under(&token, request, PRINCIPAL, command, PROPOSE_TIMEOUT).await
+        {
+            tracing::warn!(%error, "failed to propose an alarm state");
         }
     }
 }
 
-/// Also those of services at rest: what is on before a deployment begins must be known by then.
-fn guarding(state: &State) -> BTreeSet<String> {
+/// Returns the alarms that guard active services. Services without a deployment are included, because an
+/// alarm's state must be known before a deployment starts.
+fn guard_alarms(state: &State) -> BTreeSet<String> {
     let active = state.services().filter(|service| service.status == ServiceStatus::Active);
     let guards = active.map(|service| &service.deployment_configuration.rollout.alarms);
     guards.filter(|guard| guard.enable).flat_map(|guard| guard.names.iter().cloned()).collect()

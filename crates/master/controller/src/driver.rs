@@ -1,13 +1,13 @@
-//! The loop that drives plans while this master leads.
+//! The loop that makes and executes plans while this master is the leader.
 
-use crate::alarms::{AlarmSource, Hearsay, watch};
-use crate::carry::carry_out;
-use crate::concern::concerned;
+use crate::affected::affected_services;
+use crate::alarms::{AlarmSource, ManualAlarms, watch};
+use crate::execute::execute_plan;
 use crate::traffic::{Headless, Traffic};
 use crate::wake_queue::WakeQueue;
 use barque_model::id::ServiceKey;
 use barque_model::{ServiceStatus, Timestamp};
-use barque_reconcile::capacity::{is_concerned, plan_capacity};
+use barque_reconcile::capacity::{is_affected_by, plan_capacity};
 use barque_reconcile::{Plan, Retention, plan_cleanup, plan_with};
 use barque_replica::{Consistency, Replica};
 use futures::FutureExt;
@@ -19,31 +19,32 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Changes read at once at most.
-const BATCH: usize = 1024;
-/// Plans under way at once at most: enough to keep the log busy, few enough that their views stay fresh.
+/// Maximum number of changes per read.
+const BATCH_CHANGES_MAX: usize = 1024;
+/// Maximum number of concurrent plans: enough to keep the log busy, few enough that their views stay fresh.
 const PLANS_MAX: usize = 32;
-/// Plans made in a row at most, and for how long: then sessions and calls have their turn, and changes, leadership and stopping are
-/// looked at again. A new leader of thousands of services, or of twenty large ones, would otherwise be deaf for seconds.
+/// Limits on the plans made in one round, by count and by time. The driver then yields to sessions and API
+/// calls, and checks for changes, leadership and shutdown. Otherwise a new leader with thousands of services,
+/// or twenty large ones, would be unresponsive for seconds.
 const ROUND_MAX: usize = 64;
 const ROUND_TIME_MAX: Duration = Duration::from_millis(5);
-/// A plan is not made again before it has rested for so many times as long as it took, and with others that rest so many times for
-/// each of them: a DAEMON service looks at its whole fleet for each instance that joins, and a service of thousands of tasks at all of
-/// them for each that comes to run. However many such services there are, together they take a quarter of a core, and short plans
-/// and the sessions of agents have the rest.
-const REST: u32 = 4;
-/// The longest rest, for a machine that stood still while it planned.
-const REST_MAX: Duration = Duration::from_millis(500);
-/// How often to look whether this master still leads, and what its clock says, when nothing else happens.
-const LOOK: Duration = Duration::from_secs(1);
-/// How often a master that was elected looks whether a quorum has answered it.
-const ELECTED_LOOK: Duration = Duration::from_millis(50);
-/// First pause before a plan that was refused or could not be proposed is made again; it doubles each time.
+/// A job's cooldown is this multiple of its planning time, scaled by the number of jobs that are cooling
+/// down. A DAEMON service scans its whole fleet for each instance that joins, and a large service scans all
+/// of its tasks for each one that starts. However many such services exist, together they use a quarter of a
+/// core, leaving the rest for short plans and agent sessions.
+const COOLDOWN_FACTOR: u32 = 4;
+/// Maximum cooldown, in case the host stalled during planning.
+const COOLDOWN_MAX: Duration = Duration::from_millis(500);
+/// Interval at which an idle driver checks its leadership and the clock.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which a newly elected master checks whether it holds the leader lease.
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Initial retry backoff after a plan was rejected or could not be proposed. It doubles with each failure.
 const RETRY_MS: u64 = 200;
-/// Longest such pause.
+/// Maximum retry backoff.
 const RETRY_MS_MAX: u64 = 10_000;
 
-/// Drives services while this master leads.
+/// Reconciles services while this master is the leader.
 #[derive(Debug)]
 pub struct Controller {
     stop: CancellationToken,
@@ -51,14 +52,13 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Starts the driver, for services without load balancers and alarms that somebody tells of. Should it panic, the master
-    /// halts.
+    /// Starts the driver without a load balancer or alarm source. The master halts if the driver panics.
     #[must_use]
     pub fn start(replica: Replica, retention: Retention) -> Self {
-        Self::start_with(replica, retention, Arc::new(Headless), Arc::new(Hearsay))
+        Self::start_with(replica, retention, Arc::new(Headless), Arc::new(ManualAlarms))
     }
 
-    /// Starts the driver, with somebody who directs the traffic of services and somebody who knows how alarms are.
+    /// Starts the driver with the given traffic router and alarm source.
     #[must_use]
     pub fn start_with(
         replica: Replica,
@@ -72,19 +72,19 @@ impl Controller {
             retention,
             traffic,
             queue: WakeQueue::default(),
-            busy: BTreeSet::new(),
+            in_progress: BTreeSet::new(),
             failures: BTreeMap::new(),
             plans: JoinSet::new(),
         };
         let driving = driver.run(controller.stop.clone());
         let watching = watch(replica.clone(), alarms, controller.stop.clone());
         let watched = replica.clone();
-        controller.tasks.spawn(async move { replica.supervise("driver of services", driving).await });
-        controller.tasks.spawn(async move { watched.supervise("watcher of alarms", watching).await });
+        controller.tasks.spawn(async move { replica.supervise("service driver", driving).await });
+        controller.tasks.spawn(async move { watched.supervise("alarm poller", watching).await });
         controller
     }
 
-    /// Stops, and gives up on the plans under way: the next leader plans anew.
+    /// Stops the driver and abandons the plans in progress. The next leader plans again.
     pub async fn shutdown(&self) {
         self.stop.cancel();
         self.tasks.close();
@@ -92,14 +92,14 @@ impl Controller {
     }
 }
 
-/// What can be due.
+/// A unit of planning work.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Job {
-    /// A service.
+    /// Reconciles a service.
     Service(ServiceKey),
-    /// Letting stopped tasks go.
+    /// Evicts stopped tasks from the state.
     Cleanup,
-    /// Tasks that wait for capacity, and the sizes of fleets.
+    /// Places tasks that are waiting for capacity, and sizes fleets.
     Capacity,
 }
 
@@ -108,15 +108,15 @@ struct Driver {
     retention: Retention,
     traffic: Arc<dyn Traffic>,
     queue: WakeQueue<Job>,
-    /// What is being carried out.
-    busy: BTreeSet<Job>,
-    /// How often in a row each was refused.
+    /// Jobs whose plan is being executed.
+    in_progress: BTreeSet<Job>,
+    /// Consecutive failures of each job.
     failures: BTreeMap<Job, u32>,
-    plans: JoinSet<Done>,
+    plans: JoinSet<PlanResult>,
 }
 
-/// A plan was carried out.
-struct Done {
+/// The result of executing a plan.
+struct PlanResult {
     job: Job,
     wake_at: Option<Timestamp>,
     is_accepted: bool,
@@ -126,56 +126,58 @@ impl Driver {
     async fn run(mut self, stop: CancellationToken) {
         let mut leadership = self.replica.consensus().watch_leader();
         while !stop.is_cancelled() {
-            if let Some(term) = self.leads_in() {
-                tracing::info!("this master drives the services");
+            if let Some(term) = self.leader_term() {
+                tracing::info!("this master has started reconciling services");
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = self.lead(term) => {}
                 }
-                // What was proposed may still be applied. Whoever leads next sees it in the state before he plans.
+                // Proposals in flight may still be applied. The next leader sees them in the state before it
+                // plans.
                 self.plans.shutdown().await;
-                tracing::info!("this master does not drive the services any more");
+                tracing::info!("this master has stopped reconciling services");
             }
             let elected = async {
-                // An error means that this master ends.
+                // An error means that this master is shutting down.
                 let _ = leadership.wait_for(|leadership| leadership.is_local).await;
-                tokio::time::sleep(ELECTED_LOOK).await;
+                tokio::time::sleep(LEASE_POLL_INTERVAL).await;
             };
             stop.run_until_cancelled(elected).await;
         }
     }
 
-    /// The term in which this master leads, if it does.
-    fn leads_in(&self) -> Option<u64> {
+    /// Returns the current term if this master holds the leader lease.
+    fn leader_term(&self) -> Option<u64> {
         self.replica.consensus().leader_token().map(|token| token.term)
     }
 
-    /// Plans everything once, then what changes concern, until the lead is lost.
+    /// Plans every job once, then those affected by changes, until leadership is lost.
     async fn lead(&mut self, term: u64) {
-        // The state here may lack what earlier leaders had committed.
+        // The local state may lack entries that earlier leaders committed.
         if let Err(error) = self.replica.ready(Consistency::Linearizable).await {
-            tracing::debug!(%error, "cannot drive the services yet");
+            tracing::debug!(%error, "cannot reconcile services yet");
             return;
         }
         self.queue = WakeQueue::default();
-        self.busy.clear();
+        self.in_progress.clear();
         self.failures.clear();
         let mut applied = self.replica.applied();
         let mut after = *applied.borrow_and_update();
         self.wake_all();
-        while self.leads_in() == Some(term) {
+        while self.leader_term() == Some(term) {
             after = self.read_changes(after);
-            let began = Instant::now();
-            if self.start_plans(began) {
-                // Sessions share this thread, and nothing is applied while a plan is made: they get as long as it had.
-                tokio::time::sleep(began.elapsed().min(REST_MAX)).await;
+            let started = Instant::now();
+            if self.start_plans(started) {
+                // Sessions share this thread and planning blocks apply, so yield for as long as the round
+                // took.
+                tokio::time::sleep(started.elapsed().min(COOLDOWN_MAX)).await;
                 while let Some(done) = self.plans.try_join_next() {
                     self.finish(done);
                 }
                 continue;
             }
             tokio::select! {
-                () = tokio::time::sleep(self.pause()) => {}
+                () = tokio::time::sleep(self.idle_delay()) => {}
                 changed = applied.changed() => if changed.is_err() { return },
                 Some(done) = self.plans.join_next() => self.finish(done),
             }
@@ -196,7 +198,7 @@ impl Driver {
 
     fn read_changes(&mut self, mut after: u64) -> u64 {
         loop {
-            let changes = match self.replica.changes_after(after, BATCH) {
+            let changes = match self.replica.changes_after(after, BATCH_CHANGES_MAX) {
                 Ok(changes) => changes,
                 Err(expired) => {
                     self.wake_all();
@@ -207,31 +209,32 @@ impl Driver {
             let Some(last) = changes.last() else { return after };
             after = last.index;
             let events = changes.iter().flat_map(|change| change.events.iter());
-            if events.clone().any(is_concerned) {
+            if events.clone().any(is_affected_by) {
                 self.queue.wake(Job::Capacity);
             }
-            for service in self.replica.with_state(|state| concerned(events, state)) {
+            for service in self.replica.with_state(|state| affected_services(events, state)) {
                 self.queue.wake(Job::Service(service));
             }
         }
     }
 
-    /// Makes plans for what is due, and begins to carry them out. Says whether something that could go on is left.
-    fn start_plans(&mut self, round_began: Instant) -> bool {
+    /// Plans the due jobs and starts executing them. Returns whether more jobs may be ready.
+    fn start_plans(&mut self, round_started: Instant) -> bool {
         let now = self.replica.now();
-        for _ in (0..ROUND_MAX).take_while(|_| round_began.elapsed() < ROUND_TIME_MAX) {
+        for _ in (0..ROUND_MAX).take_while(|_| round_started.elapsed() < ROUND_TIME_MAX) {
             if self.plans.len() >= PLANS_MAX {
                 return false;
             }
-            let busy = &self.busy;
-            let Some(job) = self.queue.take(now, |job| !busy.contains(job)) else { return false };
-            let began = Instant::now();
+            let in_progress = &self.in_progress;
+            let Some(job) = self.queue.take(now, |job| !in_progress.contains(job)) else { return false };
+            let started = Instant::now();
             let plan = self.plan(&job, now);
-            let others = u32::try_from(self.queue.resting()).unwrap_or(u32::MAX);
-            let rest = began.elapsed().saturating_mul(REST.saturating_mul(others.saturating_add(1)));
-            let rest_ms = u64::try_from(rest.min(REST_MAX).as_millis()).unwrap_or_default();
-            if rest_ms >= REST.into() {
-                self.queue.rest(job.clone(), now.plus_ms(rest_ms));
+            let others = u32::try_from(self.queue.cooldown_count()).unwrap_or(u32::MAX);
+            let cooldown =
+                started.elapsed().saturating_mul(COOLDOWN_FACTOR.saturating_mul(others.saturating_add(1)));
+            let cooldown_ms = u64::try_from(cooldown.min(COOLDOWN_MAX).as_millis()).unwrap_or_default();
+            if cooldown_ms >= COOLDOWN_FACTOR.into() {
+                self.queue.cool_down(job.clone(), now.plus_ms(cooldown_ms));
             }
             let Some(plan) = plan else {
                 self.fail(job);
@@ -242,25 +245,25 @@ impl Driver {
                 self.queue.wake_at(job, plan.wake_at);
                 continue;
             }
-            self.busy.insert(job.clone());
+            self.in_progress.insert(job.clone());
             let (replica, traffic) = (self.replica.clone(), Arc::clone(&self.traffic));
             let failures = self.failures.get(&job).copied().unwrap_or_default();
             self.plans.spawn(async move {
                 let wake_at = plan.wake_at;
-                let carrying = carry_out(&replica, traffic.as_ref(), &job, plan, failures);
-                let carried_out = AssertUnwindSafe(carrying).catch_unwind().await;
-                let is_accepted = carried_out.unwrap_or_else(|_| {
-                    tracing::error!(?job, "carrying out a plan panicked");
+                let execution = execute_plan(&replica, traffic.as_ref(), &job, plan, failures);
+                let result = AssertUnwindSafe(execution).catch_unwind().await;
+                let is_accepted = result.unwrap_or_else(|_| {
+                    tracing::error!(?job, "plan execution panicked");
                     false
                 });
-                Done { job, wake_at, is_accepted }
+                PlanResult { job, wake_at, is_accepted }
             });
         }
         true
     }
 
-    /// The plan for a job; `None` if making it panicked. That is a defect, and one service's must not be every other's: every
-    /// leader would meet it again.
+    /// Makes the plan for a job, or returns `None` if planning panicked. A bug triggered by one service must
+    /// not block the others, since every leader would hit it again.
     fn plan(&self, job: &Job, now: Timestamp) -> Option<Plan> {
         let plan = catch_unwind(AssertUnwindSafe(|| {
             self.replica.with_state(|state| match job {
@@ -270,22 +273,22 @@ impl Driver {
             })
         }));
         let Ok(plan) = plan else {
-            tracing::error!(?job, "making a plan panicked");
+            tracing::error!(?job, "planning panicked");
             return None;
         };
         if !plan.report.notes.is_empty() {
             tracing::debug!(?job, report = %plan.report, "planned");
         }
         if plan.report.has_alarm() {
-            tracing::error!(?job, report = %plan.report, "so many instances are silent that nothing is replaced");
+            tracing::error!(?job, report = %plan.report, "too many instances are silent; task replacement is suspended");
         }
         Some(plan)
     }
 
-    fn finish(&mut self, done: Result<Done, JoinError>) {
-        // Plans do not panic past their task, and are aborted only together.
-        let Ok(Done { job, wake_at, is_accepted }) = done else { return };
-        self.busy.remove(&job);
+    fn finish(&mut self, done: Result<PlanResult, JoinError>) {
+        // Plan tasks catch their own panics and are only aborted all together.
+        let Ok(PlanResult { job, wake_at, is_accepted }) = done else { return };
+        self.in_progress.remove(&job);
         if is_accepted {
             self.failures.remove(&job);
             self.queue.wake_at(job, wake_at);
@@ -294,25 +297,25 @@ impl Driver {
         }
     }
 
-    /// Plans again after a pause, or earlier if a change concerns the job.
+    /// Schedules the job again after the retry backoff, or earlier if a change affects it.
     fn fail(&mut self, job: Job) {
         let failures = self.failures.entry(job.clone()).or_default();
         *failures += 1;
-        let pause_ms = retry_ms(*failures, rand::random());
-        self.queue.wake_at(job, Some(self.replica.now().plus_ms(pause_ms)));
+        let backoff_ms = retry_ms(*failures, rand::random());
+        self.queue.wake_at(job, Some(self.replica.now().plus_ms(backoff_ms)));
     }
 
-    fn pause(&self) -> Duration {
-        // With all hands full, what is due has to wait for one of them.
+    fn idle_delay(&self) -> Duration {
+        // At the concurrency limit, due jobs must wait for a plan to finish.
         if self.plans.len() >= PLANS_MAX {
-            return LOOK;
+            return IDLE_INTERVAL;
         }
-        let until = self.queue.next_at().map(|at| Duration::from_millis(at.since_ms(self.replica.now())));
-        until.map_or(LOOK, |until| until.clamp(Duration::from_millis(1), LOOK))
+        let remaining = self.queue.next_at().map(|at| Duration::from_millis(at.since_ms(self.replica.now())));
+        remaining.map_or(IDLE_INTERVAL, |remaining| remaining.clamp(Duration::from_millis(1), IDLE_INTERVAL))
     }
 }
 
-/// The pause after so many failures in a row: half of it fixed, half of it spread by `entropy`.
+/// Returns the retry backoff after `failures` consecutive failures: half fixed, half jitter from `entropy`.
 fn retry_ms(failures: u32, entropy: u64) -> u64 {
     let doubled = RETRY_MS.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let longest = doubled.min(RETRY_MS_MAX);
@@ -324,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_bound_and_are_spread() {
+    fn backoff_grows_to_limit_with_jitter() {
         let shortest: Vec<u64> = (1..=8).map(|failures| retry_ms(failures, 0)).collect();
         assert_eq!(shortest, [100, 200, 400, 800, 1600, 3200, 5000, 5000]);
         assert_eq!(retry_ms(1, 99), 199);

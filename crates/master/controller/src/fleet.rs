@@ -1,11 +1,11 @@
-//! Machines that come and go: fleets are brought to the sizes that were decided, and instances that have been silent for too
-//! long are deregistered. Runs while this master leads, beside the driver of services, because machines take their time.
+//! Scales fleets to their decided sizes and deregisters instances that have been silent for too long. Runs on
+//! the leader, separately from the service driver, because starting and stopping machines is slow.
 
 use crate::error::ProviderError;
 use barque_model::fargate::Machine;
 use barque_model::id::InstanceId;
 use barque_model::{InstanceStatus, Timestamp};
-use barque_reconcile::capacity::silent_for_good;
+use barque_reconcile::capacity::instances_to_deregister;
 use barque_replica::Replica;
 use barque_state::command::DeregisterInstance;
 use barque_state::{Command, State};
@@ -17,47 +17,51 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How often to look.
-const LOOK: Duration = Duration::from_secs(1);
-/// How long an order that was carried out is not given again. Machines die: the next time finds out.
-const AGAIN_AFTER_MS: u64 = 10_000;
-/// The same where there should be no machines. Each size of task of launch type `FARGATE` that there ever was has such a group.
-const NONE_AGAIN_AFTER_MS: u64 = 600_000;
-/// In whose name instances are deregistered.
+/// Interval between rounds.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long before a completed order is repeated. Repeating it replaces machines that have died.
+const REPEAT_INTERVAL_MS: u64 = 10_000;
+/// The same interval for groups of size zero. Every `FARGATE` task size that was ever used has such a group.
+const EMPTY_REPEAT_INTERVAL_MS: u64 = 600_000;
+/// The principal that deregisters instances.
 const PRINCIPAL: &str = "barque:fleets";
 
-/// What an instance group should be.
+/// The desired state of an instance group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FleetOrder {
-    /// Name of the group. Agents of its machines name it in their configuration.
+    /// Name of the group, which its machines' agents set in their configuration.
     pub group: String,
-    /// The cluster that its machines join.
+    /// The cluster that the group's machines join.
     pub cluster: String,
-    /// How many machines there should be, without those that leave.
+    /// Desired number of machines, excluding those that are leaving.
     pub size: u32,
-    /// Names of machines that are drained and idle: they are to be stopped.
+    /// Names of the drained, idle machines to stop.
     pub leaving: Vec<String>,
-    /// What each machine must be like; `None` leaves that to whoever starts them.
+    /// Required size and zones of each machine. `None` leaves the choice to the provisioner.
     pub machine: Option<Machine>,
 }
 
-/// Whoever starts and stops machines.
-pub trait Machines: Debug + Send + Sync + 'static {
-    /// Brings a group to what the order says. The same order comes again and again; what is so already needs nothing. Once this
-    /// answers `Ok`, the machines that leave are forgotten.
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>>;
+/// Starts and stops machines.
+pub trait MachineProvisioner: Debug + Send + Sync + 'static {
+    /// Reconciles a group with `order`. It must be idempotent, because orders are repeated. After it returns
+    /// `Ok`, the leaving machines are deregistered.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if machines cannot be started or stopped. The order is then retried.
+    fn reconcile<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>>;
 }
 
-/// How machines are cared for.
+/// Configuration of fleet management.
 #[derive(Debug, Clone, Default)]
 pub struct FleetConfig {
-    /// Starts and stops machines; without it, managed scaling decides sizes that nobody brings about.
-    pub machines: Option<Arc<dyn Machines>>,
-    /// Silence after which an instance is deregistered by force; `None` means never.
+    /// Starts and stops machines. Without it, managed scaling decides sizes but nothing applies them.
+    pub machines: Option<Arc<dyn MachineProvisioner>>,
+    /// How long an instance may be silent before it is forcibly deregistered; `None` means never.
     pub deregister_after: Option<Duration>,
 }
 
-/// Cares for machines while this master leads.
+/// Manages fleets while this master is the leader.
 #[derive(Debug)]
 pub struct Fleets {
     stop: CancellationToken,
@@ -65,17 +69,17 @@ pub struct Fleets {
 }
 
 impl Fleets {
-    /// Starts to care for them.
+    /// Starts fleet management.
     #[must_use]
     pub fn start(replica: Replica, config: FleetConfig) -> Self {
         let fleets = Self { stop: CancellationToken::new(), tasks: TaskTracker::new() };
-        let keeper = Keeper { replica: replica.clone(), config, done: BTreeMap::new() };
-        let keeping = keeper.run(fleets.stop.clone());
-        fleets.tasks.spawn(async move { replica.supervise("keeper of fleets", keeping).await });
+        let fleet_manager = FleetManager { replica: replica.clone(), config, completed: BTreeMap::new() };
+        let managing = fleet_manager.run(fleets.stop.clone());
+        fleets.tasks.spawn(async move { replica.supervise("fleet manager", managing).await });
         fleets
     }
 
-    /// Stops; machines stay as they are.
+    /// Stops fleet management, leaving machines as they are.
     pub async fn shutdown(&self) {
         self.stop.cancel();
         self.tasks.close();
@@ -83,14 +87,14 @@ impl Fleets {
     }
 }
 
-struct Keeper {
+struct FleetManager {
     replica: Replica,
     config: FleetConfig,
-    /// Orders that were carried out, by group, and when.
-    done: BTreeMap<String, (FleetOrder, Timestamp)>,
+    /// The last completed order of each group, and when it completed.
+    completed: BTreeMap<String, (FleetOrder, Timestamp)>,
 }
 
-impl Keeper {
+impl FleetManager {
     async fn run(mut self, stop: CancellationToken) {
         while !stop.is_cancelled() {
             tokio::select! {
@@ -99,70 +103,73 @@ impl Keeper {
             }
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
 
     async fn round(&mut self) {
         if self.replica.consensus().leader_token().is_none() {
-            self.done.clear();
+            self.completed.clear();
             return;
         }
         for (order, leaving) in self.replica.with_state(orders) {
-            self.bring(order, leaving).await;
+            self.reconcile(order, leaving).await;
         }
         if let Some(after) = self.config.deregister_after {
             let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
-            for gone in self.replica.with_state(|state| silent_for_good(state, self.replica.now(), after_ms))
+            for command in
+                self.replica.with_state(|state| instances_to_deregister(state, self.replica.now(), after_ms))
             {
-                tracing::warn!(instance = %gone.instance, "silent for too long: deregistered");
-                self.deregister(gone).await;
+                tracing::warn!(instance = %command.instance, "deregistering an instance that has been silent for too long");
+                self.deregister(command).await;
             }
         }
     }
 
-    async fn bring(&mut self, order: FleetOrder, leaving: Vec<DeregisterInstance>) {
+    async fn reconcile(&mut self, order: FleetOrder, leaving: Vec<DeregisterInstance>) {
         let now = self.replica.now();
-        let again_after_ms = if order.size == 0 { NONE_AGAIN_AFTER_MS } else { AGAIN_AFTER_MS };
-        let is_done =
-            |(done, at): &(FleetOrder, Timestamp)| *done == order && now.since_ms(*at) < again_after_ms;
-        if self.done.get(&order.group).is_some_and(is_done) {
+        let repeat_interval_ms = if order.size == 0 { EMPTY_REPEAT_INTERVAL_MS } else { REPEAT_INTERVAL_MS };
+        let is_done = |(completed, at): &(FleetOrder, Timestamp)| {
+            *completed == order && now.since_ms(*at) < repeat_interval_ms
+        };
+        if self.completed.get(&order.group).is_some_and(is_done) {
             return;
         }
         let Some(machines) = &self.config.machines else {
             tracing::warn!(
                 ?order,
-                "nobody here can start or stop machines: see `machines` in the configuration"
+                "cannot start or stop machines: no provisioner is configured (see `machines` in the \
+                 configuration)"
             );
-            self.done.insert(order.group.clone(), (order, now));
+            self.completed.insert(order.group.clone(), (order, now));
             return;
         };
-        if let Err(error) = machines.bring(&order).await {
-            tracing::warn!(?order, %error, "a fleet could not be brought to its size; trying again");
+        if let Err(error) = machines.reconcile(&order).await {
+            tracing::warn!(?order, %error, "failed to scale a fleet; retrying");
             return;
         }
-        for gone in leaving {
-            self.deregister(gone).await;
+        for command in leaving {
+            self.deregister(command).await;
         }
-        self.done.insert(order.group.clone(), (order, now));
+        self.completed.insert(order.group.clone(), (order, now));
     }
 
-    async fn deregister(&self, gone: DeregisterInstance) {
-        // What fails now is found again in the next round.
-        if let Err(error) = self.replica.propose(PRINCIPAL, Command::DeregisterInstance(gone)).await {
-            tracing::debug!(%error, "an instance could not be deregistered now");
+    async fn deregister(&self, command: DeregisterInstance) {
+        // A failure is retried in the next round.
+        if let Err(error) = self.replica.propose(PRINCIPAL, Command::DeregisterInstance(command)).await {
+            tracing::debug!(%error, "failed to deregister an instance");
         }
     }
 }
 
-/// What every managed fleet should be, with the instances to forget when it is so.
+/// Returns the order for each managed fleet, with the instances to deregister once it is complete.
 fn orders(state: &State) -> Vec<(FleetOrder, Vec<DeregisterInstance>)> {
     let mut orders = Vec::new();
     for provider in state.capacity_providers().filter(|provider| provider.settings.scaling.enabled) {
         let mut clusters = state.clusters();
-        let cluster = clusters.find(|cluster| cluster.has(provider));
-        // Before the first decision there is nothing to bring about.
+        let cluster = clusters.find(|cluster| cluster.has_provider(provider));
+        // There is nothing to apply before the first scaling decision.
         let Some(cluster) = cluster.filter(|_| provider.fleet.scaled_at != Timestamp::default()) else {
             continue;
         };
@@ -178,12 +185,12 @@ fn orders(state: &State) -> Vec<(FleetOrder, Vec<DeregisterInstance>)> {
             leaving: leaving.iter().filter_map(name).collect(),
             machine: provider.machine.clone(),
         };
-        let forget = |instance: InstanceId| DeregisterInstance {
+        let deregistration = |instance: InstanceId| DeregisterInstance {
             cluster: cluster.name.clone(),
             instance,
             force: true,
         };
-        orders.push((order, leaving.into_iter().map(forget).collect()));
+        orders.push((order, leaving.into_iter().map(deregistration).collect()));
     }
     orders
 }

@@ -1,41 +1,45 @@
-//! The leader's driver: wakes services when something concerns them, plans, proposes what the plan says.
+//! The leader's reconciliation driver: wakes services when a change affects them, plans, and proposes the
+//! resulting commands.
 //!
 //! ```text
-//! changes of the state --affected--> queue --plan (pure)--> commands --propose--> changes of the state ...
-//! a plan's wake_at ----------------> queue
+//! state changes --affected--> queue --plan (pure)--> commands --propose--> state changes ...
+//! a plan's wake_at ---------> queue
 //! ```
 //!
 //! **Invariants**
-//! - It runs only while this master holds a fresh token of leadership; what it proposes is checked again by the state, so
-//!   a driver that has just lost the lead does no harm.
-//! - It is level-triggered: when this master begins to lead, every service is planned once, and then after each change
-//!   that concerns it. Nothing depends on having seen an event.
-//! - It begins to lead with a linearizable read: nothing that an earlier leader decided is decided again because this master
-//!   had not applied it yet. A command whose outcome is unknown is proposed again under the same request id before anything
-//!   else is planned for its service.
-//! - A plan that panics or is refused is made again after a growing pause; the other services go on.
-//! - A service is planned by one plan at a time; a change meanwhile makes it planned again.
+//! - The driver runs only while this master holds the leader lease. The state validates its proposals again,
+//!   so a driver that has just lost leadership does no harm.
+//! - It is level-triggered: a new leader plans every service once, and again after each change that affects
+//!   it. Correctness never depends on having seen an event.
+//! - A new leader starts with a linearizable read, so it never repeats a decision of an earlier leader that
+//!   it has not applied yet. A command with an unknown outcome is retried under the same request ID before
+//!   anything else is planned for its service.
+//! - A plan that panics or is rejected is retried with exponential backoff, without affecting other services.
+//! - Each service has at most one plan in progress. A change during that plan triggers another.
 //!
-//! Map: `fleet` the machines of capacity providers, `autopilot` the votes of masters, `driver` the loop, `wake_queue` who is due, `concern` whom changes
-//! concern, `carry` how plans are carried out, `traffic` who directs traffic, `alarms` who knows how alarms are.
+//! **Modules**
+//! - `driver` is the main loop, `wake_queue` holds the due jobs, `affected` maps changes to services, and
+//!   `execute` executes plans.
+//! - `traffic` shifts traffic and `alarms` polls alarm states during deployments.
+//! - `fleet` manages the machines of capacity providers, and `autopilot` promotes and replaces masters.
 //!
-//! **Not here**: what a plan says (`barque-reconcile`), where tasks go (`barque-placement`), who is alive
-//! (`barque-dispatcher`).
+//! **Not here**: the contents of plans (`barque-reconcile`), task placement (`barque-placement`), agent
+//! liveness (`barque-dispatcher`).
 
+mod affected;
 mod alarms;
 mod autopilot;
-mod carry;
-mod concern;
 mod driver;
 mod error;
+mod execute;
 mod fleet;
 mod traffic;
 mod wake_queue;
 
-pub use alarms::{AlarmSource, Hearsay};
+pub use alarms::{AlarmSource, ManualAlarms};
 pub use autopilot::Autopilot;
 pub use barque_reconcile::Retention;
 pub use driver::Controller;
 pub use error::ProviderError;
-pub use fleet::{FleetConfig, FleetOrder, Fleets, Machines};
+pub use fleet::{FleetConfig, FleetOrder, Fleets, MachineProvisioner};
 pub use traffic::{Headless, Traffic};

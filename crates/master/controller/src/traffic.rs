@@ -1,19 +1,23 @@
-//! Directing the traffic of services while their deployments come about.
+//! Traffic shifting during deployments.
 
 use crate::error::ProviderError;
 use barque_reconcile::TrafficShift;
 use futures::future::BoxFuture;
 use std::fmt::Debug;
 
-/// Whoever directs traffic to the tasks of services.
+/// Directs traffic to the tasks of services.
 pub trait Traffic: Debug + Send + Sync + 'static {
-    /// Directs it as the shift says. The same shift may come again, from this leader or the next: what is so already needs
-    /// nothing. Once this answers `Ok`, the deployment goes on, and tasks that get no traffic any more may stop.
+    /// Applies a traffic shift. It must be idempotent, because this leader or the next may repeat it. After
+    /// it returns `Ok`, the deployment continues and tasks that no longer receive traffic may stop.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the shift cannot be applied. It is then retried.
     fn direct<'a>(&'a self, shift: &'a TrafficShift) -> BoxFuture<'a, Result<(), ProviderError>>;
 }
 
-/// For services that no load balancer sends anything to: whoever calls their tasks finds them by other means, and there is
-/// nothing to direct. ECS does the same for them.
+/// A no-op for services without a load balancer, whose clients discover tasks by other means. ECS behaves the
+/// same way.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Headless;
 

@@ -1,18 +1,19 @@
-//! Which services to plan, and when. Pure: time comes in.
+//! Schedules which services to plan, and when. Pure: the caller supplies the time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use barque_model::Timestamp;
 
-/// Keys that are due now, first come, first served, and keys that are due later. A key is at most once in each.
+/// A FIFO queue of keys that are due now, and a timer set of keys that are due later. A key appears at most
+/// once in each.
 #[derive(Debug)]
 pub(crate) struct WakeQueue<K> {
     due: VecDeque<K>,
     in_due: BTreeSet<K>,
     later: BTreeSet<(Timestamp, K)>,
     at: BTreeMap<K, Timestamp>,
-    /// Keys that are not taken before then, whatever wakes them.
-    resting: BTreeMap<K, Timestamp>,
+    /// Keys in cooldown, which are not taken before the given time even if woken.
+    cooldowns: BTreeMap<K, Timestamp>,
 }
 
 impl<K> Default for WakeQueue<K> {
@@ -22,20 +23,20 @@ impl<K> Default for WakeQueue<K> {
             in_due: BTreeSet::new(),
             later: BTreeSet::new(),
             at: BTreeMap::new(),
-            resting: BTreeMap::new(),
+            cooldowns: BTreeMap::new(),
         }
     }
 }
 
 impl<K: Ord + Clone> WakeQueue<K> {
-    /// The key is due now.
+    /// Marks a key as due now.
     pub(crate) fn wake(&mut self, key: K) {
         if self.in_due.insert(key.clone()) {
             self.due.push_back(key);
         }
     }
 
-    /// The key is due at `at`; this replaces what was said of it before.
+    /// Sets or clears the key's timer, replacing any earlier one.
     pub(crate) fn wake_at(&mut self, key: K, at: Option<Timestamp>) {
         if let Some(before) = self.at.remove(&key) {
             self.later.remove(&(before, key.clone()));
@@ -46,18 +47,18 @@ impl<K: Ord + Clone> WakeQueue<K> {
         }
     }
 
-    /// The key is not taken before `until`: what wakes it in the meantime gathers.
-    pub(crate) fn rest(&mut self, key: K, until: Timestamp) {
-        self.resting.insert(key, until);
+    /// Puts a key in cooldown until `until`. Wakeups in the meantime are coalesced.
+    pub(crate) fn cool_down(&mut self, key: K, until: Timestamp) {
+        self.cooldowns.insert(key, until);
     }
 
-    /// How many keys rested when one was taken last.
-    pub(crate) fn resting(&self) -> usize {
-        self.resting.len()
+    /// Returns the number of keys in cooldown as of the last `take`.
+    pub(crate) fn cooldown_count(&self) -> usize {
+        self.cooldowns.len()
     }
 
-    /// Takes the key that has been due longest of those that pass `free`.
-    pub(crate) fn take(&mut self, now: Timestamp, free: impl Fn(&K) -> bool) -> Option<K> {
+    /// Takes the longest-due key that satisfies `is_available`.
+    pub(crate) fn take(&mut self, now: Timestamp, is_available: impl Fn(&K) -> bool) -> Option<K> {
         while let Some((at, key)) = self.later.first().cloned() {
             if at > now {
                 break;
@@ -65,18 +66,19 @@ impl<K: Ord + Clone> WakeQueue<K> {
             self.wake_at(key.clone(), None);
             self.wake(key);
         }
-        self.resting.retain(|_, until| *until > now);
-        let place = self.due.iter().position(|key| !self.resting.contains_key(key) && free(key))?;
-        let key = self.due.remove(place)?;
+        self.cooldowns.retain(|_, until| *until > now);
+        let position =
+            self.due.iter().position(|key| !self.cooldowns.contains_key(key) && is_available(key))?;
+        let key = self.due.remove(position)?;
         self.in_due.remove(&key);
         Some(key)
     }
 
-    /// When the next key that is not due yet will be, or can be taken again.
+    /// Returns when the next timer fires or the cooldown of a due key ends.
     pub(crate) fn next_at(&self) -> Option<Timestamp> {
-        let rested =
-            self.resting.iter().filter(|(key, _)| self.in_due.contains(key)).map(|(_, until)| *until);
-        rested.chain(self.later.first().map(|(at, _)| *at)).min()
+        let cooldown_ends =
+            self.cooldowns.iter().filter(|(key, _)| self.in_due.contains(key)).map(|(_, until)| *until);
+        cooldown_ends.chain(self.later.first().map(|(at, _)| *at)).min()
     }
 }
 
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_woken_twice_is_taken_once() {
+    fn key_woken_twice_is_taken_once() {
         let mut queue = WakeQueue::default();
         queue.wake("web");
         queue.wake("web");
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_key_is_taken_when_its_time_has_come() {
+    fn timer_key_is_taken_when_due() {
         let mut queue = WakeQueue::default();
         queue.wake_at("web", Some(Timestamp(10)));
         assert_eq!(queue.next_at(), Some(Timestamp(10)));
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_on_a_time_counts() {
+    fn later_timer_replaces_earlier() {
         let mut queue = WakeQueue::default();
         queue.wake_at("web", Some(Timestamp(10)));
         queue.wake_at("web", Some(Timestamp(20)));
@@ -118,9 +120,9 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_rests_is_taken_once_for_all_that_woke_it() {
+    fn cooldown_coalesces_wakeups() {
         let mut queue = WakeQueue::default();
-        queue.rest("fleet", Timestamp(10));
+        queue.cool_down("fleet", Timestamp(10));
         assert_eq!(queue.next_at(), None, "nothing is due");
         for key in ["fleet", "web", "fleet"] {
             queue.wake(key);
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_in_hand_stays_due() {
+    fn unavailable_key_stays_due() {
         let mut queue = WakeQueue::default();
         queue.wake("web");
         assert_eq!(queue.take(Timestamp(0), |_| false), None);
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_woken_all_the_time_keeps_no_other_waiting() {
+    fn busy_key_does_not_starve_others() {
         let mut queue = WakeQueue::default();
         for key in ["busy", "quiet"] {
             queue.wake(key);

@@ -1,7 +1,8 @@
-//! Decides which agent holds an instance.
+//! Decides which agent owns an instance.
 //!
-//! The instance records the incarnation of its agent as an attribute. Another incarnation is either the same machine after a reboot or
-//! a clone of it. Only a clone can run at the same time as the holder, so it is admitted once the holder is lost, and not before.
+//! The instance records its agent's incarnation as an attribute. A different incarnation is either the same
+//! host after a reboot or a clone of it. A clone may run at the same time as the owner, so a new incarnation
+//! is admitted only once the owner is lost.
 
 use crate::inner::Inner;
 use barque_model::attribute::INCARNATION;
@@ -13,35 +14,37 @@ use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
-/// How long a registration may take to commit.
+/// Timeout for committing a registration.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Incarnations that one session remembers as contenders.
+/// Maximum number of contending incarnations that one session tracks.
 const CONTENDERS_MAX: usize = 256;
 
 /// The outcome of a hello that needs no retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// The agent holds the instance.
+    /// The agent owns the instance.
     Admitted,
-    /// The holder is running at the same time as this agent.
+    /// The owner is running at the same time as this agent.
     Duplicate,
 }
 
-/// The incarnation in a registration. Agents of earlier releases have none.
+/// Returns the incarnation in a registration. Agents of earlier releases have none.
 pub(crate) fn incarnation(registration: &RegisterInstance) -> Option<&str> {
     registration.attributes.iter().find(|attribute| attribute.name == INCARNATION)?.value.as_deref()
 }
 
-/// Whether the instance is recorded with another incarnation than this one.
-pub(crate) fn is_held_by_other(state: &State, instance: InstanceId, incarnation: Option<&str>) -> bool {
-    let holder = state.instance(instance).and_then(|instance| instance.attribute(INCARNATION));
-    holder.zip(incarnation).is_some_and(|(holder, own)| holder != own)
+/// Returns whether the instance is recorded with a different incarnation.
+pub(crate) fn is_owned_by_other(state: &State, instance: InstanceId, incarnation: Option<&str>) -> bool {
+    let owner = state.instance(instance).and_then(|instance| instance.attribute(INCARNATION));
+    owner.zip(incarnation).is_some_and(|(owner, own)| owner != own)
 }
 
-/// Registers the instance unless another agent holds it. `generation` is the highest log index that the agent has followed.
+/// Registers the instance unless another agent owns it. `generation` is the highest log index that the agent
+/// has seen.
 ///
 /// # Errors
-/// `UNAVAILABLE` if the agent should try again; the rejection of the registration otherwise.
+///
+/// Returns `UNAVAILABLE` if the agent should retry, and otherwise the rejection of the registration.
 pub(crate) async fn admit(
     inner: &Inner,
     principal: &str,
@@ -49,15 +52,16 @@ pub(crate) async fn admit(
     generation: u64,
 ) -> Result<Admission, Status> {
     let replica = &inner.replica;
-    // When a master dies, its agents reconnect all at once, usually unchanged. A master that is cut off cannot trust its own state.
+    // When a master dies, its agents all reconnect at once, usually unchanged, so skip the write. A
+    // partitioned master cannot trust its own state for this.
     let is_unchanged =
         |state: &State| state.last_applied() >= generation && state.has_registered(&registration);
-    if inner.is_heard() && replica.with_state(is_unchanged) {
+    if inner.is_reaching_leader() && replica.with_state(is_unchanged) {
         return Ok(Admission::Admitted);
     }
     replica.ready(Consistency::Linearizable).await.map_err(|error| Status::unavailable(error.to_string()))?;
     let (id, own) = (registration.id, incarnation(&registration).map(str::to_owned));
-    let is_taken = |state: &State| is_held_by_other(state, id, own.as_deref());
+    let is_taken = |state: &State| is_owned_by_other(state, id, own.as_deref());
     let request = match replica.with_state(|state| (state.instance(id).cloned(), is_taken(state))) {
         (Some(known), true) if known.connected => {
             return contend(inner, id, own.as_deref().unwrap_or_default());
@@ -65,9 +69,13 @@ pub(crate) async fn admit(
         (Some(known), _) if !known.connected && known.cluster == registration.cluster => claim_id(&known),
         _ => RequestId(rand::random()),
     };
-    let applied =
-        replica.propose_as(request, principal, Command::RegisterInstance(registration), REGISTER_TIMEOUT);
-    let applied = applied.await.map_err(|error| not_registered(&error))?;
+    let applied = replica.propose_with_id(
+        request,
+        principal,
+        Command::RegisterInstance(registration),
+        REGISTER_TIMEOUT,
+    );
+    let applied = applied.await.map_err(|error| registration_error(&error))?;
     applied.outcome.map_err(|rejection| Status::failed_precondition(rejection.to_string()))?;
     if replica.with_state(is_taken) {
         return Err(Status::unavailable(format!("another agent has just registered as instance {id}")));
@@ -75,20 +83,21 @@ pub(crate) async fn admit(
     Ok(Admission::Admitted)
 }
 
-/// The request id shared by all attempts to claim this version of a lost instance. The state applies an id once, so of two agents
-/// that race through different masters only the first is registered.
+/// Returns the request ID shared by all attempts to claim this version of a lost instance. The state applies
+/// an ID once, so if two agents race through different masters, only the first is registered.
 fn claim_id(lost: &ContainerInstance) -> RequestId {
     let digest = Sha256::digest(format!("claim {} {} {}", lost.id, lost.registered_at.0, lost.version));
     RequestId(digest.iter().take(16).fold(0, |id, byte| (id << 8) | u128::from(*byte)))
 }
 
-/// Refuses an agent while the holder counts as connected. The refusal is final only if the holder's session is here and has carried a
-/// message well after the contender's first attempt: a machine's previous boot cannot have sent that.
+/// Rejects an agent while the owner counts as connected. The rejection is final only if the owner's session
+/// is on this master and received a message well after the contender's first attempt, which a host's previous
+/// boot cannot have sent.
 fn contend(inner: &Inner, instance: InstanceId, incarnation: &str) -> Result<Admission, Status> {
-    if let Some(holder) = inner.sessions.get(instance) {
-        let mut contenders = holder.contenders.lock();
+    if let Some(owner) = inner.sessions.get(instance) {
+        let mut contenders = owner.contenders.lock();
         match contenders.get(incarnation).copied() {
-            Some(first) if *holder.heard_at.lock() > first + inner.config.lost_after / 4 => {
+            Some(first) if *owner.last_seen_at.lock() > first + inner.config.heartbeat_timeout / 4 => {
                 return Ok(Admission::Duplicate);
             }
             None if contenders.len() < CONTENDERS_MAX => {
@@ -99,12 +108,12 @@ fn contend(inner: &Inner, instance: InstanceId, incarnation: &str) -> Result<Adm
     }
     Err(Status::unavailable(format!(
         "instance {instance} is still connected from another boot or data directory; after a reboot this clears within {} s",
-        inner.config.lost_after.as_secs()
+        inner.config.heartbeat_timeout.as_secs()
     )))
 }
 
-/// An agent tries another master where that may help.
-pub(crate) fn not_registered(error: &ProposeError) -> Status {
+/// Maps a failed registration to a status. `UNAVAILABLE` makes the agent try another master.
+pub(crate) fn registration_error(error: &ProposeError) -> Status {
     let message = error.to_string();
     match error {
         ProposeError::NoLeader

@@ -1,4 +1,4 @@
-//! What an agent is told: sets of assignments, computed from the applied state.
+//! Computes the assignment sets sent to an agent from the applied state.
 
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::security_group::groups_of;
@@ -11,111 +11,116 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Assignments in one set take at most this much. Heartbeat acknowledgements share the stream and wait behind a set.
+/// Maximum size of the assignments in one set. Heartbeat acknowledgements share the stream and queue behind a
+/// set.
 const SET_BYTES_MAX: usize = 256 * 1024;
 
-/// What the state says of an instance that its agent was not told yet. Values are shared, so that taking it out of the state is
-/// quick; it is turned into messages when the state is free again.
+/// The changes to an instance's assignments that its agent has not received yet. Values are shared, so it is
+/// cheap to build under the state lock; messages are encoded after the lock is released.
 #[derive(Debug)]
-pub(crate) struct News {
-    /// Index of the entry that it is true for.
+pub(crate) struct AssignmentDelta {
+    /// The log index that the delta reflects.
     index: u64,
-    /// Tasks to run or to stop.
-    tasks: Vec<WantedTask>,
-    /// Tasks that are STOPPED or gone.
+    /// Tasks to run or stop.
+    tasks: Vec<AssignedTask>,
+    /// Tasks that are STOPPED or no longer exist.
     removed: Vec<TaskId>,
-    /// Groups that the tasks there with an interface of their own are in, the others too.
+    /// Security groups of all of the instance's tasks that have their own interface, including unchanged
+    /// tasks.
     pub(crate) security_groups: Vec<Arc<SecurityGroup>>,
 }
 
-/// A task with what it runs, and the service that it belongs to.
+/// A task with its definition and service.
 #[derive(Debug)]
-struct WantedTask {
+struct AssignedTask {
     task: Arc<Task>,
     definition: Arc<TaskDefinition>,
     service: Option<Arc<Service>>,
 }
 
-/// What an agent was told in a session. What it was told once is not told again.
+/// Assignments already sent in a session, used to compute deltas.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
-    tasks: BTreeMap<TaskId, ToldTask>,
-    /// Index that the last set was true for; `None` before the first.
+pub(crate) struct SentAssignments {
+    tasks: BTreeMap<TaskId, SentTask>,
+    /// The index of the last set, or `None` before the first.
     index: Option<u64>,
     has_backlog: bool,
 }
 
 #[derive(Debug)]
-struct ToldTask {
-    /// 0 if the agent has only a placeholder.
+struct SentTask {
+    /// The generation sent, or 0 if the agent has only a placeholder.
     generation: u64,
     security_groups: Vec<SecurityGroupId>,
 }
 
-impl Told {
-    /// What the state has for an instance beyond this; `None` if there is no such instance (any more). A machine may have hundreds of
-    /// tasks and is looked at for each that comes or goes: of the others no more than the generation is read.
-    pub(crate) fn news(&self, state: &State, instance: InstanceId) -> Option<News> {
+impl SentAssignments {
+    /// Returns the delta between the state and what was sent, or `None` if the instance does not exist. This
+    /// runs for every task change on a host that may have hundreds, so only the generation of unchanged tasks
+    /// is read.
+    pub(crate) fn delta(&self, state: &State, instance: InstanceId) -> Option<AssignmentDelta> {
         state.instance(instance)?;
-        let is_news = |id: &TaskId, generation: u64| match self.tasks.get(id) {
-            Some(told) => told.generation != generation,
+        let is_changed = |id: &TaskId, generation: u64| match self.tasks.get(id) {
+            Some(sent_task) => sent_task.generation != generation,
             None => true,
         };
         let assigned: BTreeMap<TaskId, u64> = state.assigned_to(instance).collect();
-        let new = assigned.iter().filter(|(id, generation)| is_news(id, **generation));
-        let mut tasks: Vec<_> = new.filter_map(|(id, _)| WantedTask::of(state, *id)).collect();
+        let new = assigned.iter().filter(|(id, generation)| is_changed(id, **generation));
+        let mut tasks: Vec<_> = new.filter_map(|(id, _)| AssignedTask::from_state(state, *id)).collect();
         // Newest first: starts and stops must not wait behind assignments that a reconnecting agent already has.
-        tasks.sort_by_key(|wanted| Reverse(wanted.task.generation));
+        tasks.sort_by_key(|assigned_task| Reverse(assigned_task.task.generation));
         let removed = self.tasks.keys().filter(|id| !assigned.contains_key(id)).copied().collect();
         let known = self.tasks.iter().filter(|(id, _)| assigned.contains_key(id));
         let mut groups: BTreeSet<_> =
-            known.flat_map(|(_, told)| told.security_groups.iter().copied()).collect();
-        groups.extend(tasks.iter().flat_map(WantedTask::security_groups));
+            known.flat_map(|(_, sent_task)| sent_task.security_groups.iter().copied()).collect();
+        groups.extend(tasks.iter().flat_map(AssignedTask::security_groups));
         let security_groups = groups.into_iter().filter_map(|id| state.security_group(id).cloned()).collect();
-        Some(News { index: state.last_applied(), tasks, removed, security_groups })
+        Some(AssignmentDelta { index: state.last_applied(), tasks, removed, security_groups })
     }
 
-    /// Whether the last set left assignments for later sets.
+    /// Returns whether the last set deferred assignments to later sets.
     pub(crate) const fn has_backlog(&self) -> bool {
         self.has_backlog
     }
 
-    /// The next set, with as many assignments as fit; the others remain news. The first set is COMPLETE and always exists. `None` if
-    /// nothing is new since.
-    pub(crate) fn tell(&mut self, news: &News) -> Option<AssignmentSet> {
-        let mut assignments = batch::take(&mut news.tasks.iter().map(assignment).peekable(), SET_BYTES_MAX);
-        let (sent, deferred) = news.tasks.split_at(assignments.len());
+    /// Builds the next set with as many assignments as fit; the rest stay in the next delta. The first set is
+    /// COMPLETE and is always returned. Later calls return `None` if nothing has changed.
+    pub(crate) fn next_set(&mut self, delta: &AssignmentDelta) -> Option<AssignmentSet> {
+        let mut assignments = batch::take(&mut delta.tasks.iter().map(assignment).peekable(), SET_BYTES_MAX);
+        let (sent, deferred) = delta.tasks.split_at(assignments.len());
         self.has_backlog = !deferred.is_empty();
-        if self.index.is_some() && sent.is_empty() && news.removed.is_empty() {
+        if self.index.is_some() && sent.is_empty() && delta.removed.is_empty() {
             return None;
         }
-        for id in &news.removed {
+        for id in &delta.removed {
             self.tasks.remove(id);
         }
-        for wanted in sent {
-            let (generation, security_groups) = (wanted.task.generation, wanted.security_groups());
-            self.tasks.insert(wanted.task.id, ToldTask { generation, security_groups });
+        for assigned_task in sent {
+            let (generation, security_groups) =
+                (assigned_task.task.generation, assigned_task.security_groups());
+            self.tasks.insert(assigned_task.task.id, SentTask { generation, security_groups });
         }
         if self.index.is_none() {
             // An agent stops the tasks that a COMPLETE set does not name.
-            for wanted in deferred {
-                self.tasks.insert(wanted.task.id, ToldTask { generation: 0, security_groups: Vec::new() });
-                assignments.push(placeholder(wanted.task.id));
+            for assigned_task in deferred {
+                self.tasks
+                    .insert(assigned_task.task.id, SentTask { generation: 0, security_groups: Vec::new() });
+                assignments.push(placeholder(assigned_task.task.id));
             }
         }
-        let before = self.index.replace(news.index);
+        let before = self.index.replace(delta.index);
         Some(AssignmentSet {
             kind: if before.is_some() { Kind::Incremental } else { Kind::Complete }.into(),
             applies_to: before.unwrap_or_default(),
-            results_in: news.index,
+            results_in: delta.index,
             assignments,
-            removed: news.removed.iter().map(ToString::to_string).collect(),
+            removed: delta.removed.iter().map(ToString::to_string).collect(),
         })
     }
 }
 
-impl WantedTask {
-    fn of(state: &State, id: TaskId) -> Option<Self> {
+impl AssignedTask {
+    fn from_state(state: &State, id: TaskId) -> Option<Self> {
         let task = state.task(id)?;
         // Definitions are never removed while a task uses them.
         let definition = Arc::clone(state.task_definition(&task.definition)?);
@@ -138,7 +143,7 @@ fn placeholder(task: TaskId) -> Assignment {
     }
 }
 
-fn assignment(WantedTask { task, definition, service }: &WantedTask) -> Assignment {
+fn assignment(AssignedTask { task, definition, service }: &AssignedTask) -> Assignment {
     let deployment = task.service.as_ref().map(|(_, deployment)| *deployment);
     let revision = service.as_ref().zip(deployment).and_then(|(service, id)| service.revision(id));
     Assignment {
@@ -156,7 +161,7 @@ mod tests {
     use barque_state::builder::Builder;
     use expect_test::expect;
 
-    /// A set in one line: kind, the indexes it spans, assignments with what is wanted of them, what is removed.
+    /// Formats a set on one line: kind, index range, assignments with their desired status, and removals.
     fn line(set: &AssignmentSet) -> String {
         let short = |id: &str| id.trim_start_matches('0').to_owned();
         let assignments = set.assignments.iter().map(|assignment| {
@@ -176,35 +181,39 @@ mod tests {
     }
 
     #[test]
-    fn sets_follow_each_other_and_say_each_thing_once() {
+    fn sets_are_contiguous_and_contain_only_changes() {
         let mut world = Builder::new("default");
-        let (here, there) = (world.instance(1, "a", 2048, 4096), world.instance(2, "a", 2048, 4096));
+        let (instance, other_instance) =
+            (world.instance(1, "a", 2048, 4096), world.instance(2, "a", 2048, 4096));
         let web = world.definition("web", 128, 64, &[]);
-        let first = world.task(11, &web, here);
-        world.task(12, &web, there);
-        let mut told = Told::default();
-        let mut tell = |world: &Builder| {
-            let news = told.news(world.state(), here).expect("it is registered");
-            told.tell(&news).map_or_else(|| "nothing".to_owned(), |set| line(&set))
+        let first = world.task(11, &web, instance);
+        world.task(12, &web, other_instance);
+        let mut sent = SentAssignments::default();
+        let mut next_set = |world: &Builder| {
+            let delta = sent.delta(world.state(), instance).expect("the instance is registered");
+            sent.next_set(&delta).map_or_else(|| "nothing".to_owned(), |set| line(&set))
         };
-        expect!["Complete 0..6 [b RUNNING g5] removed []"].assert_eq(&tell(&world));
-        expect!["nothing"].assert_eq(&tell(&world));
+        expect!["Complete 0..6 [b RUNNING g5] removed []"].assert_eq(&next_set(&world));
+        expect!["nothing"].assert_eq(&next_set(&world));
         world.report(first, TaskStatus::Running);
-        // The agent said so itself.
-        expect!["nothing"].assert_eq(&tell(&world));
+        // The agent reported this change itself.
+        expect!["nothing"].assert_eq(&next_set(&world));
 
-        world.task(13, &web, here);
+        world.task(13, &web, instance);
         world.stop(first);
-        expect!["Incremental 6..9 [b STOPPED g9, d RUNNING g8] removed []"].assert_eq(&tell(&world));
+        expect!["Incremental 6..9 [b STOPPED g9, d RUNNING g8] removed []"].assert_eq(&next_set(&world));
         world.report(first, TaskStatus::Stopped);
-        expect!["Incremental 9..10 [] removed [b]"].assert_eq(&tell(&world));
-        told = Told::default();
-        let again = told.news(world.state(), here).and_then(|news| told.tell(&news)).expect("the first one");
+        expect!["Incremental 9..10 [] removed [b]"].assert_eq(&next_set(&world));
+        sent = SentAssignments::default();
+        let again = sent
+            .delta(world.state(), instance)
+            .and_then(|delta| sent.next_set(&delta))
+            .expect("the first set is always sent");
         expect!["Complete 0..10 [d RUNNING g8] removed []"].assert_eq(&line(&again));
     }
 
     #[test]
-    fn nothing_is_wanted_of_an_instance_that_is_not_there() {
-        assert!(Told::default().news(Builder::new("default").state(), InstanceId(1)).is_none());
+    fn unknown_instance_has_no_delta() {
+        assert!(SentAssignments::default().delta(Builder::new("default").state(), InstanceId(1)).is_none());
     }
 }

@@ -4,30 +4,30 @@ use barque_identity::Security;
 use barque_model::Scope;
 use std::time::Duration;
 
-/// How agents are served.
+/// Configuration of the dispatcher.
 #[derive(Debug, Clone)]
 pub struct DispatcherConfig {
-    /// Raft id of this master.
+    /// Raft node ID of this master.
     pub node_id: u64,
-    /// Id of the Raft cluster.
+    /// ID of the Raft cluster.
     pub cluster_id: String,
-    /// Region and account, for agents that build ARNs.
+    /// Region and account, which agents use to build ARNs.
     pub scope: Scope,
-    /// How this master connects to the others.
+    /// Transport security for connections to other masters.
     pub security: Security,
-    /// How often agents send heartbeats, and masters vouch.
+    /// Interval of agent heartbeats and of masters' liveness reports.
     pub heartbeat_interval: Duration,
-    /// Silence after which an agent is lost. Eight seconds by default, which leaves a second to have the tasks run elsewhere within
-    /// ten of a machine's death.
-    pub lost_after: Duration,
-    /// How long a new session may take to say hello.
+    /// Time without a heartbeat after which an agent is lost. The default of eight seconds leaves a second to
+    /// restart its tasks elsewhere within ten seconds of a host failure.
+    pub heartbeat_timeout: Duration,
+    /// How long a new session may take to send its hello.
     pub hello_timeout: Duration,
-    /// How the last update ended by which this master changed its program; empty if there was none.
+    /// Outcome of this master's last binary update, or empty if there was none.
     pub last_update: String,
 }
 
 impl DispatcherConfig {
-    /// The defaults for a master.
+    /// Creates a configuration with default timing.
     #[must_use]
     pub fn new(node_id: u64, cluster_id: String, scope: Scope) -> Self {
         Self {
@@ -35,33 +35,35 @@ impl DispatcherConfig {
             cluster_id,
             scope,
             security: Security::plain(),
-            heartbeat_interval: LOST_AFTER / BEATS_TO_BE_LOST,
-            lost_after: LOST_AFTER,
+            heartbeat_interval: DEFAULT_HEARTBEAT_TIMEOUT / HEARTBEATS_PER_TIMEOUT,
+            heartbeat_timeout: DEFAULT_HEARTBEAT_TIMEOUT,
             hello_timeout: Duration::from_secs(5),
             last_update: String::new(),
         }
     }
 
-    /// Calls agents lost after so long a silence, and has them speak as often as that asks for.
+    /// Sets the heartbeat timeout and derives the heartbeat interval from it.
     #[must_use]
-    pub fn losing_after(self, lost_after: Duration) -> Self {
-        let heartbeat_interval = (lost_after / BEATS_TO_BE_LOST).max(INTERVAL_MIN);
-        Self { heartbeat_interval, lost_after, ..self }
+    pub fn with_heartbeat_timeout(self, heartbeat_timeout: Duration) -> Self {
+        let heartbeat_interval = (heartbeat_timeout / HEARTBEATS_PER_TIMEOUT).max(HEARTBEAT_INTERVAL_MIN);
+        Self { heartbeat_interval, heartbeat_timeout, ..self }
     }
 }
 
-/// Limit for decoding. Senders split what they send far below it, but those of earlier releases do not.
+/// Maximum decoded message size. Current senders split their messages far below it, but earlier releases do
+/// not.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Beats that may pass without a word from the leader before this master stops to acknowledge heartbeats: an election takes
-/// less than one. Three more, and its agents look for another master; together that is less than `lost_after` by default.
-pub(crate) const BEATS_MISSED_MAX: u32 = 3;
+/// Heartbeat intervals without a response from the leader after which this master stops acknowledging
+/// heartbeats. An election takes less than one. After three more, its agents switch masters; by default the
+/// total is less than the heartbeat timeout.
+pub(crate) const MISSED_HEARTBEATS_MAX: u32 = 3;
 
-/// Heartbeats in the silence after which an agent is lost: seven lost ones are forgiven.
-pub(crate) const BEATS_TO_BE_LOST: u32 = 8;
+/// Heartbeat intervals per heartbeat timeout, so that seven lost heartbeats are tolerated.
+pub(crate) const HEARTBEATS_PER_TIMEOUT: u32 = 8;
 
-/// That silence by default.
-pub(crate) const LOST_AFTER: Duration = Duration::from_secs(8);
+/// The default heartbeat timeout.
+pub(crate) const DEFAULT_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The shortest time between two: an election may take as long, and must not cost agents their sessions.
-pub(crate) const INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// Minimum heartbeat interval. An election can take this long and must not end agents' sessions.
+pub(crate) const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(500);

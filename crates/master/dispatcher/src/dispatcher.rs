@@ -1,14 +1,14 @@
-//! The handle: starts what runs in the background, serves the two gRPC services.
+//! The [`Dispatcher`] handle, which starts the background tasks and provides the gRPC services.
 
 use crate::config::{DispatcherConfig, MESSAGE_BYTES_MAX};
 use crate::duplicates::Duplicates;
-use crate::follower::follow;
 use crate::inner::Inner;
-use crate::lateness::Lateness;
+use crate::overload::OverloadProbe;
 use crate::peers::Peers;
-use crate::session::{self, DownStream};
-use crate::streams::Pending;
-use crate::{judgement, names, router, security_groups, vouch};
+use crate::publisher::follow;
+use crate::session::{self, OutboundStream};
+use crate::streams::PendingStreams;
+use crate::{failure_detector, liveness_report, names, router, security_groups};
 use barque_identity::ConnectionBudget;
 use barque_proto::agent::v1::agent_service_server::{AgentService, AgentServiceServer};
 use barque_proto::agent::v1::name_service_server::{NameService, NameServiceServer};
@@ -30,59 +30,59 @@ pub struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Starts to route changes, to vouch for agents, and, while this master leads, to judge who is lost.
+    /// Starts the background tasks: routing changes, reporting agent liveness and, on the leader, detecting
+    /// lost agents.
     #[must_use]
     pub fn start(config: DispatcherConfig, replica: Replica) -> Self {
         let peers = Peers::new(config.security.clone());
         let inner = Arc::new(Inner {
-            lateness: Lateness::new(config.heartbeat_interval),
+            overload: OverloadProbe::new(config.heartbeat_interval),
             config,
             replica,
             sessions: Arc::default(),
             liveness: Mutex::default(),
-            agreement: Mutex::default(),
-            vouched_at: Mutex::default(),
-            pending: Pending::default(),
-            relays: Arc::new(Semaphore::new(ConnectionBudget::of_process().relays)),
+            digest_check: Mutex::default(),
+            reported_at: Mutex::default(),
+            pending: PendingStreams::default(),
+            relays: Arc::new(Semaphore::new(ConnectionBudget::for_process().relays)),
             duplicates: Duplicates::default(),
             peers,
             task_network: Mutex::default(),
             names: names::Names::default(),
             members: security_groups::Members::default(),
-            program_sha256: OnceCell::new(),
+            binary_sha256: OnceCell::new(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         });
         let replica = inner.replica.clone();
         let routing = router::run(inner.replica.clone(), Arc::clone(&inner.sessions), inner.stop.clone());
-        inner.tasks.spawn(async move { replica.supervise("router of assignments", routing).await });
-        let (replica, vouching) = (inner.replica.clone(), vouch::run(Arc::clone(&inner)));
-        let listener = Arc::downgrade(&inner);
-        let hears = move |vouch| {
-            listener
-                .upgrade()
-                .map(|inner| judgement::hear(&inner, vouch))
+        inner.tasks.spawn(async move { replica.supervise("assignment router", routing).await });
+        let (replica, reporting) = (inner.replica.clone(), liveness_report::run(Arc::clone(&inner)));
+        let weak = Arc::downgrade(&inner);
+        let handler = move |report| {
+            weak.upgrade()
+                .map(|inner| failure_detector::handle_report(&inner, report))
                 .unwrap_or_default()
                 .encode_to_vec()
                 .into()
         };
-        replica.consensus().listen(hears);
-        let thread = replica.consensus().listening().clone();
-        let vouching = async move { replica.supervise("watch over agents", vouching).await };
-        inner.tasks.spawn_on(vouching, &thread);
+        replica.consensus().set_message_handler(handler);
+        let thread = replica.consensus().handler_runtime().clone();
+        let reporting = async move { replica.supervise("liveness reporter", reporting).await };
+        inner.tasks.spawn_on(reporting, &thread);
         let probed = Arc::clone(&inner);
         inner.tasks.spawn(async move {
-            let probing = probed.replica.supervise("probe among sessions", probed.lateness.probe());
+            let probing = probed.replica.supervise("overload probe", probed.overload.probe());
             probed.stop.run_until_cancelled(probing).await;
         });
         let (replica, naming) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.names));
-        inner.tasks.spawn(async move { replica.supervise("names of services", naming).await });
+        inner.tasks.spawn(async move { replica.supervise("service name publisher", naming).await });
         let (replica, grouping) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.members));
-        inner.tasks.spawn(async move { replica.supervise("members of security groups", grouping).await });
+        inner.tasks.spawn(async move { replica.supervise("security group publisher", grouping).await });
         Self { inner }
     }
 
-    /// The service for agents, for the gRPC port.
+    /// Returns the agent service, for the gRPC port.
     #[must_use]
     pub fn agent_service(&self) -> AgentServiceServer<Self> {
         AgentServiceServer::new(self.clone())
@@ -90,13 +90,14 @@ impl Dispatcher {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The service that tells agents the names of services, for the gRPC port.
+    /// Returns the service that streams service addresses to agents, for the gRPC port.
     #[must_use]
     pub fn name_service(&self) -> NameServiceServer<Self> {
         NameServiceServer::new(self.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The service for the other masters, for the gRPC port too: terminals and images must not compete with Raft.
+    /// Returns the service for other masters. It uses the gRPC port, so that terminals and images do not
+    /// compete with Raft.
     #[must_use]
     pub fn peer_service(&self) -> PeerServiceServer<Self> {
         PeerServiceServer::new(self.clone())
@@ -104,7 +105,7 @@ impl Dispatcher {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Ends all sessions; agents come back to another master.
+    /// Ends all sessions. Their agents reconnect to another master.
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
         self.inner.tasks.close();
@@ -126,7 +127,7 @@ impl NameService for Dispatcher {
 
 #[tonic::async_trait]
 impl AgentService for Dispatcher {
-    type SessionStream = DownStream;
+    type SessionStream = OutboundStream;
     type AttachStream = crate::streams::FrameStream;
 
     async fn session(

@@ -1,8 +1,8 @@
-//! Makes duplicate agents visible: as an event, in the audit trail, and as an alarm in the status of every master.
+//! Reports duplicate agents as an event, in the audit trail, and as an alarm in the status of every master.
 
 mod report;
 
-pub(crate) use report::{report_conflict, report_refused};
+pub(crate) use report::{report_conflict, report_rejected};
 
 use barque_model::InstanceId;
 use parking_lot::Mutex;
@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 /// An alarm lasts this long after the duplicate was last detected.
 const ALARM_TTL: Duration = Duration::from_secs(300);
-/// An alarm of another master lasts this long after it was last relayed; masters relay alarms with every liveness report.
+/// An alarm from another master lasts this long after it was last relayed. Masters relay alarms with every
+/// liveness report.
 const RELAYED_TTL: Duration = Duration::from_secs(30);
-/// Alarms kept of each kind: they travel with every liveness report.
+/// Maximum alarms of each kind, because they are sent with every liveness report.
 const ALARMS_MAX: usize = 16;
 
 /// Current alarms about duplicate agents.
@@ -28,11 +29,11 @@ impl Duplicates {
     fn raise(&self, instance: InstanceId, message: &str, now: Instant) -> bool {
         let mut detected = self.detected.lock();
         detected.retain(|_, (_, at)| now.saturating_duration_since(*at) < ALARM_TTL);
-        let has_room = detected.len() < ALARMS_MAX || detected.contains_key(&instance);
-        has_room && detected.insert(instance, (message.to_owned(), now)).is_none()
+        let has_capacity = detected.len() < ALARMS_MAX || detected.contains_key(&instance);
+        has_capacity && detected.insert(instance, (message.to_owned(), now)).is_none()
     }
 
-    /// Alarms that this master has raised itself.
+    /// Returns the current alarms that this master raised itself.
     pub(crate) fn detected(&self, now: Instant) -> Vec<String> {
         let detected = self.detected.lock();
         let current = detected.values().filter(|(_, at)| now.saturating_duration_since(*at) < ALARM_TTL);
@@ -50,7 +51,7 @@ impl Duplicates {
         }
     }
 
-    /// All current alarms, each once.
+    /// Returns all current alarms, without duplicates.
     pub(crate) fn alarms(&self, now: Instant) -> Vec<String> {
         let mut alarms = BTreeSet::from_iter(self.detected(now));
         let relayed = self.relayed.lock();
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_is_new_once_and_ends_after_the_last_detection() {
+    fn alarm_is_raised_once_and_expires_after_last_detection() {
         let (duplicates, start) = (Duplicates::default(), Instant::now());
         assert!(duplicates.raise(InstanceId(1), "own", start));
         assert!(!duplicates.raise(InstanceId(1), "own", start + RELAYED_TTL));

@@ -1,22 +1,22 @@
-//! Tells agents where the tasks of services are, so that they can answer who asks for a service by its name.
+//! Streams the task addresses of services to agents, so that they can resolve service names.
 //!
-//! An agent names the services that are asked for on its machine, and hears of no others: a change costs what it says, and only where
-//! somebody wants to know. One reader follows the changes of the state for all who listen (`follower`). Who falls behind hears everything
-//! anew.
+//! An agent subscribes only to the services that are looked up on its host, so the cost of a change is
+//! proportional to its size and its subscribers. One reader follows the state for all subscribers
+//! (`follower`). A subscriber that falls behind receives a full update.
 
-mod place;
+mod endpoints;
 mod watch;
 
 pub(crate) use watch::watch;
 
-use crate::subscriber::Teller;
+use crate::subscriber::Publisher;
 use barque_model::id::ServiceKey;
 use barque_model::{Service, ServiceStatus, Task, TaskId};
 use barque_model_codec::batch;
 use barque_proto::agent::v1::{NamedService, NamedServices};
 use barque_state::{Event, State};
+use endpoints::Endpoints;
 use parking_lot::Mutex;
-use place::Place;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,74 +24,79 @@ use tokio::sync::broadcast;
 use tokio_stream::Stream;
 use tonic::Status;
 
-/// News that may wait for a listener before he hears everything anew.
-const WAITING_MAX: usize = 256;
-/// Task addresses or services in one message take at most this much.
+/// Updates that may queue for a subscriber before it needs a full update.
+const QUEUED_UPDATES_MAX: usize = 256;
+/// Maximum size of the task addresses or services in one message.
 const MESSAGE_BYTES_MAX: usize = 256 * 1024;
 
-/// The stream of names to an agent.
+/// The stream of service addresses to an agent.
 pub(crate) type NameStream = Pin<Box<dyn Stream<Item = Result<NamedServices, Status>> + Send>>;
 
-/// Cluster and service, in small letters: names are asked for in any.
+/// Cluster and service name in lower case, because lookups are case-insensitive.
 type Name = (String, String);
 
-/// What has changed, by name.
-type News = Arc<BTreeMap<Name, NamedService>>;
+/// Changed services, by name.
+type Update = Arc<BTreeMap<Name, NamedService>>;
 
-/// The services that agents ask for. Who needs the state for it, too, reads that first.
+/// The services that agents subscribe to. Callers that also need the state must lock it first.
 #[derive(Debug)]
 pub(crate) struct Names {
-    asked: Mutex<BTreeMap<Name, Asked>>,
-    news: broadcast::Sender<News>,
+    watched: Mutex<BTreeMap<Name, WatchedService>>,
+    updates: broadcast::Sender<Update>,
 }
 
-/// A service that somebody asks for, or the name of one that is not there.
+/// A subscribed name, whose service may not exist.
 #[derive(Debug, Default)]
-struct Asked {
-    listeners: usize,
+struct WatchedService {
+    subscribers: usize,
     service: Option<ServiceKey>,
-    place: Place,
+    endpoints: Endpoints,
 }
 
 impl Default for Names {
     fn default() -> Self {
-        Self { asked: Mutex::default(), news: broadcast::Sender::new(WAITING_MAX) }
+        Self { watched: Mutex::default(), updates: broadcast::Sender::new(QUEUED_UPDATES_MAX) }
     }
 }
 
 impl Names {
-    /// Where these are, and what comes after that, for as long as the listener lives.
-    fn listen<'a>(&'a self, state: &State, wanted: &'a BTreeSet<Name>) -> (Vec<NamedService>, Listener<'a>) {
-        let mut asked = self.asked.lock();
-        let mut now = Vec::new();
-        for name in wanted {
-            let asked = asked.entry(name.clone()).or_insert_with(|| Asked::of(state, name));
-            asked.listeners += 1;
-            now.push(asked.place.whole(name));
+    /// Subscribes to `requested`. Returns the current addresses and a subscription for later changes.
+    fn subscribe<'a>(
+        &'a self,
+        state: &State,
+        requested: &'a BTreeSet<Name>,
+    ) -> (Vec<NamedService>, Subscription<'a>) {
+        let mut watched = self.watched.lock();
+        let mut current = Vec::new();
+        for name in requested {
+            let watched =
+                watched.entry(name.clone()).or_insert_with(|| WatchedService::from_state(state, name));
+            watched.subscribers += 1;
+            current.push(watched.endpoints.full_update(name));
         }
-        // Under the lock, so that nothing is missed.
-        (now, Listener { names: self, wanted, news: self.news.subscribe() })
+        // Subscribe under the lock, so that no update is missed.
+        (current, Subscription { names: self, requested, updates: self.updates.subscribe() })
     }
 }
 
-impl Asked {
-    fn of(state: &State, name: &Name) -> Self {
-        let mut services = state.services().filter(|service| is_there(service));
+impl WatchedService {
+    fn from_state(state: &State, name: &Name) -> Self {
+        let mut services = state.services().filter(|service| is_present(service));
         let service =
-            services.find(|service| is_called(&service.key, name)).map(|service| service.key.clone());
-        let mut place = Place::default();
-        place.look(state, service.as_ref());
-        // Nobody has to be told of it as of a change.
-        place.change(name);
-        Self { listeners: 0, service, place }
+            services.find(|service| has_name(&service.key, name)).map(|service| service.key.clone());
+        let mut endpoints = Endpoints::default();
+        endpoints.refresh(state, service.as_ref());
+        // Mark the initial addresses as published, so that they are not sent as a change.
+        endpoints.take_changes(name);
+        Self { subscribers: 0, service, endpoints }
     }
 }
 
-fn is_there(service: &Service) -> bool {
+fn is_present(service: &Service) -> bool {
     service.status != ServiceStatus::Inactive
 }
 
-fn is_called(service: &ServiceKey, (cluster, name): &Name) -> bool {
+fn has_name(service: &ServiceKey, (cluster, name): &Name) -> bool {
     service.cluster.as_str().eq_ignore_ascii_case(cluster) && service.name.as_str().eq_ignore_ascii_case(name)
 }
 
@@ -99,23 +104,23 @@ fn name_of(service: &ServiceKey) -> Name {
     (service.cluster.as_str().to_ascii_lowercase(), service.name.as_str().to_ascii_lowercase())
 }
 
-impl Teller for Names {
-    /// A task of a service, or the service itself with all tasks.
+impl Publisher for Names {
+    /// One task of a service, or the service with all of its tasks.
     type Subject = (ServiceKey, Option<TaskId>);
 
-    fn all(&self, state: &State) -> BTreeSet<Self::Subject> {
-        let asked = self.asked.lock();
-        let known = asked.values().filter_map(|asked| asked.service.clone());
-        let there = state.services().map(|service| &service.key);
-        let wanted = there.filter(|service| asked.contains_key(&name_of(service))).cloned();
-        known.chain(wanted).map(|service| (service, None)).collect()
+    fn all_subjects(&self, state: &State) -> BTreeSet<Self::Subject> {
+        let watched = self.watched.lock();
+        let known = watched.values().filter_map(|watched| watched.service.clone());
+        let existing = state.services().map(|service| &service.key);
+        let requested = existing.filter(|service| watched.contains_key(&name_of(service))).cloned();
+        known.chain(requested).map(|service| (service, None)).collect()
     }
 
-    fn concerned(&self, state: &State, event: &Event) -> Vec<Self::Subject> {
+    fn affected_subjects(&self, state: &State, event: &Event) -> Vec<Self::Subject> {
         match event {
             Event::TaskStarted(task)
             | Event::TaskStopRequested(task)
-            | Event::TaskCameToRun(task)
+            | Event::TaskReachedRunning(task)
             | Event::TaskUpdated(task)
             | Event::TaskStopped(task) => {
                 task.service.iter().map(|service| (service.clone(), Some(task.task))).collect()
@@ -124,11 +129,11 @@ impl Teller for Names {
             Event::InstanceRegistered(instance)
             | Event::InstanceUpdated(instance)
             | Event::InstanceDeregistered(instance) => {
-                let of_service = |task: &Arc<Task>| {
+                let to_subject = |task: &Arc<Task>| {
                     let (name, _) = task.service.clone()?;
                     Some((ServiceKey { cluster: task.cluster.clone(), name }, Some(task.id)))
                 };
-                state.tasks_on(*instance).filter_map(of_service).collect()
+                state.tasks_on(*instance).filter_map(to_subject).collect()
             }
             Event::ClusterCreated(_)
             | Event::ClusterUpdated(_)
@@ -138,7 +143,7 @@ impl Teller for Names {
             | Event::TaskDefinitionDeregistered(_)
             | Event::TaskDefinitionDeleted(_)
             | Event::TaskQueued(_)
-            | Event::TaskForgotten(_)
+            | Event::TaskPurged(_)
             | Event::ServiceUpdated(_)
             | Event::TagsChanged(_)
             | Event::AccountSettingChanged(_)
@@ -151,53 +156,55 @@ impl Teller for Names {
         }
     }
 
-    fn tell(&self, state: &State, subjects: impl IntoIterator<Item = Self::Subject>) {
-        let mut all = self.asked.lock();
+    fn publish(&self, state: &State, subjects: impl IntoIterator<Item = Self::Subject>) {
+        let mut all = self.watched.lock();
         let mut touched = BTreeSet::new();
         for (service, task) in subjects {
             let name = name_of(&service);
-            let Some(asked) = all.get_mut(&name) else { continue };
+            let Some(watched) = all.get_mut(&name) else { continue };
             match task {
-                Some(task) if asked.service.as_ref() == Some(&service) => asked.place.look_at(state, task),
-                // Of another service, whose name differs in its letters only.
+                Some(task) if watched.service.as_ref() == Some(&service) => {
+                    watched.endpoints.refresh_task(state, task)
+                }
+                // The task belongs to another service whose name differs only in case.
                 Some(_) => continue,
                 None => {
-                    if state.service(&service).is_some_and(|service| is_there(service)) {
-                        asked.service = Some(service);
-                    } else if asked.service.as_ref() == Some(&service) {
-                        asked.service = None;
+                    if state.service(&service).is_some_and(|service| is_present(service)) {
+                        watched.service = Some(service);
+                    } else if watched.service.as_ref() == Some(&service) {
+                        watched.service = None;
                     }
-                    asked.place.look(state, asked.service.as_ref());
+                    watched.endpoints.refresh(state, watched.service.as_ref());
                 }
             }
             touched.insert(name);
         }
         let changes = touched.into_iter().filter_map(|name| {
-            let change = all.get_mut(&name)?.place.change(&name)?;
+            let change = all.get_mut(&name)?.endpoints.take_changes(&name)?;
             Some((name, change))
         });
         let changes: BTreeMap<Name, NamedService> = changes.collect();
         if !changes.is_empty() {
-            // Nobody may listen. Under the lock, so that who begins to listen misses nothing.
-            let _ = self.news.send(Arc::new(changes));
+            // There may be no subscribers. Send under the lock, so that a new subscriber misses nothing.
+            let _ = self.updates.send(Arc::new(changes));
         }
     }
 }
 
-/// Somebody who asks for some services. What nobody asks for any more is forgotten.
-struct Listener<'a> {
+/// A subscription to some services. Dropping it removes the names that have no other subscriber.
+struct Subscription<'a> {
     names: &'a Names,
-    wanted: &'a BTreeSet<Name>,
-    news: broadcast::Receiver<News>,
+    requested: &'a BTreeSet<Name>,
+    updates: broadcast::Receiver<Update>,
 }
 
-impl Listener<'_> {
-    /// What has changed about his services.
+impl Subscription<'_> {
+    /// Waits for the next changes to the subscribed services.
     async fn next(&mut self) -> Result<Vec<NamedService>, broadcast::error::RecvError> {
         loop {
-            let news = self.news.recv().await?;
-            let wanted = news.iter().filter(|(name, _)| self.wanted.contains(*name));
-            let services: Vec<NamedService> = wanted.map(|(_, service)| service.clone()).collect();
+            let updates = self.updates.recv().await?;
+            let requested = updates.iter().filter(|(name, _)| self.requested.contains(*name));
+            let services: Vec<NamedService> = requested.map(|(_, service)| service.clone()).collect();
             if !services.is_empty() {
                 return Ok(services);
             }
@@ -205,14 +212,14 @@ impl Listener<'_> {
     }
 }
 
-impl Drop for Listener<'_> {
+impl Drop for Subscription<'_> {
     fn drop(&mut self) {
-        let mut asked = self.names.asked.lock();
-        for name in self.wanted {
-            let Some(left) = asked.get_mut(name) else { continue };
-            left.listeners -= 1;
-            if left.listeners == 0 {
-                asked.remove(name);
+        let mut watched = self.names.watched.lock();
+        for name in self.requested {
+            let Some(service) = watched.get_mut(name) else { continue };
+            service.subscribers -= 1;
+            if service.subscribers == 0 {
+                watched.remove(name);
             }
         }
     }
@@ -223,7 +230,7 @@ fn messages(services: Vec<NamedService>) -> Vec<NamedServices> {
     batches.into_iter().map(|services| NamedServices { services }).collect()
 }
 
-/// Tasks that do not fit into the first part follow as changes.
+/// Splits a large service. Tasks that do not fit in the first part follow as changes.
 fn split_service(mut service: NamedService) -> Vec<NamedService> {
     let mut batches = batch::split(std::mem::take(&mut service.tasks), MESSAGE_BYTES_MAX).into_iter();
     let (cluster, name) = (service.cluster.clone(), service.name.clone());

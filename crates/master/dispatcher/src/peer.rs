@@ -1,4 +1,4 @@
-//! What other masters ask of this one.
+//! The RPCs that other masters call on this one.
 
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::dispatcher::Dispatcher;
@@ -21,7 +21,7 @@ impl PeerService for Dispatcher {
         &self,
         request: Request<CollectUsageRequest>,
     ) -> Result<Response<CollectUsageResponse>, Status> {
-        let after = crate::vouch::instance_id(&request.into_inner().after_instance);
+        let after = crate::liveness_report::instance_id(&request.into_inner().after_instance);
         let (tasks, last) = self.inner.sessions.usage(after, MESSAGE_BYTES_MAX / 2);
         let last_instance = last.map(|id| id.0.to_be_bytes().to_vec().into()).unwrap_or_default();
         Ok(Response::new(CollectUsageResponse { tasks, last_instance }))
@@ -31,8 +31,10 @@ impl PeerService for Dispatcher {
         &self,
         request: Request<GetReleaseRequest>,
     ) -> Result<Response<GetReleaseResponse>, Status> {
-        let own = release::own(&self.inner, request.into_inner().with_digest).await;
-        own.map(Response::new).map_err(|error| Status::internal(format!("cannot read the program: {error}")))
+        let release_info = release::local(&self.inner, request.into_inner().with_digest).await;
+        release_info
+            .map(Response::new)
+            .map_err(|error| Status::internal(format!("failed to read the binary: {error}")))
     }
 
     async fn join_cluster(
@@ -42,7 +44,7 @@ impl PeerService for Dispatcher {
         let JoinClusterRequest { node_id, node } = request.into_inner();
         let node = node.ok_or_else(|| Status::invalid_argument("node is missing"))?;
         self.inner.replica.join(node_id, node).await.map_err(|error| match error {
-            MembershipError::Refused(reason) => Status::failed_precondition(reason),
+            MembershipError::Rejected(reason) => Status::failed_precondition(reason),
             MembershipError::NoLeader | MembershipError::Halted(_) => Status::unavailable(error.to_string()),
         })?;
         Ok(Response::new(JoinClusterResponse {}))

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// Connections to the gRPC ports of the other masters, made when first needed.
+/// Connections to the gRPC ports of the other masters, created on first use.
 #[derive(Debug)]
 pub(crate) struct Peers {
     pub(crate) security: Security,
@@ -19,39 +19,39 @@ impl Peers {
         Self { security, channels: Mutex::default() }
     }
 
-    /// A client for the master at `address` (`host:port`).
+    /// Returns a client for the master at `address` (`host:port`).
     pub(crate) fn client(&self, address: &str) -> Option<PeerServiceClient<Channel>> {
         let mut channels = self.channels.lock();
         if !channels.contains_key(address) {
-            channels.insert(address.to_owned(), self.connect(address, PING_EVERY)?);
+            channels.insert(address.to_owned(), self.connect(address, PING_INTERVAL)?);
         }
         channels.get(address).cloned().map(PeerServiceClient::new)
     }
 
-    /// A client with a connection of its own, for a stream: what its reader leaves unread fills the window of the connection, and
-    /// who vouches for agents must get through.
-    pub(crate) fn client_apart(&self, address: &str) -> Option<PeerServiceClient<Channel>> {
-        self.connect(address, PING_STREAM_EVERY).map(PeerServiceClient::new)
+    /// Returns a client with a dedicated connection, for a stream. Unread stream data fills the connection's
+    /// flow control window and would block other calls.
+    pub(crate) fn dedicated_client(&self, address: &str) -> Option<PeerServiceClient<Channel>> {
+        self.connect(address, STREAM_PING_INTERVAL).map(PeerServiceClient::new)
     }
 
-    pub(crate) fn connect(&self, address: &str, ping_every: Duration) -> Option<Channel> {
+    pub(crate) fn connect(&self, address: &str, ping_interval: Duration) -> Option<Channel> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
-            .http2_keep_alive_interval(ping_every)
-            .keep_alive_timeout(ping_every)
+            .http2_keep_alive_interval(ping_interval)
+            .keep_alive_timeout(ping_interval)
             .keep_alive_while_idle(true)
             .tcp_nodelay(true);
         Some(self.security.connect_lazy(&endpoint))
     }
 
-    /// Lets the connections go that lead to no master any more.
-    pub(crate) fn keep(&self, addresses: &[String]) {
+    /// Closes the connections to addresses that no longer belong to a master.
+    pub(crate) fn retain(&self, addresses: &[String]) {
         self.channels.lock().retain(|address, _| addresses.contains(address));
     }
 }
 
-/// How far apart pings on a connection to another master are, and how long one may take.
-pub(crate) const PING_EVERY: Duration = Duration::from_secs(2);
+/// Interval and timeout of keepalive pings on a connection to another master.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The ping interval where a ping waits behind much else.
-pub(crate) const PING_STREAM_EVERY: Duration = Duration::from_secs(5);
+/// Keepalive interval on stream connections, where a ping may queue behind a lot of data.
+pub(crate) const STREAM_PING_INTERVAL: Duration = Duration::from_secs(5);

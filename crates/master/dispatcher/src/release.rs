@@ -1,4 +1,4 @@
-//! Which program each master is: this one knows itself, and asks the others.
+//! Reports this master's release and collects those of the other masters.
 
 use crate::inner::Inner;
 use barque_model_codec::Release;
@@ -9,17 +9,17 @@ use std::io;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// The program that runs, also when another one is installed by now.
-const OWN_PROGRAM: &str = "/proc/self/exe";
-/// How long another master may take to answer: the first time it reads its whole program.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
+/// Path of the running binary, which stays valid after the file is replaced.
+const CURRENT_BINARY: &str = "/proc/self/exe";
+/// Timeout for another master's response. On the first request it hashes its whole binary.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What this master says of itself.
-pub(crate) async fn own(inner: &Inner, with_digest: bool) -> io::Result<GetReleaseResponse> {
-    let digest = async || tokio::task::spawn_blocking(digest_of_program).await.map_err(io::Error::other)?;
+/// Returns this master's release.
+pub(crate) async fn local(inner: &Inner, with_digest: bool) -> io::Result<GetReleaseResponse> {
+    let digest = async || tokio::task::spawn_blocking(binary_digest).await.map_err(io::Error::other)?;
     let program_sha256 =
-        if with_digest { inner.program_sha256.get_or_try_init(digest).await?.clone() } else { String::new() };
-    let Release { version, levels } = Release::own().clone();
+        if with_digest { inner.binary_sha256.get_or_try_init(digest).await?.clone() } else { String::new() };
+    let Release { version, levels } = Release::current().clone();
     Ok(GetReleaseResponse {
         node_id: inner.config.node_id,
         version,
@@ -31,39 +31,41 @@ pub(crate) async fn own(inner: &Inner, with_digest: bool) -> io::Result<GetRelea
     })
 }
 
-fn digest_of_program() -> io::Result<String> {
+fn binary_digest() -> io::Result<String> {
     let mut digest = Sha256::new();
-    io::copy(&mut std::fs::File::open(OWN_PROGRAM)?, &mut digest)?;
+    io::copy(&mut std::fs::File::open(CURRENT_BINARY)?, &mut digest)?;
     Ok(hex::encode(digest.finalize()))
 }
 
-/// All masters that answer, in order of their ids.
+/// Returns the releases of all masters that respond, ordered by node ID.
 pub(crate) async fn all(inner: &Inner, with_digest: bool) -> Vec<MasterRelease> {
     let members = inner.replica.consensus().status().members;
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for (_, node) in members.iter().filter(|(id, _)| **id != inner.config.node_id) {
         let Some(mut client) = inner.peers.client(&node.control_addr) else { continue };
-        asked.spawn(async move {
-            tokio::time::timeout(ANSWER_TIME_MAX, client.get_release(GetReleaseRequest { with_digest })).await
+        requests.spawn(async move {
+            tokio::time::timeout(RESPONSE_TIMEOUT, client.get_release(GetReleaseRequest { with_digest }))
+                .await
         });
     }
-    let mut releases: Vec<MasterRelease> = own(inner, with_digest).await.ok().into_iter().map(read).collect();
-    while let Some(answer) = asked.join_next().await {
-        match answer {
-            Ok(Ok(Ok(response))) => releases.push(read(response.into_inner())),
-            missing => tracing::debug!(?missing, "a master does not say which program it is"),
+    let mut releases: Vec<MasterRelease> =
+        local(inner, with_digest).await.ok().into_iter().map(from_response).collect();
+    while let Some(result) = requests.join_next().await {
+        match result {
+            Ok(Ok(Ok(response))) => releases.push(from_response(response.into_inner())),
+            failure => tracing::debug!(?failure, "failed to fetch a master's release"),
         }
     }
     releases.sort_by_key(|release| release.node_id);
     releases
 }
 
-fn read(answer: GetReleaseResponse) -> MasterRelease {
+fn from_response(response: GetReleaseResponse) -> MasterRelease {
     MasterRelease {
-        node_id: answer.node_id,
-        version: answer.version,
-        levels: answer.feature_level_min..=answer.feature_level_max,
-        sha256: answer.program_sha256,
-        last_update: answer.last_update,
+        node_id: response.node_id,
+        version: response.version,
+        levels: response.feature_level_min..=response.feature_level_max,
+        sha256: response.program_sha256,
+        last_update: response.last_update,
     }
 }

@@ -1,8 +1,9 @@
-//! Commits what an agent reports of its tasks, beside its session: heartbeats are heard while a commit waits for a leader.
+//! Commits an agent's task reports concurrently with its session, so that heartbeats are processed while a
+//! commit waits for a leader.
 
-use crate::config::BEATS_MISSED_MAX;
+use crate::config::MISSED_HEARTBEATS_MAX;
 use crate::inner::Inner;
-use crate::session::{Over, send};
+use crate::session::{SessionEnd, send};
 use crate::sessions::SessionHandle;
 use barque_model::{InstanceId, TaskId, TaskReport};
 use barque_model_codec::FromProto;
@@ -15,81 +16,81 @@ use std::future::pending;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Batches committed together at most.
-const TOGETHER_MAX: usize = 16;
-/// Pause before a commit that failed is tried again.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of batches per commit.
+const BATCHES_PER_COMMIT_MAX: usize = 16;
+/// Retry backoff after a failed commit.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Commits the batches of one session. Those that come while a commit is under way are the next one together: the busier the masters,
-/// the fewer entries they are given.
+/// Commits the batches of one session. Batches that arrive during a commit are combined into the next one, so
+/// busier masters receive fewer entries.
 pub(crate) struct Committer<'a> {
     pub(crate) inner: &'a Inner,
     pub(crate) instance: InstanceId,
-    pub(crate) who: &'a str,
+    pub(crate) principal: &'a str,
     pub(crate) handle: &'a SessionHandle,
 }
 
-/// What is committed together.
+/// Reports that are committed together.
 #[derive(Default)]
-struct Gathered {
-    /// The latest report of each task: it says all that earlier ones said.
+struct PendingReports {
+    /// The latest report of each task, which supersedes earlier ones.
     reports: BTreeMap<TaskId, TaskReport>,
-    /// The numbers of the batches.
+    /// The batch numbers to acknowledge.
     batches: Vec<u64>,
 }
 
 impl Committer<'_> {
-    /// Works until the session ends, and ends it if a commit fails and the agent has left. No batch is given up before: an agent that sends
-    /// it again only adds to the work.
-    pub(crate) async fn run(&self, mut batches: mpsc::Receiver<StatusBatch>) -> Over {
+    /// Runs until the session ends, and ends it if a commit fails after the agent has left. Until then no
+    /// batch is abandoned, because resending it would only add load.
+    pub(crate) async fn run(&self, mut batches: mpsc::Receiver<StatusBatch>) -> SessionEnd {
         while let Some(first) = batches.recv().await {
-            let mut gathered = Gathered::default();
-            self.gather(&mut gathered, first);
-            self.gather_waiting(&mut gathered, &mut batches);
-            while !self.commit(gathered.reports.values().cloned().collect()).await {
-                tokio::time::sleep(PAUSE).await;
-                // It may be with another master, and say newer things there.
-                let silence = self.handle.heard_at.lock().elapsed();
-                if silence > self.inner.config.heartbeat_interval * BEATS_MISSED_MAX {
-                    return Over::Gone;
+            let mut combined = PendingReports::default();
+            self.merge(&mut combined, first);
+            self.merge_queued(&mut combined, &mut batches);
+            while !self.commit(combined.reports.values().cloned().collect()).await {
+                tokio::time::sleep(RETRY_BACKOFF).await;
+                // The agent may have moved to another master and be sending newer reports there.
+                let silence = self.handle.last_seen_at.lock().elapsed();
+                if silence > self.inner.config.heartbeat_interval * MISSED_HEARTBEATS_MAX {
+                    return SessionEnd::Disconnected;
                 }
-                self.gather_waiting(&mut gathered, &mut batches);
+                self.merge_queued(&mut combined, &mut batches);
             }
-            if let Err(over) = self.acknowledge(&gathered) {
-                return over;
+            if let Err(end) = self.acknowledge(&combined) {
+                return end;
             }
         }
-        // The session itself has ended, and says how.
+        // The session has ended and reports its own reason.
         pending().await
     }
 
-    fn acknowledge(&self, gathered: &Gathered) -> Result<(), Over> {
-        let acks = gathered.batches.iter().map(|number| StatusAck { number: *number });
-        acks.map(master_message::Message::StatusAck).try_for_each(|ack| send(&self.handle.down, ack))
+    fn acknowledge(&self, combined: &PendingReports) -> Result<(), SessionEnd> {
+        let acks = combined.batches.iter().map(|number| StatusAck { number: *number });
+        acks.map(master_message::Message::StatusAck).try_for_each(|ack| send(&self.handle.outbound, ack))
     }
 
-    fn gather_waiting(&self, gathered: &mut Gathered, batches: &mut mpsc::Receiver<StatusBatch>) {
-        while gathered.batches.len() < TOGETHER_MAX
+    fn merge_queued(&self, combined: &mut PendingReports, batches: &mut mpsc::Receiver<StatusBatch>) {
+        while combined.batches.len() < BATCHES_PER_COMMIT_MAX
             && let Ok(next) = batches.try_recv()
         {
-            self.gather(gathered, next);
+            self.merge(combined, next);
         }
     }
 
-    fn gather(&self, gathered: &mut Gathered, batch: StatusBatch) {
-        gathered.batches.push(batch.number);
+    fn merge(&self, combined: &mut PendingReports, batch: StatusBatch) {
+        combined.batches.push(batch.number);
         for report in batch.reports {
             match TaskReport::from_proto(report) {
-                Ok(report) => drop(gathered.reports.insert(report.task, report)),
+                Ok(report) => drop(combined.reports.insert(report.task, report)),
                 Err(error) => {
-                    tracing::error!(instance = %self.instance, %error, "a report cannot be read: left out")
+                    tracing::error!(instance = %self.instance, %error, "skipping a report that cannot be decoded")
                 }
             }
         }
     }
 
-    /// Commits reports; says whether they may be acknowledged. What can never be committed counts as done: it would come again
-    /// and again, and keep the others back.
+    /// Commits reports and returns whether they may be acknowledged. A report that can never be committed
+    /// counts as done, because it would otherwise be resent forever and block the others.
     async fn commit(&self, reports: Vec<TaskReport>) -> bool {
         let mut parts = vec![reports];
         while let Some(mut reports) = parts.pop() {
@@ -98,10 +99,10 @@ impl Committer<'_> {
             }
             let command =
                 Command::ReportTasks(ReportTasks { instance: self.instance, reports: reports.clone() });
-            match self.inner.replica.propose(self.who, command).await {
+            match self.inner.replica.propose(self.principal, command).await {
                 Ok(applied) => {
                     if let Err(rejection) = applied.outcome {
-                        tracing::warn!(instance = %self.instance, %rejection, "reports were refused");
+                        tracing::warn!(instance = %self.instance, %rejection, "task reports were rejected");
                     }
                 }
                 Err(ProposeError::TooLarge { .. }) if reports.len() > 1 => {
@@ -109,10 +110,10 @@ impl Committer<'_> {
                     parts.extend([rest, reports]);
                 }
                 Err(error @ ProposeError::TooLarge { .. }) => {
-                    tracing::error!(instance = %self.instance, %error, "a report is left out");
+                    tracing::error!(instance = %self.instance, %error, "skipping a report that is too large");
                 }
                 Err(error) => {
-                    tracing::debug!(instance = %self.instance, %error, "reports could not be committed now");
+                    tracing::debug!(instance = %self.instance, %error, "failed to commit task reports; retrying");
                     return false;
                 }
             }

@@ -1,5 +1,5 @@
-//! Wakes the sessions that a change concerns. One reader of the changes for all sessions: thousands of sessions that each read
-//! them would cost the square of the fleet.
+//! Wakes the sessions that a change affects. One reader serves all sessions; if each read the changes itself,
+//! the cost would be quadratic in the fleet size.
 
 use crate::sessions::Sessions;
 use barque_model::InstanceId;
@@ -9,23 +9,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Changes read at once at most.
-const BATCH: usize = 1024;
+/// Maximum number of changes per read.
+const BATCH_CHANGES_MAX: usize = 1024;
 
-/// Runs until `stop`.
+/// Routes changes until `stop` is cancelled.
 pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: CancellationToken) {
     let mut applied = replica.applied();
     let mut after = *applied.borrow_and_update();
     sessions.wake_all();
     loop {
-        match replica.changes_after(after, BATCH) {
+        match replica.changes_after(after, BATCH_CHANGES_MAX) {
             Ok(changes) => {
                 let events = || changes.iter().flat_map(|change| change.events.iter());
-                let touched: BTreeSet<InstanceId> = events().filter_map(instance_of).collect();
-                for instance in touched {
+                let affected: BTreeSet<InstanceId> = events().filter_map(instance_of).collect();
+                for instance in affected {
                     sessions.wake(instance);
                 }
-                if events().any(concerns_all) {
+                if events().any(affects_all) {
                     sessions.wake_all();
                 }
                 if let Some(last) = changes.last() {
@@ -33,7 +33,8 @@ pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: Cancell
                     continue;
                 }
             }
-            // The history is gone (a snapshot was installed): every session looks for itself.
+            // The history has expired, for example after a snapshot installation, so every session must check
+            // the state.
             Err(expired) => {
                 after = expired.oldest;
                 sessions.wake_all();
@@ -47,12 +48,13 @@ pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: Cancell
     }
 }
 
-/// Any instance may have tasks of a security group. People change rules, and seldom.
-fn concerns_all(event: &Event) -> bool {
+/// Returns whether an event may affect any instance. Security group rules change rarely, so all sessions are
+/// woken.
+fn affects_all(event: &Event) -> bool {
     matches!(event, Event::SecurityGroupChanged(_))
 }
 
-/// The instance whose agent has to know.
+/// Returns the instance whose agent an event affects.
 fn instance_of(event: &Event) -> Option<InstanceId> {
     match event {
         Event::TaskStarted(task) | Event::TaskStopRequested(task) | Event::TaskStopped(task) => task.instance,
@@ -66,9 +68,9 @@ fn instance_of(event: &Event) -> Option<InstanceId> {
         | Event::TaskDefinitionDeleted(_)
         | Event::InstanceUpdated(_)
         | Event::TaskQueued(_)
-        | Event::TaskCameToRun(_)
+        | Event::TaskReachedRunning(_)
         | Event::TaskUpdated(_)
-        | Event::TaskForgotten(_)
+        | Event::TaskPurged(_)
         | Event::ServiceCreated(_)
         | Event::ServiceUpdated(_)
         | Event::ServiceDeleted(_)

@@ -1,10 +1,12 @@
-//! Tells agents what security groups allow their tasks, and who is in the groups that those rules name.
+//! Sends agents the security group rules of their tasks, and the members of the groups that those rules
+//! reference.
 //!
-//! Rules come with what an instance should run (`assignment`). Who is in a group changes with every task: one reader follows that
-//! for all sessions and says each change once, and a session passes on what its instance needs. So a task that starts costs
-//! a few bytes for each instance that has to let it in, however many are in its group.
+//! Rules are derived from an instance's assignments (`assignment`). Membership changes with every task, so
+//! one reader follows it for all sessions and publishes each change once, and each session forwards what its
+//! instance needs. A starting task therefore costs a few bytes per instance that must admit it, regardless of
+//! the group's size.
 
-use crate::subscriber::Teller;
+use crate::subscriber::Publisher;
 use barque_model::security_group::groups_of;
 use barque_model::{SecurityGroup, SecurityGroupId, Task, TaskId};
 use barque_model_codec::{ToProto, batch};
@@ -15,90 +17,91 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::broadcast;
 
-/// News that may wait for a session before it looks at everything anew.
-const WAITING_MAX: usize = 256;
-/// Rules or members in one message take at most this much.
+/// Updates that may queue for a session before it needs a full update.
+const QUEUED_UPDATES_MAX: usize = 256;
+/// Maximum size of the rules or members in one message.
 const PART_BYTES_MAX: usize = 1024 * 1024;
 
-/// Who is in which group, as it was said last.
+/// The security group memberships as last published.
 #[derive(Debug)]
 pub(crate) struct Members {
-    known: Mutex<Known>,
-    news: broadcast::Sender<Arc<News>>,
+    index: Mutex<MembershipIndex>,
+    updates: broadcast::Sender<Arc<MembershipUpdate>>,
 }
 
-/// What has changed: addresses by group, each with whether a task of the group has it now.
+/// Membership changes: for each group, the addresses that joined (`true`) or left (`false`).
 #[derive(Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct MembershipUpdate {
     number: u64,
     changes: BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
-    /// Number of the last news.
+struct MembershipIndex {
+    /// Sequence number of the last update.
     number: u64,
-    /// Tasks that have an address, with it and their groups.
+    /// The address and groups of each task that has an address.
     tasks: BTreeMap<TaskId, (u32, Vec<SecurityGroupId>)>,
-    /// Addresses by group, each with the task that has it.
+    /// The addresses in each group, with the task that holds each.
     groups: BTreeMap<SecurityGroupId, BTreeMap<u32, TaskId>>,
 }
 
 impl Default for Members {
     fn default() -> Self {
-        Self { known: Mutex::default(), news: broadcast::Sender::new(WAITING_MAX) }
+        Self { index: Mutex::default(), updates: broadcast::Sender::new(QUEUED_UPDATES_MAX) }
     }
 }
 
 impl Members {
-    /// What comes from now on.
-    pub(crate) fn listen(&self) -> broadcast::Receiver<Arc<News>> {
-        self.news.subscribe()
+    /// Subscribes to future membership changes.
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Arc<MembershipUpdate>> {
+        self.updates.subscribe()
     }
 }
 
-impl Teller for Members {
+impl Publisher for Members {
     type Subject = TaskId;
 
-    fn all(&self, state: &State) -> BTreeSet<TaskId> {
-        let known = self.known.lock();
-        known.tasks.keys().copied().chain(state.tasks().map(|task| task.id)).collect()
+    fn all_subjects(&self, state: &State) -> BTreeSet<TaskId> {
+        let index = self.index.lock();
+        index.tasks.keys().copied().chain(state.tasks().map(|task| task.id)).collect()
     }
 
-    fn concerned(&self, _state: &State, event: &Event) -> Vec<TaskId> {
-        moved(event).into_iter().collect()
+    fn affected_subjects(&self, _state: &State, event: &Event) -> Vec<TaskId> {
+        affected_task(event).into_iter().collect()
     }
 
-    fn tell(&self, state: &State, tasks: impl IntoIterator<Item = TaskId>) {
-        let mut known = self.known.lock();
+    fn publish(&self, state: &State, tasks: impl IntoIterator<Item = TaskId>) {
+        let mut index = self.index.lock();
         let mut changes = BTreeMap::new();
         for id in tasks {
-            known.note(id, state.task(id).and_then(membership), &mut changes);
+            index.update_task(id, state.task(id).and_then(membership), &mut changes);
         }
         if changes.is_empty() {
             return;
         }
-        known.number += 1;
-        // Nobody may listen. Under the lock, so that who looks now and listens from now on misses nothing.
-        let _ = self.news.send(Arc::new(News { number: known.number, changes }));
+        index.number += 1;
+        // There may be no subscribers. Send under the lock, so that a session that reads the members and then
+        // subscribes misses nothing.
+        let _ = self.updates.send(Arc::new(MembershipUpdate { number: index.number, changes }));
     }
 }
 
-impl Known {
-    /// Takes note of where a task is now.
-    fn note(
+impl MembershipIndex {
+    /// Records a task's current address and groups, adding the differences to `changes`.
+    fn update_task(
         &mut self,
         id: TaskId,
-        now: Option<(u32, Vec<SecurityGroupId>)>,
+        current: Option<(u32, Vec<SecurityGroupId>)>,
         changes: &mut BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
     ) {
-        if self.tasks.get(&id) == now.as_ref() {
+        if self.tasks.get(&id) == current.as_ref() {
             return;
         }
         if let Some((address, groups)) = self.tasks.remove(&id) {
             for group in groups {
                 let Some(members) = self.groups.get_mut(&group) else { continue };
-                // Another task of the group may have the address by now.
+                // Another task of the group may have taken over the address.
                 if members.get(&address) == Some(&id) {
                     members.remove(&address);
                     changes.entry(group).or_default().insert(address, false);
@@ -108,7 +111,7 @@ impl Known {
                 }
             }
         }
-        let Some((address, groups)) = now else { return };
+        let Some((address, groups)) = current else { return };
         for group in &groups {
             self.groups.entry(*group).or_default().insert(address, id);
             changes.entry(*group).or_default().insert(address, true);
@@ -117,15 +120,15 @@ impl Known {
     }
 }
 
-/// The address of a task and its groups, as long as nobody else may have it.
+/// Returns a task's address and groups while it holds the address exclusively.
 fn membership(task: &Arc<Task>) -> Option<(u32, Vec<SecurityGroupId>)> {
     Some((task.held_address()?.to_bits(), groups_of(task.network.as_ref())))
 }
 
-/// The task that may have got or lost its address.
-fn moved(event: &Event) -> Option<TaskId> {
+/// Returns the task that may have acquired or released its address.
+fn affected_task(event: &Event) -> Option<TaskId> {
     match event {
-        Event::TaskStarted(task) | Event::TaskStopped(task) | Event::TaskForgotten(task) => Some(task.task),
+        Event::TaskStarted(task) | Event::TaskStopped(task) | Event::TaskPurged(task) => Some(task.task),
         Event::ClusterCreated(_)
         | Event::ClusterUpdated(_)
         | Event::ClusterDeleted(_)
@@ -138,7 +141,7 @@ fn moved(event: &Event) -> Option<TaskId> {
         | Event::InstanceDeregistered(_)
         | Event::TaskQueued(_)
         | Event::TaskStopRequested(_)
-        | Event::TaskCameToRun(_)
+        | Event::TaskReachedRunning(_)
         | Event::TaskUpdated(_)
         | Event::ServiceCreated(_)
         | Event::ServiceUpdated(_)
@@ -154,17 +157,18 @@ fn moved(event: &Event) -> Option<TaskId> {
     }
 }
 
-/// What an agent was told.
+/// The security group data already sent to an agent, used to compute deltas.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
-    has_begun: bool,
+pub(crate) struct SentGroups {
+    has_sent_first: bool,
     groups: BTreeMap<SecurityGroupId, Arc<SecurityGroup>>,
-    /// Groups that the rules name, each with the number of the last news that the agent knows of it.
+    /// Groups referenced by the rules, each with the sequence number of the last update that the agent has
+    /// for it.
     peers: BTreeMap<SecurityGroupId, u64>,
 }
 
-impl Told {
-    /// What is new since, if the tasks of the instance are in these groups now; `None` if nothing.
+impl SentGroups {
+    /// Returns the update for an instance whose tasks are now in `groups`, or `None` if nothing has changed.
     pub(crate) fn groups(
         &mut self,
         members: &Members,
@@ -173,14 +177,15 @@ impl Told {
         let new = groups.iter().filter(|group| self.groups.get(&group.id) != Some(*group));
         let new: Vec<_> = new.map(|group| group.to_proto()).collect();
         let peers: BTreeSet<SecurityGroupId> = groups.iter().flat_map(|group| group.peers()).collect();
-        // What the agent does not need now it is not told of, so that it has to hear all of it when it does again.
+        // The agent gets no updates for groups that it no longer needs, so it must receive them in full if it
+        // needs them again.
         self.peers.retain(|peer, _| peers.contains(peer));
         self.groups = groups.iter().map(|group| (group.id, Arc::clone(group))).collect();
-        let known = members.known.lock();
+        let index = members.index.lock();
         let mut joined = Vec::new();
         for peer in peers.into_iter().filter(|peer| !self.peers.contains_key(peer)).collect::<Vec<_>>() {
-            self.peers.insert(peer, known.number);
-            let addresses = known.groups.get(&peer).into_iter().flat_map(|members| members.keys().copied());
+            self.peers.insert(peer, index.number);
+            let addresses = index.groups.get(&peer).into_iter().flat_map(|members| members.keys().copied());
             joined.push(SecurityGroupMembers {
                 group: peer.to_string(),
                 complete: true,
@@ -191,23 +196,24 @@ impl Told {
         if new.is_empty() && joined.is_empty() {
             return None;
         }
-        let complete = !std::mem::replace(&mut self.has_begun, true);
+        let complete = !std::mem::replace(&mut self.has_sent_first, true);
         Some(SecurityGroups { complete, groups: new, members: joined, is_partial: false })
     }
 
-    /// What of the news concerns the instance; `None` if nothing does.
-    pub(crate) fn news(&mut self, news: &News) -> Option<SecurityGroups> {
+    /// Returns the part of an update that affects the instance, if any.
+    pub(crate) fn members_delta(&mut self, news: &MembershipUpdate) -> Option<SecurityGroups> {
         let mut members = Vec::new();
         for (group, changes) in &news.changes {
-            let Some(known) = self.peers.get_mut(group).filter(|known| **known < news.number) else {
+            let Some(last_sent) = self.peers.get_mut(group).filter(|last_sent| **last_sent < news.number)
+            else {
                 continue;
             };
-            *known = news.number;
-            let with = |is_in: bool| {
-                let addresses = changes.iter().filter(move |(_, joined)| **joined == is_in);
+            *last_sent = news.number;
+            let addresses_where = |has_joined: bool| {
+                let addresses = changes.iter().filter(move |(_, joined)| **joined == has_joined);
                 addresses.map(|(address, _)| *address).collect()
             };
-            let (joined, left) = (with(true), with(false));
+            let (joined, left) = (addresses_where(true), addresses_where(false));
             members.push(SecurityGroupMembers { group: group.to_string(), complete: false, joined, left });
         }
         (!members.is_empty()).then(|| SecurityGroups { members, ..SecurityGroups::default() })

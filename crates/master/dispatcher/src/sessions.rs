@@ -1,4 +1,4 @@
-//! The sessions that this master holds.
+//! The registry of this master's agent sessions.
 
 use barque_model::InstanceId;
 use barque_model_codec::batch;
@@ -11,29 +11,29 @@ use std::time::Instant;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-/// One session, as others see it.
+/// A handle to one session, for use by other tasks.
 #[derive(Debug, Clone)]
 pub(crate) struct SessionHandle {
-    /// Counts the agent's sessions.
+    /// The agent's session number, which increases with each session.
     pub(crate) number: u64,
-    /// Messages to the agent. Full means the agent does not read.
-    pub(crate) down: mpsc::Sender<Result<MasterMessage, tonic::Status>>,
-    /// Something of the instance changed in the state.
+    /// Queue of messages to the agent. It fills up only if the agent is not reading.
+    pub(crate) outbound: mpsc::Sender<Result<MasterMessage, tonic::Status>>,
+    /// Notified when the state of the instance changes.
     pub(crate) changed: Arc<Notify>,
     /// Ends the session.
     pub(crate) end: CancellationToken,
     /// When the last message arrived.
-    pub(crate) heard_at: Arc<Mutex<Instant>>,
-    /// What the instance's containers use, as its agent said last.
+    pub(crate) last_seen_at: Arc<Mutex<Instant>>,
+    /// The container resource usage that the agent last reported.
     pub(crate) usage: Arc<Mutex<Vec<TaskUsage>>>,
-    /// Places for streams that the agent is asked to attach for: what else it is told must find room beside them.
-    pub(crate) opening: Arc<Semaphore>,
-    /// When each other incarnation first asked for this instance during the session.
+    /// Limits pending stream requests, so that they leave capacity in the queue for other messages.
+    pub(crate) stream_permits: Arc<Semaphore>,
+    /// When each other incarnation first tried to register as this instance during the session.
     pub(crate) contenders: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
-/// Streams that an agent is asked to attach for at a time. Less than its session has room for.
-pub(crate) const OPENING_MAX: usize = 32;
+/// Maximum number of pending stream requests per agent. It is below the session's queue capacity.
+pub(crate) const PENDING_STREAMS_MAX: usize = 32;
 
 /// All sessions of this master, by instance.
 #[derive(Debug, Default)]
@@ -42,7 +42,8 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Takes a session in. An older one of the same instance ends; if a newer one is here, this one is refused.
+    /// Registers a session and ends any older one of the same instance. Returns `false` if a newer one
+    /// exists.
     pub(crate) fn insert(&self, instance: InstanceId, session: SessionHandle) -> bool {
         let mut by_instance = self.by_instance.lock();
         if by_instance.get(&instance).is_some_and(|other| other.number > session.number) {
@@ -54,7 +55,7 @@ impl Sessions {
         true
     }
 
-    /// Takes a session out, unless another one has taken its place: even one of the same number.
+    /// Removes a session unless another has replaced it, even one with the same number.
     pub(crate) fn remove(&self, instance: InstanceId, session: &SessionHandle) {
         let mut by_instance = self.by_instance.lock();
         if by_instance.get(&instance).is_some_and(|other| Arc::ptr_eq(&other.changed, &session.changed)) {
@@ -66,7 +67,7 @@ impl Sessions {
         self.by_instance.lock().get(&instance).cloned()
     }
 
-    /// Wakes the session of an instance, if it is here.
+    /// Wakes the session of an instance, if this master has it.
     pub(crate) fn wake(&self, instance: InstanceId) {
         if let Some(session) = self.by_instance.lock().get(&instance) {
             session.changed.notify_one();
@@ -80,13 +81,14 @@ impl Sessions {
         }
     }
 
-    /// Each instance with the time it was last heard of and the number of its session.
-    pub(crate) fn heard(&self) -> Vec<(InstanceId, Instant, u64)> {
+    /// Returns each instance with the time of its last message and its session number.
+    pub(crate) fn last_seen(&self) -> Vec<(InstanceId, Instant, u64)> {
         let by_instance = self.by_instance.lock();
-        by_instance.iter().map(|(id, session)| (*id, *session.heard_at.lock(), session.number)).collect()
+        by_instance.iter().map(|(id, session)| (*id, *session.last_seen_at.lock(), session.number)).collect()
     }
 
-    /// Usage of the instances after `after`, until `bytes_max` is reached. Also returns the last instance if the page is full.
+    /// Returns the usage of the instances after `after`, until `bytes_max` is reached. Also returns the last
+    /// instance if the page is full.
     pub(crate) fn usage(
         &self,
         after: Option<InstanceId>,
@@ -105,8 +107,8 @@ impl Sessions {
         (tasks, None)
     }
 
-    /// Ends the session of an instance if it still is the one of this number: the agent may have come back since somebody
-    /// decided that it should end.
+    /// Ends an instance's session if it still has this number. The agent may have reconnected since the
+    /// decision was made.
     pub(crate) fn end(&self, instance: InstanceId, number: u64) {
         let mut by_instance = self.by_instance.lock();
         if by_instance.get(&instance).is_some_and(|session| session.number == number)
@@ -116,10 +118,10 @@ impl Sessions {
         }
     }
 
-    /// Tells all agents. One that does not read what it is sent is not told: it is about to be cut off anyway.
-    pub(crate) fn tell_all(&self, message: &master_message::Message) {
+    /// Sends a message to all agents, skipping any whose queue is full, since it is about to be disconnected.
+    pub(crate) fn broadcast(&self, message: &master_message::Message) {
         for session in self.by_instance.lock().values() {
-            let _ = session.down.try_send(Ok(MasterMessage { message: Some(message.clone()) }));
+            let _ = session.outbound.try_send(Ok(MasterMessage { message: Some(message.clone()) }));
         }
     }
 }
@@ -133,18 +135,18 @@ mod tests {
     fn session(number: u64) -> SessionHandle {
         SessionHandle {
             number,
-            down: mpsc::channel(1).0,
+            outbound: mpsc::channel(1).0,
             changed: Arc::default(),
             end: CancellationToken::new(),
-            heard_at: Arc::new(Mutex::new(Instant::now())),
+            last_seen_at: Arc::new(Mutex::new(Instant::now())),
             usage: Arc::default(),
-            opening: Arc::new(Semaphore::new(OPENING_MAX)),
+            stream_permits: Arc::new(Semaphore::new(PENDING_STREAMS_MAX)),
             contenders: Arc::default(),
         }
     }
 
     #[test]
-    fn the_greater_number_lives() {
+    fn higher_session_number_wins() {
         let sessions = Sessions::default();
         let (first, second) = (session(1), session(2));
         assert!(sessions.insert(A, first.clone()));
@@ -154,19 +156,19 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_ends_does_not_take_its_successor_with_it() {
+    fn removing_session_keeps_its_replacement() {
         let sessions = Sessions::default();
         let (first, second) = (session(7), session(7));
         sessions.insert(A, first.clone());
         sessions.insert(A, second.clone());
         sessions.remove(A, &first);
-        assert!(sessions.get(A).is_some(), "of the same number, but another one");
+        assert!(sessions.get(A).is_some(), "a different session with the same number should remain");
         sessions.remove(A, &second);
         assert!(sessions.get(A).is_none());
     }
 
     #[test]
-    fn a_verdict_on_an_older_session_spares_the_newer_one() {
+    fn ending_older_session_keeps_newer_one() {
         let sessions = Sessions::default();
         let newer = session(8);
         sessions.insert(A, newer.clone());

@@ -1,7 +1,7 @@
-//! What this crate decides without a clock and a network, for the simulated world of `barque-testkit`: the same code as in
-//! a master, driven by virtual time.
+//! The dispatcher's pure logic, for `barque-testkit`'s simulation: the same code as in a master, driven by
+//! virtual time.
 
-use crate::assignment::Told;
+use crate::assignment::SentAssignments;
 use crate::liveness::Liveness;
 use barque_buggify::buggify;
 use barque_model::InstanceId;
@@ -9,65 +9,76 @@ use barque_proto::agent::v1::AssignmentSet;
 use barque_state::State;
 use std::time::{Duration, Instant};
 
-/// Remembers what one session was told.
+/// Tracks the assignments sent in one session.
 #[derive(Debug, Default)]
-pub struct Teller {
-    told: Told,
+pub struct AssignmentTracker {
+    sent: SentAssignments,
 }
 
-impl Teller {
-    /// Everything that the instance should run or stop; `None` if there is no such instance.
+impl AssignmentTracker {
+    /// Returns the complete assignment set of an instance, or `None` if the instance does not exist.
     pub fn complete(&mut self, state: &State, instance: InstanceId) -> Option<AssignmentSet> {
-        self.told = Told::default();
-        self.whole_set(state, instance)
+        self.sent = SentAssignments::default();
+        self.joined_set(state, instance)
     }
 
-    /// What has changed for the instance since; `None` if nothing.
+    /// Returns the changes since the last set, or `None` if there are none.
     pub fn incremental(&mut self, state: &State, instance: InstanceId) -> Option<AssignmentSet> {
-        if buggify!(TellsAll) {
+        if buggify!(SendsFullSync) {
             return self.complete(state, instance);
         }
-        self.whole_set(state, instance)
+        self.joined_set(state, instance)
     }
 
     /// Joins the parts of a large set: the simulated network has no message limit.
-    fn whole_set(&mut self, state: &State, instance: InstanceId) -> Option<AssignmentSet> {
-        let mut set = self.told.tell(&self.told.news(state, instance)?)?;
+    fn joined_set(&mut self, state: &State, instance: InstanceId) -> Option<AssignmentSet> {
+        let mut set = self.sent.next_set(&self.sent.delta(state, instance)?)?;
         set.assignments.retain(|assignment| assignment.definition.is_some());
-        while self.told.has_backlog() {
-            set.assignments.extend(self.told.tell(&self.told.news(state, instance)?)?.assignments);
+        while self.sent.has_backlog() {
+            set.assignments.extend(self.sent.next_set(&self.sent.delta(state, instance)?)?.assignments);
         }
         Some(set)
     }
 }
 
-/// What a master thinks of who is alive, while it leads.
+/// A master's view of agent liveness while it is the leader.
 #[derive(Debug, Default)]
-pub struct Judge {
+pub struct FailureDetector {
     liveness: Liveness,
 }
 
-impl Judge {
-    /// This master leads from now on, or does not any more.
-    pub fn lead(&mut self, leads: bool) {
-        self.liveness.lead(leads);
+impl FailureDetector {
+    /// Sets whether this master is the leader.
+    pub fn set_leader(&mut self, is_leader: bool) {
+        self.liveness.set_leader(is_leader);
     }
 
-    /// A master vouches for a session. Says whether it is the newest of its instance.
-    pub fn hear(&mut self, instance: InstanceId, at: Instant, session_number: u64, node_id: u64) -> bool {
-        self.liveness.note(instance, at, session_number, node_id)
+    /// Records a session from a liveness report. Returns whether it is the newest session of its instance.
+    pub fn record_heartbeat(
+        &mut self,
+        instance: InstanceId,
+        at: Instant,
+        session_number: u64,
+        node_id: u64,
+    ) -> bool {
+        self.liveness.record_heartbeat(instance, at, session_number, node_id)
     }
 
-    /// Instances of which the state says what is not so any more, with what is so.
-    pub fn judge(&mut self, state: &State, now: Instant, lost_after: Duration) -> Vec<(InstanceId, bool)> {
+    /// Returns the instances whose `connected` flag in the state is out of date, with the correct value.
+    pub fn evaluate(
+        &mut self,
+        state: &State,
+        now: Instant,
+        heartbeat_timeout: Duration,
+    ) -> Vec<(InstanceId, bool)> {
         let known = state.instances().map(|instance| (instance.id, instance.connected));
-        let verdicts = self.liveness.judge(known, now, lost_after);
-        let connected = verdicts.connected.into_iter().map(|id| (id, true));
-        connected.chain(verdicts.lost.into_iter().map(|id| (id, false))).collect()
+        let changes = self.liveness.evaluate(known, now, heartbeat_timeout);
+        let connected = changes.connected.into_iter().map(|id| (id, true));
+        connected.chain(changes.lost.into_iter().map(|id| (id, false))).collect()
     }
 
-    /// The state has come to call an instance lost.
-    pub fn recorded_lost(&mut self, instance: InstanceId) {
-        self.liveness.recorded_lost(instance);
+    /// Records that the state now marks an instance as lost.
+    pub fn mark_lost(&mut self, instance: InstanceId) {
+        self.liveness.mark_lost(instance);
     }
 }

@@ -1,20 +1,21 @@
-//! Streams to agents: the master that holds the session asks the agent to attach, the others relay.
+//! Streams to agents. The master that holds the session requests the stream from the agent, and other masters
+//! relay it.
 //!
 //! ```text
-//! caller - surface - Streams::open - session here? -> OpenStream down, wait for Attach
-//!                                  '- elsewhere? ---> Relay to each other master until one holds the session
+//! caller - API - Streams::open - local session? -> send OpenStream, wait for Attach
+//!                             '- otherwise ------> Relay to each other master until one holds the session
 //! ```
 
 mod pending;
 
-pub(crate) use pending::Pending;
+pub(crate) use pending::PendingStreams;
 
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::dispatcher::Dispatcher;
 use crate::inner::Inner;
 use crate::release;
 use barque_model::InstanceId;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{
     MasterMessage, StreamEnd, StreamFrame, StreamOpen, TaskUsage, master_message, stream_frame,
 };
@@ -32,29 +33,28 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-/// Frames that may wait in one direction: a slow reader slows the writer down.
+/// Capacity of each direction, in frames. A slow reader applies backpressure to the writer.
 const FRAMES_MAX: usize = 16;
 /// How long an agent may take to attach.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long another master may take to say whether it has the stream: it waits for the agent itself.
+/// Timeout of a relay request. It exceeds the attach timeout, because the other master waits for the agent.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// How long another master may take to say what its agents' containers use. The first call needs three round trips.
+/// Timeout for collecting usage from another master. The first call needs three round trips.
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A stream of frames as gRPC wants it.
+/// A gRPC response stream of frames.
 pub(crate) type FrameStream = Pin<Box<dyn Stream<Item = Result<StreamFrame, Status>> + Send>>;
 
-/// A stream that an agent was asked to attach for. However the waiting ends, also by a caller that goes away, nothing of it
-/// stays behind.
-struct Asked<'a> {
-    pending: &'a Pending,
+/// Guard for a pending stream. Dropping it removes the entry, even if the caller is cancelled.
+struct PendingGuard<'a> {
+    pending: &'a PendingStreams,
     stream_id: String,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> PendingGuard<'a> {
     fn new(
-        pending: &'a Pending,
+        pending: &'a PendingStreams,
         agent: oneshot::Sender<Streaming<StreamFrame>>,
         to_agent: mpsc::Receiver<StreamFrame>,
     ) -> Self {
@@ -64,7 +64,7 @@ impl<'a> Asked<'a> {
     }
 }
 
-impl Drop for Asked<'_> {
+impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
         self.pending.waiting.lock().remove(&self.stream_id);
     }
@@ -72,14 +72,16 @@ impl Drop for Asked<'_> {
 
 #[async_trait::async_trait]
 impl Streams for Dispatcher {
-    async fn open(&self, instance: InstanceId, want: Want) -> Result<AgentStream, NotConnected> {
-        if let Some(stream) = open_here(&self.inner, instance, want.clone()).await? {
+    async fn open(&self, instance: InstanceId, request: StreamRequest) -> Result<AgentStream, NotConnected> {
+        if let Some(stream) = open_local(&self.inner, instance, request.clone()).await? {
             return Ok(stream);
         }
         let status = self.inner.replica.consensus().status();
         let others = status.members.iter().filter(|(id, _)| **id != self.inner.config.node_id);
         for (_, node) in others {
-            if let Some(stream) = open_there(&self.inner, &node.control_addr, instance, want.clone()).await {
+            if let Some(stream) =
+                open_relayed(&self.inner, &node.control_addr, instance, request.clone()).await
+            {
                 return Ok(stream);
             }
         }
@@ -88,16 +90,16 @@ impl Streams for Dispatcher {
 
     async fn usage(&self) -> Vec<TaskUsage> {
         let status = self.inner.replica.consensus().status();
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (_, node) in status.members.iter().filter(|(id, _)| **id != self.inner.config.node_id) {
             let Some(client) = self.inner.peers.client(&node.control_addr) else { continue };
-            asked.spawn(tokio::time::timeout(USAGE_TIMEOUT, collect_usage(client)));
+            requests.spawn(tokio::time::timeout(USAGE_TIMEOUT, collect_usage(client)));
         }
         let (mut all, _) = self.inner.sessions.usage(None, usize::MAX);
-        while let Some(answer) = asked.join_next().await {
-            match answer {
+        while let Some(result) = requests.join_next().await {
+            match result {
                 Ok(Ok(Ok(tasks))) => all.extend(tasks),
-                missing => tracing::debug!(?missing, "a master does not say what its agents' containers use"),
+                failure => tracing::debug!(?failure, "failed to collect container usage from a master"),
             }
         }
         all
@@ -126,48 +128,60 @@ async fn collect_usage(client: PeerServiceClient<Channel>) -> Result<Vec<TaskUsa
     }
 }
 
-/// Asks the agent, if its session is here. One that does not read what it is told is as good as away: `None` too.
-async fn open_here(
+/// Opens a stream through a local session. Returns `None` if there is no session or its agent is not reading.
+async fn open_local(
     inner: &Inner,
     instance: InstanceId,
-    want: Want,
+    request: StreamRequest,
 ) -> Result<Option<AgentStream>, NotConnected> {
     let Some(session) = inner.sessions.get(instance) else { return Ok(None) };
-    let place = tokio::time::timeout(ATTACH_TIMEOUT, session.opening.acquire()).await;
-    let Ok(Ok(_place)) = place else { return Err(NotConnected(instance)) };
+    let permit = tokio::time::timeout(ATTACH_TIMEOUT, session.stream_permits.acquire()).await;
+    let Ok(Ok(_permit)) = permit else { return Err(NotConnected(instance)) };
     let (agent, attached) = oneshot::channel();
     let (to_agent, to_agent_rx) = mpsc::channel(FRAMES_MAX);
-    let asked = Asked::new(&inner.pending, agent, to_agent_rx);
-    let open =
-        StreamOpen { stream_id: asked.stream_id.clone(), instance: instance.to_string(), want: Some(want) };
+    let guard = PendingGuard::new(&inner.pending, agent, to_agent_rx);
+    let open = StreamOpen {
+        stream_id: guard.stream_id.clone(),
+        instance: instance.to_string(),
+        stream_request: Some(request),
+    };
     let message =
         master_message::Message::OpenStream(barque_proto::agent::v1::OpenStream { open: Some(open) });
-    if session.down.try_send(Ok(MasterMessage { message: Some(message) })).is_err() {
+    if session.outbound.try_send(Ok(MasterMessage { message: Some(message) })).is_err() {
         return Ok(None);
     }
     let attached = tokio::time::timeout(ATTACH_TIMEOUT, attached).await;
     let Ok(Ok(from)) = attached else { return Err(NotConnected(instance)) };
     let (from_agent_tx, from_agent) = mpsc::channel(FRAMES_MAX);
     let pump = pump_from_agent(inner.stop.clone(), from, from_agent_tx);
-    // A call ends with its response: were the way to the agent closed when the caller has nothing more to say, what the agent
-    // still says would be lost with it.
-    let open_until_the_end = to_agent.clone();
+    // The RPC ends with its response stream. Keep that open after the caller finishes sending, or the agent's
+    // remaining output would be lost.
+    let keep_open = to_agent.clone();
     inner.tasks.spawn(async move {
         pump.await;
-        drop(open_until_the_end);
+        drop(keep_open);
     });
     Ok(Some(AgentStream { to_agent, from_agent }))
 }
 
-/// Asks another master; `None` if it does not hold the session or cannot be reached.
-async fn open_there(inner: &Inner, address: &str, instance: InstanceId, want: Want) -> Option<AgentStream> {
+/// Opens a stream through another master. Returns `None` if that master lacks the session or is unreachable.
+async fn open_relayed(
+    inner: &Inner,
+    address: &str,
+    instance: InstanceId,
+    request: StreamRequest,
+) -> Option<AgentStream> {
     let Ok(permit) = Arc::clone(&inner.relays).try_acquire_owned() else {
         tracing::warn!(%instance, "cannot relay another stream within this master's limit on open files");
         return None;
     };
-    let mut client = inner.peers.client_apart(address)?.max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut client = inner.peers.dedicated_client(address)?.max_decoding_message_size(MESSAGE_BYTES_MAX);
     let (to_agent, rx) = mpsc::channel(FRAMES_MAX);
-    let open = StreamOpen { stream_id: String::new(), instance: instance.to_string(), want: Some(want) };
+    let open = StreamOpen {
+        stream_id: String::new(),
+        instance: instance.to_string(),
+        stream_request: Some(request),
+    };
     to_agent.try_send(StreamFrame { frame: Some(stream_frame::Frame::Open(open)) }).ok()?;
     let relayed = tokio::time::timeout(RELAY_TIMEOUT, client.relay(ReceiverStream::new(rx))).await.ok()?;
     let from = relayed.ok()?.into_inner();
@@ -180,7 +194,8 @@ async fn open_there(inner: &Inner, address: &str, instance: InstanceId, want: Wa
     Some(AgentStream { to_agent, from_agent })
 }
 
-/// Carries frames from an agent until the stream ends or the reader goes; a broken one ends with an `end` frame that says so.
+/// Forwards frames from an agent until the stream ends or the reader is dropped. A failed stream ends with an
+/// `end` frame that carries the error.
 async fn pump_from_agent(
     stop: CancellationToken,
     mut from: Streaming<StreamFrame>,
@@ -190,14 +205,14 @@ async fn pump_from_agent(
         let frame = tokio::select! {
             () = to.closed() => return,
             () = stop.cancelled() => {
-                // A reader that does not keep up sees the stream end without it.
-                let _ = to.try_send(end("this master stops".into()));
+                // If the reader's queue is full, it sees the stream close without this frame.
+                let _ = to.try_send(end("this master is shutting down".into()));
                 return;
             }
             frame = from.next() => match frame {
                 Some(Ok(frame)) => frame,
-                Some(Err(status)) => end(format!("the stream broke: {}", status.message())),
-                None => end("the agent left without a word".into()),
+                Some(Err(status)) => end(format!("the stream failed: {}", status.message())),
+                None => end("the agent closed the stream unexpectedly".into()),
             },
         };
         let is_last = matches!(frame.frame, Some(stream_frame::Frame::End(_)));
@@ -211,7 +226,8 @@ async fn pump_from_agent(
     }
 }
 
-/// Carries frames of a relayed stream to the agent for as long as the caller has any. Having no more is no end of the stream.
+/// Forwards the caller's frames of a relayed stream to the agent. The end of the caller's input does not end
+/// the stream.
 async fn pump_to_agent(
     stop: CancellationToken,
     mut from: Streaming<StreamFrame>,
@@ -240,37 +256,43 @@ fn end(error: String) -> StreamFrame {
     StreamFrame { frame: Some(stream_frame::Frame::End(StreamEnd { exit_code: -1, error })) }
 }
 
-/// An agent attaches: its first frame names the stream.
-pub(crate) async fn attach(inner: &Inner, mut up: Streaming<StreamFrame>) -> Result<FrameStream, Status> {
-    let open = first_frame(&mut up).await?;
-    let asked = inner.pending.waiting.lock().remove(&open.stream_id);
-    let Some((attached, down)) = asked else {
-        return Err(Status::not_found("nobody waits for this stream (any more)"));
+/// Handles an agent's attach call, whose first frame identifies the stream.
+pub(crate) async fn attach(
+    inner: &Inner,
+    mut inbound: Streaming<StreamFrame>,
+) -> Result<FrameStream, Status> {
+    let open = first_frame(&mut inbound).await?;
+    let pending = inner.pending.waiting.lock().remove(&open.stream_id);
+    let Some((attached, outbound)) = pending else {
+        return Err(Status::not_found("no caller is waiting for this stream"));
     };
-    attached.send(up).map_err(|_| Status::cancelled("the caller has gone"))?;
-    Ok(Box::pin(ReceiverStream::new(down).map(Ok)))
+    attached.send(inbound).map_err(|_| Status::cancelled("the caller has disconnected"))?;
+    Ok(Box::pin(ReceiverStream::new(outbound).map(Ok)))
 }
 
-/// Another master wants a stream to an agent whose session should be here.
-pub(crate) async fn relay(inner: &Arc<Inner>, mut up: Streaming<StreamFrame>) -> Result<FrameStream, Status> {
-    let StreamOpen { instance, want, .. } = first_frame(&mut up).await?;
+/// Handles another master's request for a stream to an agent whose session should be on this master.
+pub(crate) async fn relay(
+    inner: &Arc<Inner>,
+    mut inbound: Streaming<StreamFrame>,
+) -> Result<FrameStream, Status> {
+    let StreamOpen { instance, stream_request: request, .. } = first_frame(&mut inbound).await?;
     let instance: InstanceId =
-        instance.parse().map_err(|_| Status::invalid_argument("not an instance id"))?;
-    let want = want.ok_or_else(|| Status::invalid_argument("nothing is wanted"))?;
+        instance.parse().map_err(|_| Status::invalid_argument("invalid instance ID"))?;
+    let request = request.ok_or_else(|| Status::invalid_argument("the stream request is missing"))?;
     let opened =
-        open_here(inner, instance, want).await.map_err(|error| Status::unavailable(error.to_string()))?;
+        open_local(inner, instance, request).await.map_err(|error| Status::unavailable(error.to_string()))?;
     let Some(AgentStream { to_agent, from_agent }) = opened else {
-        return Err(Status::not_found("its session is not here"));
+        return Err(Status::not_found("this master has no session for the instance"));
     };
-    inner.tasks.spawn(pump_to_agent(inner.stop.clone(), up, to_agent));
+    inner.tasks.spawn(pump_to_agent(inner.stop.clone(), inbound, to_agent));
     Ok(Box::pin(ReceiverStream::new(from_agent).map(Ok)))
 }
 
-async fn first_frame(up: &mut Streaming<StreamFrame>) -> Result<StreamOpen, Status> {
-    match tokio::time::timeout(ATTACH_TIMEOUT, up.next()).await {
+async fn first_frame(inbound: &mut Streaming<StreamFrame>) -> Result<StreamOpen, Status> {
+    match tokio::time::timeout(ATTACH_TIMEOUT, inbound.next()).await {
         Ok(Some(Ok(StreamFrame { frame: Some(stream_frame::Frame::Open(open)) }))) => Ok(open),
         Ok(Some(Err(status))) => Err(status),
-        Ok(_) => Err(Status::invalid_argument("the first frame must say what the stream is")),
-        Err(_) => Err(Status::deadline_exceeded("no first frame arrived")),
+        Ok(_) => Err(Status::invalid_argument("the first frame must identify the stream")),
+        Err(_) => Err(Status::deadline_exceeded("timed out waiting for the first frame")),
     }
 }

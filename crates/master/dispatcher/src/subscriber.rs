@@ -3,17 +3,17 @@
 use barque_state::{Event, State};
 use std::collections::BTreeSet;
 
-/// Who tells agents of something in the state, and knows what he has told.
-pub(crate) trait Teller: Send + Sync + 'static {
-    /// What there is to tell of.
+/// Publishes one aspect of the state to agents and tracks what it has published.
+pub(crate) trait Publisher: Send + Sync + 'static {
+    /// The unit that is compared and published.
     type Subject: Ord + Send;
 
-    /// Everything that there is, and everything that was told of: some of that may be gone.
-    fn all(&self, state: &State) -> BTreeSet<Self::Subject>;
+    /// Returns all subjects that exist or were published, including ones that have since been removed.
+    fn all_subjects(&self, state: &State) -> BTreeSet<Self::Subject>;
 
-    /// What may be otherwise after an event. `state` is at least as new.
-    fn concerned(&self, state: &State, event: &Event) -> Vec<Self::Subject>;
+    /// Returns the subjects that an event may have changed. `state` is at least as new as the event.
+    fn affected_subjects(&self, state: &State, event: &Event) -> Vec<Self::Subject>;
 
-    /// Compares these with what was told, and tells what is new.
-    fn tell(&self, state: &State, subjects: impl IntoIterator<Item = Self::Subject>);
+    /// Compares `subjects` with what was last published, and publishes the differences.
+    fn publish(&self, state: &State, subjects: impl IntoIterator<Item = Self::Subject>);
 }

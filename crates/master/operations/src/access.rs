@@ -1,87 +1,89 @@
-//! Who may do what: every call of every surface is asked here before anything is done.
+//! IAM-style authorization. Every surface authorizes each call here before executing it.
 //!
 //! ```text
-//! surface: Asker, Rule (what the call does, and in which fields it says to what), input
-//!     '--> questions: an action, a resource, what is known of the call   [`question`], names by [`resource`]
-//!             '--> rights of the user: his policies, read once a change  [`rights`]
+//! surface: Requester, Rule (the action, and the input fields that name its resources), input
+//!     '--> access requests: action, resource, condition keys     [`access_request`], ARNs from [`resource`]
+//!             '--> the user's policies, compiled once per change  [`rights`]
 //! ```
 //!
-//! Nothing but the [`Principal`] says whose policies count. An operator who gets his first policy is bound by it at each master as soon
-//! as that has applied it; whoever is bound already is judged by what all masters know.
+//! The [`Principal`] alone determines which policies apply. An operator's first policy takes effect on each
+//! master as soon as that master has applied it. A principal that is already restricted is authorized against
+//! the committed state.
 
-mod question;
+mod access_request;
+mod permissions;
 mod resource;
-mod rights;
 pub(crate) mod role;
 mod rule;
 
-pub use barque_policy::Fact;
-pub use rule::{Effect, Field, Noun, Reading, Rule, Vocabulary};
+pub use barque_policy::ConditionValue;
+pub use rule::{Conversion, Effect, Field, ResourceType, Rule, Vocabulary};
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Consistency, Operations, role_session};
+use access_request::{AccessRequest, access_requests};
 use barque_identity::Sealer;
 use barque_model::{Scope, UserName};
-use barque_policy::{Decision, Facts};
+use barque_policy::{Decision, RequestContext};
 use barque_replica::wall_clock;
 use barque_state::{Command, State};
-use question::{Question, questions};
-use rights::{KnownRights, Policies};
+use permissions::{PermissionCache, Policies};
 use serde_json::Value;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Whoever may do this may do everything soon.
-const WRITES_POLICIES: &str = "iam:CreatePolicyVersion";
-/// How often it is asked whether what goes on may still be.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A principal with this permission can grant itself any other.
+const WRITE_POLICY_ACTION: &str = "iam:CreatePolicyVersion";
+/// Interval between authorization checks of a long-running call.
+const REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whose rights count.
+/// The identity whose permissions apply to a call.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Principal {
-    /// The account itself: everything.
+    /// The account's root user, which has every permission.
     Root,
-    /// A user, by his access key: what his policies allow, and nothing without one.
+    /// A user, authenticated by access key. It has only the permissions that its policies grant.
     User(UserName),
-    /// An operator, by his certificate: what the user of his name may do, once that has had a policy; everything until then.
+    /// An operator, authenticated by certificate. It is unrestricted until the user of the same name first
+    /// gets a policy, and has that user's permissions from then on.
     Operator(String),
-    /// A task, by the role that it was given: what the policies of the user of the role's name allow, and nothing without one.
+    /// A task that has assumed a role. It has only the permissions of the user named after the role.
     Role {
-        /// Name of the role, and of that user.
+        /// The name of the role, which is also the user name.
         name: UserName,
-        /// Id of the task.
+        /// The task ID.
         session: String,
     },
 }
 
-/// Who asks, and how.
+/// An authenticated principal and the properties of its connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asker {
-    /// Who.
+pub struct Requester {
+    /// The principal.
     pub principal: Principal,
-    /// The access key by which he is known, if he is known by one.
+    /// The access key that authenticated the principal, if any.
     pub access_key_id: Option<String>,
-    /// From where, if that is known.
+    /// The source address, if known.
     pub source: Option<IpAddr>,
-    /// Whether nobody can listen.
+    /// Whether the connection uses TLS.
     pub is_tls: bool,
 }
 
-/// A call, as its surface describes it.
+/// A call to be authorized, as described by its surface.
 #[derive(Debug, Clone, Copy)]
 pub struct Attempt<'a> {
-    /// Who makes it.
-    pub asker: &'a Asker,
-    /// What it does.
+    /// The caller.
+    pub requester: &'a Requester,
+    /// The action and the fields that name its resources.
     pub rule: &'a Rule,
-    /// How the surface writes things down.
+    /// The surface's field names for clusters, tags and condition keys.
     pub vocabulary: &'a Vocabulary,
-    /// What it was given.
+    /// The request input.
     pub input: &'a Value,
 }
 
 impl Principal {
-    /// His ARN, as it stands in the log.
+    /// Returns the principal's ARN, as recorded in the log.
     #[must_use]
     pub fn arn(&self, scope: &Scope) -> String {
         let account = &scope.account;
@@ -93,8 +95,8 @@ impl Principal {
         }
     }
 
-    /// The user whose policies count. `None`: he may do everything.
-    fn limited_by(&self, state: &State) -> Option<UserName> {
+    /// Returns the user whose policies apply, or `None` if the principal is unrestricted.
+    fn restricting_user(&self, state: &State) -> Option<UserName> {
         match self {
             Self::Root => None,
             Self::User(name) | Self::Role { name, .. } => Some(name.clone()),
@@ -106,23 +108,24 @@ impl Principal {
     }
 }
 
-impl Asker {
-    /// Whether that by which he is known still counts. Certificates are looked at where they are shown.
-    fn is_known(&self, state: &State) -> bool {
+impl Requester {
+    /// Returns whether the credentials are still valid. Certificates are checked by the listener that
+    /// receives them.
+    fn has_valid_credentials(&self, state: &State) -> bool {
         match &self.principal {
             Principal::Root | Principal::Operator(_) => true,
             Principal::User(name) => self.access_key_id.as_ref().is_none_or(|id| {
                 state.access_key(id).is_some_and(|(user, key)| key.is_active && user.name == *name)
             }),
-            Principal::Role { session, .. } => role_session::goes_on(state, session) == Some(true),
+            Principal::Role { session, .. } => role_session::is_active(state, session) == Some(true),
         }
     }
 }
 
-/// What is kept to answer these questions.
+/// State used for authorization.
 #[derive(Default)]
 pub(crate) struct Access {
-    rights: KnownRights,
+    rights: PermissionCache,
     pub(crate) sealer: Option<Sealer>,
 }
 
@@ -133,102 +136,108 @@ impl Access {
 }
 
 impl Operations {
-    /// Whether there is anything that this principal may not do.
+    /// Returns whether policies restrict this principal.
     #[must_use]
     pub fn is_limited(&self, principal: &Principal) -> bool {
-        self.replica().with_state(|state| principal.limited_by(state).is_some())
+        self.replica().with_state(|state| principal.restricting_user(state).is_some())
     }
 
-    /// Whether this principal may do everything, or could give himself the right to.
+    /// Returns whether this principal is unrestricted or can grant itself any permission.
     pub(crate) fn is_administrator(&self, principal: &Principal) -> bool {
-        let limits = self
-            .replica()
-            .with_state(|state| principal.limited_by(state).map(|user| rights::policies_of(state, &user)));
-        let Some(policies) = limits else { return true };
-        let rights = policies.and_then(|policies| self.access.rights.of(self.scope(), policies));
-        rights.is_some_and(|rights| rights.decide(WRITES_POLICIES, None, &Facts::new()) == Decision::Allowed)
+        let policies_if_restricted = self.replica().with_state(|state| {
+            principal.restricting_user(state).map(|user| permissions::policies_of(state, &user))
+        });
+        let Some(policies) = policies_if_restricted else { return true };
+        let rights = policies.and_then(|policies| self.access.rights.get_or_compile(self.scope(), policies));
+        rights.is_some_and(|rights| {
+            rights.decide(WRITE_POLICY_ACTION, None, &RequestContext::new()) == Decision::Allowed
+        })
     }
 
-    /// Whether a call may be that does all of this; answers whether policies bind who makes it. If they do, it waits until the
-    /// state here is as new as `consistency` says.
+    /// Authorizes all actions of a call and returns whether policies restrict the caller. For a restricted
+    /// caller, first waits until the local state satisfies `consistency`.
     ///
     /// # Errors
-    /// `AccessDeniedException` in AWS's words; unavailable if no leader says how new the state here is.
+    ///
+    /// Returns `AccessDeniedException` with AWS's message, or an unavailable error if no leader provides a
+    /// read index.
     pub async fn authorize(
         &self,
         attempts: &[Attempt<'_>],
         consistency: Consistency,
     ) -> Result<bool, OperationError> {
-        let is_bound = attempts.first().is_some_and(|attempt| self.is_limited(&attempt.asker.principal));
-        if is_bound {
+        let is_restricted =
+            attempts.first().is_some_and(|attempt| self.is_limited(&attempt.requester.principal));
+        if is_restricted {
             self.replica().ready(consistency).await?;
-            attempts.iter().try_for_each(|attempt| self.judge(attempt))?;
+            attempts.iter().try_for_each(|attempt| self.authorize_locally(attempt))?;
         }
-        Ok(is_bound)
+        Ok(is_restricted)
     }
 
-    /// Waits until something of this may not be any more, and says why: for what goes on after its call was let in.
+    /// Waits until one of the actions is no longer authorized and returns the denial. Used to end
+    /// long-running calls.
     pub async fn until_denied(&self, attempts: &[Attempt<'_>]) -> OperationError {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
-            if let Some(denied) = attempts.iter().find_map(|attempt| self.judge(attempt).err()) {
+            tokio::time::sleep(REAUTHORIZE_INTERVAL).await;
+            if let Some(denied) = attempts.iter().find_map(|attempt| self.authorize_locally(attempt).err()) {
                 return denied;
             }
         }
     }
 
-    /// Whether this may be, as this master knows.
-    fn judge(&self, attempt: &Attempt<'_>) -> Result<(), OperationError> {
-        let principal = &attempt.asker.principal;
+    /// Authorizes one action against the local state.
+    fn authorize_locally(&self, attempt: &Attempt<'_>) -> Result<(), OperationError> {
+        let principal = &attempt.requester.principal;
         let found = self.replica().with_state(|state| {
-            let user = principal.limited_by(state)?;
-            let is_known = attempt.asker.is_known(state);
-            let questions = is_known.then(|| questions(self, state, attempt, wall_clock()));
-            Some((rights::policies_of(state, &user), questions))
+            let user = principal.restricting_user(state)?;
+            let is_known = attempt.requester.has_valid_credentials(state);
+            let requests = is_known.then(|| access_requests(self, state, attempt, wall_clock()));
+            Some((permissions::policies_of(state, &user), requests))
         });
-        let Some((policies, questions)) = found else { return Ok(()) };
-        let questions = questions.unwrap_or_else(|| {
-            let message = format!("The key of {} was taken back.", principal.arn(self.scope()));
+        let Some((policies, requests)) = found else { return Ok(()) };
+        let requests = requests.unwrap_or_else(|| {
+            let message = format!("The credentials of {} have been revoked.", principal.arn(self.scope()));
             Err(OperationError::new(ErrorKind::AccessDenied, message))
         });
-        self.decide(principal, policies, &questions?)
+        self.decide(principal, policies, &requests?)
     }
 
-    /// Whether a caller whom policies bind may give tasks the roles that they get by this command. `facts` are those of
-    /// [`Operations::facts_of_passing`].
-    pub(crate) fn may_pass_roles(
+    /// Checks that a restricted caller may pass the roles that `command` assigns to tasks. `facts` come from
+    /// [`Operations::pass_role_facts`].
+    pub(crate) fn authorize_pass_roles(
         &self,
-        asker: &Asker,
-        facts: &Facts,
+        requester: &Requester,
+        facts: &RequestContext,
         command: &Command,
     ) -> Result<(), OperationError> {
         let found = self.replica().with_state(|state| {
-            let user = asker.principal.limited_by(state)?;
-            let questions = question::of_roles_given(self.scope(), state, command, facts);
-            Some((rights::policies_of(state, &user), questions))
+            let user = requester.principal.restricting_user(state)?;
+            let requests = access_request::pass_role_requests(self.scope(), state, command, facts);
+            Some((permissions::policies_of(state, &user), requests))
         });
-        found.map_or(Ok(()), |(policies, questions)| self.decide(&asker.principal, policies, &questions))
+        found.map_or(Ok(()), |(policies, requests)| self.decide(&requester.principal, policies, &requests))
     }
 
-    /// What is known of a call wherever it passes a role.
-    pub(crate) fn facts_of_passing(&self, attempt: &Attempt<'_>) -> Result<Facts, OperationError> {
-        self.replica().with_state(|state| question::facts_of_passing(self, state, attempt, wall_clock()))
+    /// Returns the condition keys for the call's `iam:PassRole` checks.
+    pub(crate) fn pass_role_facts(&self, attempt: &Attempt<'_>) -> Result<RequestContext, OperationError> {
+        self.replica().with_state(|state| access_request::pass_role_facts(self, state, attempt, wall_clock()))
     }
 
-    /// ARNs of what a call is about and changes, in order.
-    pub(crate) fn subjects(&self, attempt: &Attempt<'_>) -> Vec<String> {
-        self.replica().with_state(|state| question::subjects(self, state, attempt))
+    /// Returns the ARNs of the resources that a call targets or changes, in order.
+    pub(crate) fn target_arns(&self, attempt: &Attempt<'_>) -> Vec<String> {
+        self.replica().with_state(|state| access_request::target_arns(self, state, attempt))
     }
 
     fn decide(
         &self,
         principal: &Principal,
         policies: Option<Policies>,
-        questions: &[Question],
+        requests: &[AccessRequest],
     ) -> Result<(), OperationError> {
-        let rights = policies.and_then(|policies| self.access.rights.of(self.scope(), policies));
-        for question in questions {
-            let Question { action, resource, alias, facts } = question;
+        let rights = policies.and_then(|policies| self.access.rights.get_or_compile(self.scope(), policies));
+        for question in requests {
+            let AccessRequest { action, resource, alias, facts } = question;
             let decide = |resource: Option<&str>| match &rights {
                 None => Decision::NotAllowed,
                 Some(rights) => rights.decide(action, resource, facts),
@@ -245,13 +254,18 @@ impl Operations {
     }
 }
 
-fn denied(arn: &str, Question { action, resource, .. }: &Question, decision: Decision) -> OperationError {
-    let why = if decision == Decision::Denied {
+fn denied(
+    arn: &str,
+    AccessRequest { action, resource, .. }: &AccessRequest,
+    decision: Decision,
+) -> OperationError {
+    let reason = if decision == Decision::Denied {
         "with an explicit deny in an identity-based policy".to_owned()
     } else {
         format!("because no identity-based policy allows the {action} action")
     };
     let resource = resource.as_deref().unwrap_or("*");
-    let message = format!("User: {arn} is not authorized to perform: {action} on resource: {resource} {why}");
+    let message =
+        format!("User: {arn} is not authorized to perform: {action} on resource: {resource} {reason}");
     OperationError::new(ErrorKind::AccessDenied, message)
 }

@@ -5,30 +5,32 @@ use barque_model::{AccountSetting, AccountSettingName, Invalid, limits};
 use barque_state::command::SetAccountSetting;
 use barque_state::{Command, State};
 
-/// Which settings to list.
+/// Filter for listing account settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccountSettingFilter {
-    /// Whose: an ARN; `None` means the caller's.
+    /// The principal's ARN. Defaults to the caller.
     pub principal: Option<String>,
-    /// Only this one.
+    /// Only the setting with this name.
     pub name: Option<AccountSettingName>,
-    /// Only with this value; needs a name.
+    /// Only settings with this value. Requires `name`.
     pub value: Option<String>,
-    /// Also what is in force without having been set by the principal.
+    /// Whether to include effective values that the principal has not set explicitly.
     pub effective: bool,
 }
 
 impl Operations {
-    /// The ARN whose settings are the defaults of the account.
+    /// Returns the ARN of the root user, whose settings are the account defaults.
     #[must_use]
     pub fn root_principal(&self) -> String {
         format!("arn:aws:iam::{}:root", self.scope().account)
     }
 
-    /// Settings in the order of their names.
+    /// Lists account settings, ordered by name.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a foreign principal, a value without a name or a bad token.
+    ///
+    /// Returns `InvalidParameterException` for a principal of another account, a value without a name, or an
+    /// invalid token.
     pub async fn list_account_settings(
         &self,
         caller: &Caller,
@@ -46,25 +48,28 @@ impl Operations {
         self.read(consistency, |state| {
             let setting = |name: AccountSettingName| {
                 let set = state.account_setting(name, &principal).map(ToOwned::to_owned);
-                let value =
-                    set.or_else(|| filter.effective.then(|| self.in_force(state, name, &principal)))?;
+                let value = set
+                    .or_else(|| filter.effective.then(|| self.effective_setting(state, name, &principal)))?;
                 Some(AccountSetting { name, principal: principal.clone(), value })
             };
             let names = AccountSettingName::ALL.iter().copied();
-            let wanted = names
+            let matching = names
                 .filter(|name| after.is_none_or(|after| *name > after))
-                .filter(|name| filter.name.is_none_or(|wanted| wanted == *name))
+                .filter(|name| filter.name.is_none_or(|matching| matching == *name))
                 .filter_map(setting)
                 .filter(|setting| filter.value.as_ref().is_none_or(|value| setting.value == *value));
-            Ok(Paged::cut(wanted, page, |setting| setting.name.to_string()))
+            Ok(Paged::take_page(matching, page, |setting| setting.name.to_string()))
         })
         .await
     }
 
-    /// Sets an account setting of a principal (`None` means the caller), or takes it away; answers with what is in force then.
+    /// Sets or deletes an account setting of a principal (by default the caller) and returns the effective
+    /// setting.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a foreign principal or a value that the setting has not, or has not here.
+    ///
+    /// Returns `InvalidParameterException` for a principal of another account, or an invalid or unsupported
+    /// value.
     pub async fn set_account_setting(
         &self,
         caller: &Caller,
@@ -78,12 +83,17 @@ impl Operations {
         let principal = self.principal(caller, principal)?;
         let command = SetAccountSetting { name, principal: principal.clone(), value };
         self.propose(caller, Command::SetAccountSetting(command)).await?;
-        let value = self.replica().with_state(|state| self.in_force(state, name, &principal));
+        let value = self.replica().with_state(|state| self.effective_setting(state, name, &principal));
         Ok(AccountSetting { name, principal, value })
     }
 
-    /// What counts for a principal: its own setting, else the account's, else ECS's default.
-    pub(crate) fn in_force(&self, state: &State, name: AccountSettingName, principal: &str) -> String {
+    /// Returns the principal's own setting, falling back to the account default and then to ECS's default.
+    pub(crate) fn effective_setting(
+        &self,
+        state: &State,
+        name: AccountSettingName,
+        principal: &str,
+    ) -> String {
         let set = state
             .account_setting(name, principal)
             .or_else(|| state.account_setting(name, &self.root_principal()));
@@ -92,14 +102,15 @@ impl Operations {
 
     fn principal(&self, caller: &Caller, named: Option<&str>) -> Result<String, OperationError> {
         let Some(arn) = named.filter(|arn| !arn.is_empty()) else { return Ok(caller.principal.clone()) };
-        let ours = arn.strip_prefix(&format!("arn:aws:iam::{}:", self.scope().account));
-        let is_known = ours
-            .is_some_and(|who| who == "root" || who.starts_with("user/") || who.starts_with("role/"))
-            && arn.len() <= limits::PRINCIPAL_LENGTH_MAX;
-        if is_known {
+        let resource = arn.strip_prefix(&format!("arn:aws:iam::{}:", self.scope().account));
+        let is_valid = resource.is_some_and(|resource| {
+            resource == "root" || resource.starts_with("user/") || resource.starts_with("role/")
+        }) && arn.len() <= limits::PRINCIPAL_LENGTH_MAX;
+        if is_valid {
             return Ok(arn.to_owned());
         }
-        let message = format!("Invalid principalArn: {arn} is no user, role or root user of this account.");
+        let message =
+            format!("Invalid principalArn: {arn} is not a user, role or root user of this account.");
         Err(Invalid::parameter(message).into())
     }
 }

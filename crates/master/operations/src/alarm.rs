@@ -1,4 +1,4 @@
-//! Operations on alarms. Whoever watches metrics says how they are; deployments ask.
+//! Operations on alarms. An external monitor reports alarm states, and deployments read them.
 
 use crate::{Caller, Consistency, OperationError, Operations};
 use barque_model::{Alarm, AlarmState};
@@ -7,10 +7,12 @@ use barque_state::command::SetAlarmState;
 use std::sync::Arc;
 
 impl Operations {
-    /// Says how an alarm is; `None` forgets it.
+    /// Sets the state of an alarm. `None` deletes the alarm.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad name, `ClientException` if there are too many.
+    ///
+    /// Returns `InvalidParameterException` for an invalid name, or `ClientException` if there are too many
+    /// alarms.
     pub async fn set_alarm_state(
         &self,
         caller: &Caller,
@@ -23,10 +25,11 @@ impl Operations {
         Ok(self.replica().with_state(|state| state.alarm(name).cloned()))
     }
 
-    /// All alarms in order of their names.
+    /// Lists all alarms, ordered by name.
     ///
     /// # Errors
-    /// If the masters cannot answer now.
+    ///
+    /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn list_alarms(&self, consistency: Consistency) -> Result<Vec<Arc<Alarm>>, OperationError> {
         self.read(consistency, |state| Ok(state.alarms().cloned().collect())).await
     }

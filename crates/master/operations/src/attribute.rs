@@ -1,4 +1,4 @@
-//! Operations on attributes of instances.
+//! Operations on container instance attributes.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
@@ -17,33 +17,35 @@ pub struct AttributeView {
     pub target: String,
 }
 
-/// An attribute, and the instance that a caller names: its id, its ARN or the name of its machine.
+/// An attribute to set or delete on an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttributeChange {
-    /// The instance.
+    /// The instance's ID, ARN or host name.
     pub target: String,
-    /// The attribute; its value does not count when it is deleted.
+    /// The attribute. Its value is ignored on deletion.
     pub attribute: Attribute,
 }
 
-/// Which attributes to list.
+/// Filter for listing attributes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AttributeFilter {
-    /// Only of this name.
+    /// Only attributes with this name.
     pub name: Option<String>,
-    /// Only of this value; goes with a name.
+    /// Only attributes with this value. Requires `name`.
     pub value: Option<String>,
 }
 
-/// Instances, each with an attribute.
+/// Pairs of instance and attribute.
 type Targets = Vec<(InstanceId, Attribute)>;
 
 impl Operations {
-    /// Sets up to 10 custom attributes: all or none.
+    /// Atomically sets up to 10 custom attributes.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `TargetNotFoundException`, `AttributeLimitExceededException` beyond 10 custom attributes of an
-    /// instance, `InvalidParameterException` for a bad or built-in name or more than 10.
+    ///
+    /// Returns `ClusterNotFoundException`, `TargetNotFoundException`, `AttributeLimitExceededException` if an
+    /// instance would have more than 10 custom attributes, or `InvalidParameterException` for an invalid or
+    /// built-in name or more than 10 changes.
     pub async fn put_attributes(
         &self,
         caller: &Caller,
@@ -56,10 +58,11 @@ impl Operations {
         Ok(views)
     }
 
-    /// Removes up to 10 custom attributes: all or none. One that is not there is no mistake.
+    /// Atomically deletes up to 10 custom attributes. Attributes that do not exist are ignored.
     ///
     /// # Errors
-    /// As [`Operations::put_attributes`].
+    ///
+    /// Same as [`Operations::put_attributes`].
     pub async fn delete_attributes(
         &self,
         caller: &Caller,
@@ -73,10 +76,12 @@ impl Operations {
         Ok(views)
     }
 
-    /// The attributes of a cluster's instances, in order of instance and name.
+    /// Lists the attributes of a cluster's instances, ordered by instance and name.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a value without a name or a bad token.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a value without a name or an
+    /// invalid token.
     pub async fn list_attributes(
         &self,
         cluster: Option<&str>,
@@ -96,16 +101,16 @@ impl Operations {
             let all = state
                 .instances_of(cluster)
                 .flat_map(|instance| instance.attributes.iter().map(|attribute| (&**instance, attribute)));
-            let is_later = |instance: &ContainerInstance, attribute: &Attribute| {
+            let is_after_token = |instance: &ContainerInstance, attribute: &Attribute| {
                 let after = after.as_ref().map(|(id, name)| (*id, name.as_str()));
                 after.is_none_or(|after| (instance.id, attribute.name.as_str()) > after)
             };
-            let wanted = all.filter(|(instance, attribute)| {
-                is_later(instance, attribute)
+            let matching = all.filter(|(instance, attribute)| {
+                is_after_token(instance, attribute)
                     && filter.name.as_ref().is_none_or(|name| attribute.name == *name)
                     && filter.value.as_ref().is_none_or(|value| attribute.value.as_ref() == Some(value))
             });
-            let paged = Paged::cut(wanted, page, |(instance, attribute)| {
+            let paged = Paged::take_page(matching, page, |(instance, attribute)| {
                 format!("{} {}", instance.id, attribute.name)
             });
             Ok(paged.map(|(instance, attribute)| AttributeView {

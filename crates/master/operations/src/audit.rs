@@ -1,16 +1,17 @@
-//! The audit trail: who asked for which change, from where, and what came of it.
+//! The audit trail, which records the principal, source address and outcome of every mutating call.
 //!
 //! ```text
-//! what has changed the state:  its record is in the entry that changes it   (crate::call)
-//! all other calls:             their end --> budget --> pending --> each tenth of a second: one entry of the log
+//! calls that change the state:  recorded in the log entry that makes the change   (crate::call)
+//! all other calls:              call ends --> budget --> pending --> one log entry every 100 ms
 //! ```
 //!
 //! **Invariants**
-//! - No change of the state is without its record, whichever master dies when. One that dies takes with it the records of its
-//!   last tenth of a second that changed nothing there: of refused calls, and of commands, files and ports of containers.
-//! - Refused calls do not push out what others have done: each caller has so many (`budget`), and after that one record a
-//!   minute that says how many more there were. A call that was let in is told in any case: it may have done something, however
-//!   it ended.
+//! - Every state change has an audit record, even if a master crashes. A crash loses only the last 100 ms of
+//!   records for calls that did not change the state: rejected calls, and exec, file and port access to
+//!   containers.
+//! - Rejected calls cannot evict other records. Each caller has a budget (`budget`); beyond it, one record
+//!   per minute counts the suppressed calls. An admitted call is always recorded, because it may have had an
+//!   effect whatever its outcome.
 
 mod budget;
 
@@ -29,29 +30,30 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// In whose name the trail is written.
+/// The principal that proposes audit log entries.
 const PRINCIPAL: &str = "barque:audit";
-/// How long calls are collected for one entry.
+/// How long records are batched before they are proposed.
 const LINGER: Duration = Duration::from_millis(100);
-/// How long one try may take, and how far tries are apart.
-const PROPOSE_TIME_MAX: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_secs(1);
-/// Calls that may be pending. More happen only while the masters cannot write, and then hardly one succeeds.
+/// Timeout of one proposal attempt.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// Maximum number of pending records. Reached only while the masters cannot commit, when almost all calls
+/// fail.
 const PENDING_MAX: usize = 10_000;
-/// Characters of a record's resources.
+/// Maximum length of a record's resource list, in characters.
 const RESOURCES_LENGTH_MAX: usize = 1024;
-/// The outcome of a call that did what it wished.
+/// The outcome of a successful call.
 pub(crate) const OK: &str = "OK";
-/// The outcome of a call whose caller did not wait for its end.
+/// The outcome of a call whose client disconnected before it completed.
 pub(crate) const ABANDONED: &str = "UNKNOWN";
-/// What stands for calls without a record of their own.
+/// The action of a record that counts unrecorded calls.
 const NOT_RECORDED: &str = "barque:NotRecorded";
 
-/// Calls that are not in the log yet.
+/// Audit records that are not yet in the log.
 #[derive(Default)]
 pub(crate) struct Trail {
     pending: Mutex<Pending>,
-    /// Entries that are being written. Each keeps its id until it is known to be in the log, and so is there once.
+    /// Batches being proposed. Each keeps its request ID across retries, so it is applied exactly once.
     batches: tokio::sync::Mutex<VecDeque<(RequestId, Vec<AuditRecord>)>>,
     wake: Notify,
 }
@@ -59,23 +61,24 @@ pub(crate) struct Trail {
 #[derive(Default)]
 struct Pending {
     records: Vec<AuditRecord>,
-    /// Calls that did not do what they wished, without their time and count, and where they are: many of a kind are one record.
+    /// Maps a failed call, without its time and count, to its index in `records`, so that identical failures
+    /// share one record.
     failed: BTreeMap<AuditRecord, usize>,
     budget: Budget,
-    /// Calls for which there was no room.
+    /// Number of records dropped because the queue was full.
     lost: u32,
 }
 
 impl Pending {
-    /// `was_let_in`: whether the call was, or was refused before anything could come of it.
-    fn add(&mut self, record: AuditRecord, was_let_in: bool, now: Instant) {
+    /// Queues a record. `was_admitted` is false if the call was rejected before it could have any effect.
+    fn add(&mut self, record: AuditRecord, was_admitted: bool, now: Instant) {
         if record.outcome != OK {
             let kind = AuditRecord { at: Timestamp(0), ..record.clone() };
-            if let Some(known) = self.failed.get(&kind).and_then(|at| self.records.get_mut(*at)) {
-                known.count = known.count.saturating_add(1);
+            if let Some(existing) = self.failed.get(&kind).and_then(|at| self.records.get_mut(*at)) {
+                existing.count = existing.count.saturating_add(1);
                 return;
             }
-            if !was_let_in && !self.budget.spend(&record.principal, now) {
+            if !was_admitted && !self.budget.spend(&record.principal, now) {
                 return;
             }
             if self.records.len() < PENDING_MAX {
@@ -89,12 +92,12 @@ impl Pending {
         }
     }
 
-    /// What is to be written at this moment; with `None` also what would come later.
+    /// Takes the records that are due at `now`. `None` also takes those that would be due later.
     fn take(&mut self, now: Option<Instant>) -> Vec<AuditRecord> {
         self.failed.clear();
         let mut records = mem::take(&mut self.records);
         let lost = Some((String::new(), mem::take(&mut self.lost))).filter(|(_, count)| *count > 0);
-        for (principal, count) in self.budget.left_out(now).into_iter().chain(lost) {
+        for (principal, count) in self.budget.take_suppressed(now).into_iter().chain(lost) {
             records.push(AuditRecord { count, ..record(principal, None, NOT_RECORDED, String::new()) });
         }
         records
@@ -115,42 +118,49 @@ fn record(principal: String, source: Option<IpAddr>, action: &str, resources: St
 }
 
 impl Operations {
-    /// The record of a call, as far as it is known before it is made.
-    pub(crate) fn record_of(&self, attempt: &Attempt<'_>) -> AuditRecord {
-        let arn = attempt.asker.principal.arn(self.scope());
+    /// Builds the audit record for a call that has not been executed yet.
+    pub(crate) fn audit_record(&self, attempt: &Attempt<'_>) -> AuditRecord {
+        let arn = attempt.requester.principal.arn(self.scope());
         let resources = self.resources_of(attempt);
-        let record = record(arn, attempt.asker.source, attempt.rule.action, resources);
+        let record = record(arn, attempt.requester.source, attempt.rule.action, resources);
         AuditRecord { master: self.own_name(), ..record }
     }
 
-    /// Writes a call down soon, whether it was let in or refused.
-    pub(crate) fn write_down(&self, record: AuditRecord, was_let_in: bool) {
+    /// Queues the audit record of an admitted or rejected call.
+    pub(crate) fn enqueue_audit_record(&self, record: AuditRecord, was_admitted: bool) {
         let record = AuditRecord { at: wall_clock(), ..record };
-        self.trail.pending.lock().add(record, was_let_in, Instant::now());
+        self.trail.pending.lock().add(record, was_admitted, Instant::now());
         self.trail.wake.notify_one();
     }
 
-    /// Records a call of somebody who is no principal here (`agent/ID`), or showed not who he is. It was refused at the door with the error
-    /// `outcome`, or he was let in as a machine of the installation: `OK`.
-    pub fn note_stranger(&self, who: &str, source: Option<IpAddr>, action: &str, outcome: &str) {
-        let record = record(who.to_owned(), source, action, String::new());
-        self.write_down(AuditRecord { outcome: outcome.to_owned(), ..record }, outcome == OK);
+    /// Records a call from an unauthenticated caller, or from one that is not an IAM principal (`agent/ID`).
+    /// `outcome` is the error with which the listener rejected it, or `OK` if it was admitted as a host of
+    /// the installation.
+    pub fn audit_non_principal_call(
+        &self,
+        caller: &str,
+        source: Option<IpAddr>,
+        action: &str,
+        outcome: &str,
+    ) {
+        let record = record(caller.to_owned(), source, action, String::new());
+        self.enqueue_audit_record(AuditRecord { outcome: outcome.to_owned(), ..record }, outcome == OK);
     }
 
-    /// Writes the trail, for as long as it is polled.
-    pub async fn keep_audit_trail(&self) {
+    /// Runs the audit trail writer until the future is dropped.
+    pub async fn run_audit_writer(&self) {
         loop {
             let due_at = self.trail.pending.lock().budget.due_at();
             tokio::select! {
                 () = self.trail.wake.notified() => tokio::time::sleep(LINGER).await,
-                () = reached(due_at) => {}
+                () = sleep_until_opt(due_at) => {}
             }
             self.write(Some(Instant::now())).await;
         }
     }
 
-    /// Writes all that is pending. Who gives up waiting loses nothing: the next one goes on where he stopped.
-    pub async fn write_audit_trail(&self) {
+    /// Flushes all pending records. Cancel safe: the next call resumes with the unwritten batches.
+    pub async fn flush_audit_trail(&self) {
         self.write(None).await;
     }
 
@@ -163,21 +173,23 @@ impl Operations {
         batches.extend(new.map(|batch| (RequestId(rand::random()), batch.to_vec())));
         while let Some((request, records)) = batches.front() {
             let command = Command::RecordCalls(RecordCalls { records: records.clone() });
-            match self.replica().propose_as(*request, PRINCIPAL, command, PROPOSE_TIME_MAX).await {
+            match self.replica().propose_with_id(*request, PRINCIPAL, command, PROPOSE_TIMEOUT).await {
                 Ok(_) => drop(batches.pop_front()),
                 Err(ProposeError::Stopped(_)) => return,
                 Err(error) => {
-                    tracing::debug!(%error, "the audit trail cannot be written now");
-                    tokio::time::sleep(PAUSE).await;
+                    tracing::debug!(%error, "failed to write the audit trail; retrying");
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
             }
         }
     }
 
-    /// The trail after the record of this number, as far as this master has it, and its end.
+    /// Returns up to `count_max` records after the number `after` from this master's archive, and the head of
+    /// the trail.
     ///
     /// # Errors
-    /// Unavailable if the archive of this master cannot be read.
+    ///
+    /// Returns an unavailable error if this master's archive cannot be read.
     pub async fn audit_trail(
         &self,
         after: u64,
@@ -185,23 +197,24 @@ impl Operations {
         consistency: Consistency,
     ) -> Result<(Vec<ChainedRecord>, AuditHead), OperationError> {
         let (head, index) = self.read(consistency, |state| Ok((state.audit(), state.last_applied()))).await?;
-        // The archive is told of entries a moment after they are applied. An error means that this master ends.
+        // The archive receives entries shortly after they are applied. An error means that this master is
+        // shutting down.
         let _ = self.replica().applied().wait_for(|applied| *applied >= index).await;
         let mut records = self.replica().archive().calls_after(after, count_max).await?;
-        // What came since then would seem to be after the end.
+        // Drop records written after `head` was read.
         records.retain(|record| record.number <= head.count);
         Ok((records, head))
     }
 
-    /// The name of this master; empty until it is a member.
+    /// Returns this master's name, which is empty until it is a member.
     fn own_name(&self) -> String {
         self.replica().consensus().name().unwrap_or_default()
     }
 
-    /// ARNs of what a call is about, as many as there is room for.
+    /// Returns the ARNs of the call's resources, truncated to `RESOURCES_LENGTH_MAX`.
     fn resources_of(&self, attempt: &Attempt<'_>) -> String {
         let mut text = String::new();
-        for arn in self.subjects(attempt) {
+        for arn in self.target_arns(attempt) {
             if text.len() + arn.len() >= RESOURCES_LENGTH_MAX {
                 return text + " ...";
             }
@@ -214,7 +227,7 @@ impl Operations {
     }
 }
 
-async fn reached(at: Option<Instant>) {
+async fn sleep_until_opt(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at.into()).await,
         None => std::future::pending().await,
@@ -225,58 +238,58 @@ async fn reached(at: Option<Instant>) {
 mod tests {
     use super::*;
 
-    fn ended(principal: &str, action: &str, outcome: &str) -> AuditRecord {
+    fn finished_record(principal: &str, action: &str, outcome: &str) -> AuditRecord {
         let record = record(principal.to_owned(), None, action, String::new());
         AuditRecord { outcome: outcome.to_owned(), ..record }
     }
 
     #[test]
-    fn many_refusals_of_a_kind_are_one_record_and_what_succeeds_is_never_joined() {
+    fn coalesces_identical_failures_but_not_successes() {
         let (mut pending, now) = (Pending::default(), Instant::now());
         for _ in 0..3 {
-            pending.add(ended("ann", "ecs:RunTask", "AccessDeniedException"), false, now);
-            pending.add(ended("ann", "ecs:RunTask", OK), true, now);
+            pending.add(finished_record("ann", "ecs:RunTask", "AccessDeniedException"), false, now);
+            pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
         }
         let counts: Vec<u32> = pending.take(Some(now)).iter().map(|record| record.count).collect();
         assert_eq!(counts, [3, 1, 1, 1]);
         assert!(pending.take(None).is_empty());
     }
 
-    /// Each with another action, as somebody would do who knows that equal ones are joined.
+    /// Each call uses a different action, as an attacker would to avoid coalescing.
     #[test]
-    fn refused_calls_push_out_nothing_that_was_done() {
+    fn rejected_calls_do_not_evict_successful_ones() {
         let (mut pending, now) = (Pending::default(), Instant::now());
         for number in 0..2 * PENDING_MAX {
-            pending.add(ended("", &number.to_string(), "InvalidSignatureException"), false, now);
+            pending.add(finished_record("", &number.to_string(), "InvalidSignatureException"), false, now);
         }
-        pending.add(ended("ann", "ecs:DeleteCluster", OK), true, now);
+        pending.add(finished_record("ann", "ecs:DeleteCluster", OK), true, now);
         let written = pending.take(Some(now));
-        assert_eq!(written.len(), budget::AT_ONCE as usize + 1);
+        assert_eq!(written.len(), budget::BURST as usize + 1);
         assert_eq!(written.last().map(|last| last.principal.as_str()), Some("ann"));
         let rest = pending.take(None);
-        let told: Vec<_> =
+        let records: Vec<_> =
             rest.iter().map(|record| (record.action.as_str(), record.count as usize)).collect();
-        assert_eq!(told, [(NOT_RECORDED, 2 * PENDING_MAX - budget::AT_ONCE as usize)]);
+        assert_eq!(records, [(NOT_RECORDED, 2 * PENDING_MAX - budget::BURST as usize)]);
     }
 
-    /// He spends his budget first, and hangs up on the call that counts before it is answered.
+    /// The attacker exhausts its budget, then disconnects from the real call before the response.
     #[test]
-    fn nobody_hides_what_he_did_behind_what_he_was_refused() {
+    fn records_admitted_call_after_budget_is_exhausted() {
         let (mut pending, now) = (Pending::default(), Instant::now());
-        for number in 0..2 * budget::AT_ONCE {
-            pending.add(ended("ann", &number.to_string(), "AccessDeniedException"), false, now);
+        for number in 0..2 * budget::BURST {
+            pending.add(finished_record("ann", &number.to_string(), "AccessDeniedException"), false, now);
         }
         pending.take(Some(now));
-        pending.add(ended("ann", "barque:WriteFiles", ABANDONED), true, now);
-        let told = pending.take(Some(now));
-        assert_eq!(told.first().map(|record| record.action.as_str()), Some("barque:WriteFiles"));
+        pending.add(finished_record("ann", "barque:WriteFiles", ABANDONED), true, now);
+        let records = pending.take(Some(now));
+        assert_eq!(records.first().map(|record| record.action.as_str()), Some("barque:WriteFiles"));
     }
 
     #[test]
-    fn calls_without_room_are_counted() {
+    fn counts_records_dropped_when_queue_is_full() {
         let (mut pending, now) = (Pending::default(), Instant::now());
         for _ in 0..PENDING_MAX + 7 {
-            pending.add(ended("ann", "ecs:RunTask", OK), true, now);
+            pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
         }
         let records = pending.take(Some(now));
         assert_eq!(records.len(), PENDING_MAX + 1);

@@ -1,29 +1,31 @@
-//! Backups of everything that the masters know, for operators who ask for one or look what there is.
+//! Operations that create and list backups of the replicated state.
 
 use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
-use barque_backup::{BackupError, Backups, Stored};
+use barque_backup::{BackupError, Backups, StoredBackup};
 
 impl Operations {
-    /// The same with who makes backups. Without it nobody does.
+    /// Sets the backup service. Backup operations fail without one.
     #[must_use]
     pub fn with_backups(self, backups: Option<Backups>) -> Self {
         Self { backups, ..self }
     }
 
-    /// Makes a backup now.
+    /// Creates a backup immediately.
     ///
     /// # Errors
-    /// If none can be made here, or it was not.
-    pub async fn create_backup(&self) -> Result<Stored, OperationError> {
-        Ok(self.backups()?.make().await?)
+    ///
+    /// Returns an error if backups are not configured on this master or the backup fails.
+    pub async fn create_backup(&self) -> Result<StoredBackup, OperationError> {
+        Ok(self.backups()?.create().await?)
     }
 
-    /// Where backups are, and those that are kept, the newest first.
+    /// Returns the backup location and the retained backups, newest first.
     ///
     /// # Errors
-    /// If there is no such place, or it does not answer.
-    pub async fn list_backups(&self) -> Result<(String, Vec<Stored>), OperationError> {
+    ///
+    /// Returns an error if backups are not configured on this master or the store is unreachable.
+    pub async fn list_backups(&self) -> Result<(String, Vec<StoredBackup>), OperationError> {
         let backups = self.backups()?;
         Ok((backups.location().to_owned(), backups.list().await?))
     }
@@ -32,7 +34,8 @@ impl Operations {
         self.backups.as_ref().ok_or_else(|| {
             OperationError::new(
                 ErrorKind::UnsupportedFeature,
-                "This master has nowhere to put backups: [backup] in its configuration says where.",
+                "Backups are not configured on this master. Set a location in the [backup] section of \
+                 its configuration.",
             )
         })
     }

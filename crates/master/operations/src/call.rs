@@ -1,25 +1,28 @@
-//! One call, from the door to its record.
+//! The lifecycle of a call, from authorization to its audit record.
 //!
 //! ```text
-//! surface: Operations::begin --> Call::admit      may he, as of now?
-//!                            --> Call::carry_out  the operation: its first change and the call's record are one entry of the log
-//!                            --> Call::end        whatever else is to be told, in the trail
+//! surface: Operations::begin --> Call::admit    authorizes against the current state
+//!                            --> Call::execute  runs the operation; its first change and the audit record share a log entry
+//!                            --> Call::end      queues any remaining audit records
 //! ```
 //!
 //! **Invariants**
-//! - What is changed for a caller is never in the log without the record of his call.
-//! - A right, a key or a machine that was taken away before the call came counts no more, whichever master was told of that: those
-//!   whom policies bind are judged by a state as new as their call. Administrators wait for nobody.
-//! - Tasks get no role that their caller may not pass, whatever the names in his call have come to mean since he was judged.
+//! - A change made for a caller is never in the log without the audit record of the call.
+//! - A permission, key or host that was revoked before the call arrived is not honored, whichever master
+//!   received the revocation: restricted callers are authorized against a state at least as recent as their
+//!   call. Administrators do not wait for a read index.
+//! - Tasks never get a role that the caller may not pass, even if the names in the call resolve differently
+//!   after authorization.
 //!
-//! Operations are not handed the call: it is that of the task that they run in. What runs in another is nobody's call.
+//! The call is passed to operations through a task-local variable. Work spawned on another task is not
+//! associated with any call.
 
-use crate::access::{Asker, Attempt, Effect};
+use crate::access::{Attempt, Effect, Requester};
 use crate::audit::{ABANDONED, OK};
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
 use barque_model::AuditRecord;
-use barque_policy::Facts;
+use barque_policy::RequestContext;
 use barque_replica::{ReadError, wall_clock};
 use barque_state::{Command, Output};
 use parking_lot::Mutex;
@@ -27,76 +30,78 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 tokio::task_local! {
-    /// The call that the present task carries out.
-    static PRESENT: Arc<Doing>;
+    /// The call that the current task is executing.
+    static CURRENT_CALL: Arc<CallContext>;
 }
 
-/// A call that is under way. However it ends, it is in the audit trail if it was to change something.
+/// A call in progress. A mutating call is recorded in the audit trail regardless of its outcome.
 pub struct Call {
     operations: Operations,
-    doing: Arc<Doing>,
+    context: Arc<CallContext>,
     outcome: String,
 }
 
-/// What the operations behind a call know of it.
-struct Doing {
-    /// One for each thing that it is to change.
+/// The part of a call that operations can access.
+struct CallContext {
+    /// One record per mutating action.
     records: Vec<AuditRecord>,
     recorded: Mutex<Recorded>,
-    /// Whether it was let in, and may have done something.
-    is_under_way: AtomicBool,
-    /// Set once a caller whom policies bind was let in.
-    bound: OnceLock<Bound>,
+    /// Whether the call was admitted and may have had an effect.
+    is_admitted: AtomicBool,
+    /// Set when a restricted caller is admitted.
+    restricted: OnceLock<RestrictedCaller>,
 }
 
-/// Whether the records are in the log.
+/// Whether the audit records are in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Recorded {
     No,
-    Perhaps,
+    InFlight,
     Yes,
 }
 
-/// A caller whom policies bind, and what is known of his call where he passes a role.
-struct Bound {
-    asker: Asker,
-    facts: Facts,
+/// A restricted caller and the condition keys for its `iam:PassRole` checks.
+struct RestrictedCaller {
+    requester: Requester,
+    facts: RequestContext,
 }
 
 impl std::fmt::Debug for Call {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Call").field("records", &self.doing.records).finish_non_exhaustive()
+        f.debug_struct("Call").field("records", &self.context.records).finish_non_exhaustive()
     }
 }
 
 impl Call {
-    /// Whether it may be made. `attempts` are all that it does. Whom policies bind waits until this master is as new as
-    /// `consistency` says.
+    /// Authorizes the call, whose actions are `attempts`. For a restricted caller, first waits until the
+    /// local state satisfies `consistency`.
     ///
     /// # Errors
-    /// `AccessDeniedException` in AWS's words; unavailable if no leader says how new this master is.
+    ///
+    /// Returns `AccessDeniedException` with AWS's message, or an unavailable error if no leader provides a
+    /// read index.
     pub async fn admit(
         &self,
         attempts: &[Attempt<'_>],
         consistency: Consistency,
     ) -> Result<(), OperationError> {
-        let is_bound = self.operations.authorize(attempts, consistency).await?;
-        let first = attempts.first().filter(|_| is_bound && consistency == Consistency::Linearizable);
+        let is_restricted = self.operations.authorize(attempts, consistency).await?;
+        let first = attempts.first().filter(|_| is_restricted && consistency == Consistency::Linearizable);
         if let Some(attempt) = first {
-            let (asker, facts) = (attempt.asker.clone(), self.operations.facts_of_passing(attempt)?);
-            // A second admission would say the same.
-            let _ = self.doing.bound.set(Bound { asker, facts });
+            let (requester, facts) = (attempt.requester.clone(), self.operations.pass_role_facts(attempt)?);
+            // A second admission would store the same value.
+            let _ = self.context.restricted.set(RestrictedCaller { requester, facts });
         }
         Ok(())
     }
 
-    /// Does what was asked for.
-    pub async fn carry_out<F: Future>(&self, work: F) -> F::Output {
-        self.doing.is_under_way.store(true, Ordering::Relaxed);
-        PRESENT.scope(Arc::clone(&self.doing), work).await
+    /// Runs `work` in the context of this call.
+    pub async fn execute<F: Future>(&self, work: F) -> F::Output {
+        self.context.is_admitted.store(true, Ordering::Relaxed);
+        CURRENT_CALL.scope(Arc::clone(&self.context), work).await
     }
 
-    /// The call was answered: with this type of error, or as it wished.
+    /// Ends the call with the given error type, or successfully for `None`.
     pub fn end(mut self, error: Option<&str>) {
         error.unwrap_or(OK).clone_into(&mut self.outcome);
     }
@@ -104,87 +109,93 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        // One that failed after it had changed something has both records.
-        if self.outcome == OK && *self.doing.recorded.lock() == Recorded::Yes {
+        // A call that failed after changing the state gets two records: one with the change and one for the
+        // failure.
+        if self.outcome == OK && *self.context.recorded.lock() == Recorded::Yes {
             return;
         }
-        let was_let_in = self.doing.is_under_way.load(Ordering::Relaxed);
-        for record in &self.doing.records {
+        let was_admitted = self.context.is_admitted.load(Ordering::Relaxed);
+        for record in &self.context.records {
             let record = AuditRecord { outcome: self.outcome.clone(), ..record.clone() };
-            self.operations.write_down(record, was_let_in);
+            self.operations.enqueue_audit_record(record, was_admitted);
         }
     }
 }
 
-impl Doing {
-    /// The records, for the first change that takes them along.
-    fn hand_over(&self) -> Vec<AuditRecord> {
+impl CallContext {
+    /// Returns the audit records to attach to the call's first change. Returns none if they are already
+    /// attached.
+    fn claim_records(&self) -> Vec<AuditRecord> {
         let mut recorded = self.recorded.lock();
         if *recorded != Recorded::No {
             return Vec::new();
         }
-        *recorded = Recorded::Perhaps;
-        let done =
+        *recorded = Recorded::InFlight;
+        let mark_ok =
             |record: &AuditRecord| AuditRecord { at: wall_clock(), outcome: OK.to_owned(), ..record.clone() };
-        self.records.iter().map(done).collect()
+        self.records.iter().map(mark_ok).collect()
     }
 
-    /// What became of the change that took them.
-    fn arrived(&self, is_done: bool) {
-        *self.recorded.lock() = if is_done { Recorded::Yes } else { Recorded::No };
+    /// Records whether the change that carried the audit records was applied.
+    fn set_recorded(&self, is_applied: bool) {
+        *self.recorded.lock() = if is_applied { Recorded::Yes } else { Recorded::No };
     }
 }
 
 impl Operations {
-    /// Begins a call that does all of this.
+    /// Begins a call that performs the actions in `attempts`.
     #[must_use]
     pub fn begin(&self, attempts: &[Attempt<'_>]) -> Call {
         let changes = attempts.iter().filter(|attempt| attempt.rule.effect == Effect::Changes);
-        let records = changes.map(|attempt| self.record_of(attempt)).collect();
-        let doing = Doing {
+        let records = changes.map(|attempt| self.audit_record(attempt)).collect();
+        let context = CallContext {
             records,
             recorded: Mutex::new(Recorded::No),
-            is_under_way: AtomicBool::new(false),
-            bound: OnceLock::new(),
+            is_admitted: AtomicBool::new(false),
+            restricted: OnceLock::new(),
         };
-        Call { operations: self.clone(), doing: Arc::new(doing), outcome: ABANDONED.to_owned() }
+        Call { operations: self.clone(), context: Arc::new(context), outcome: ABANDONED.to_owned() }
     }
 
-    /// Waits until a read of the state here satisfies `consistency`; answers with the index that it is true for. A call whose
-    /// caller had to be judged by a new state has that already.
+    /// Waits until a read of the local state satisfies `consistency` and returns the log index for that read.
+    /// Does not wait again if authorization of the current call has already performed a linearizable read.
     ///
     /// # Errors
+    ///
     /// See [`ReadError`].
     pub async fn ready(&self, consistency: Consistency) -> Result<u64, ReadError> {
-        let is_new = PRESENT.try_with(|doing| doing.bound.get().is_some()).unwrap_or(false);
-        self.replica().ready(if is_new { Consistency::Stale } else { consistency }).await
+        let is_current = CURRENT_CALL.try_with(|context| context.restricted.get().is_some()).unwrap_or(false);
+        self.replica().ready(if is_current { Consistency::Stale } else { consistency }).await
     }
 
-    /// Puts the present call into the log now, as one that did what it wished: for one whose end this master may not live to see.
-    pub(crate) async fn write_down_now(&self) {
-        let Ok(doing) = PRESENT.try_with(Arc::clone) else { return };
-        for record in doing.hand_over() {
-            self.write_down(record, true);
+    /// Writes the current call's audit records to the log immediately, marked as successful. Used for calls
+    /// that may terminate this master.
+    pub(crate) async fn flush_current_call(&self) {
+        let Ok(context) = CURRENT_CALL.try_with(Arc::clone) else { return };
+        for record in context.claim_records() {
+            self.enqueue_audit_record(record, true);
         }
-        self.write_audit_trail().await;
-        doing.arrived(true);
+        self.flush_audit_trail().await;
+        context.set_recorded(true);
     }
 
-    /// Changes the state for a caller.
+    /// Proposes a command on behalf of a caller.
     pub(crate) async fn propose(&self, caller: &Caller, command: Command) -> Result<Output, OperationError> {
-        let doing = PRESENT.try_with(Arc::clone).ok();
-        if let Some(Bound { asker, facts }) = doing.as_ref().and_then(|doing| doing.bound.get()) {
-            self.may_pass_roles(asker, facts, &command)?;
+        let context = CURRENT_CALL.try_with(Arc::clone).ok();
+        if let Some(RestrictedCaller { requester, facts }) =
+            context.as_ref().and_then(|context| context.restricted.get())
+        {
+            self.authorize_pass_roles(requester, facts, &command)?;
         }
-        let records = doing.as_ref().map(|doing| doing.hand_over()).unwrap_or_default();
-        let carrier = doing.filter(|_| !records.is_empty());
-        let applied = self.replica().propose_for(records, &caller.principal, command).await;
+        let records = context.as_ref().map(|context| context.claim_records()).unwrap_or_default();
+        let carrier = context.filter(|_| !records.is_empty());
+        let applied = self.replica().propose_audited(records, &caller.principal, command).await;
         let outcome = match applied {
             Ok(applied) => applied.outcome.map_err(OperationError::from),
             Err(error) => Err(error.into()),
         };
-        if let Some(doing) = carrier {
-            doing.arrived(outcome.is_ok());
+        if let Some(context) = carrier {
+            context.set_recorded(outcome.is_ok());
         }
         outcome
     }

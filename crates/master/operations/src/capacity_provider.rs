@@ -1,4 +1,4 @@
-//! Operations on capacity providers, and what strategies mean.
+//! Operations on capacity providers, and resolution of capacity provider strategies.
 
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
@@ -12,35 +12,35 @@ use barque_state::command::{CreateCapacityProvider, DeleteCapacityProvider, Upda
 use barque_state::{CapacityRejection, Command, Rejection, State};
 use std::sync::Arc;
 
-/// A capacity provider with where it is used.
+/// A capacity provider and its current usage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CapacityProviderView {
     /// The provider.
     pub provider: Arc<CapacityProvider>,
     /// Its ARN.
     pub arn: String,
-    /// The cluster that has it.
+    /// The cluster that the provider is associated with.
     pub cluster: Option<ClusterName>,
-    /// Instances of its group that are registered.
+    /// Number of registered instances in its group.
     pub instance_count: u32,
-    /// Tasks that wait for its capacity.
+    /// Number of tasks waiting for its capacity.
     pub waiting_task_count: u32,
 }
 
-/// Whose machines tasks may go to.
+/// The capacity on which tasks may be placed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Capacity {
-    /// As the cluster's default strategy says; any instance if it has none.
+    /// The cluster's default strategy, or any instance if the cluster has none.
     #[default]
     ClusterDefault,
-    /// Any instance: a launch type was named.
+    /// Any instance, because the caller specified a launch type.
     AnyInstance,
-    /// As this strategy says.
+    /// An explicit capacity provider strategy.
     Strategy(Vec<StrategyItem>),
 }
 
 impl Capacity {
-    /// The strategy in force in a cluster; none means any instance.
+    /// Returns the effective strategy in `cluster`. An empty strategy means any instance.
     pub(crate) fn strategy(&self, cluster: &Cluster) -> Result<Vec<StrategyItem>, OperationError> {
         let capacity = &cluster.settings.capacity;
         match self {
@@ -55,7 +55,7 @@ impl Capacity {
     }
 }
 
-/// Refuses strategies with capacity providers that a cluster has not, in ECS's words.
+/// Rejects a strategy that uses a provider not associated with the cluster, with ECS's message.
 pub(crate) fn check_associated(
     capacity: &ClusterCapacity,
     strategy: &[StrategyItem],
@@ -73,7 +73,9 @@ impl Operations {
     /// Creates a capacity provider for an instance group.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad name or settings, `ClientException` if the name or the group is taken.
+    ///
+    /// Returns `InvalidParameterException` for an invalid name or settings, or `ClientException` if the name
+    /// or group is in use.
     pub async fn create_capacity_provider(
         &self,
         caller: &Caller,
@@ -90,57 +92,64 @@ impl Operations {
             ));
         }
         if group.is_empty() || group.len() > 1600 || fargate::is_group(group_name(group)) {
-            return Err(OperationError::invalid("The Auto Scaling group must be given by its name or ARN."));
+            return Err(OperationError::invalid("The Auto Scaling group must be specified by name or ARN."));
         }
-        check(&settings)?;
+        validate_settings(&settings)?;
         tag::validate(&tags)?;
         let command = CreateCapacityProvider { name: name.clone(), group: group.to_owned(), settings, tags };
         self.propose(caller, Command::CreateCapacityProvider(command)).await?;
         self.provider_view(&name)
     }
 
-    /// Changes how the instance group of a capacity provider is managed. `change` makes the new settings of the old ones.
+    /// Updates how a capacity provider manages its instance group. `change` maps the current settings to the
+    /// new ones.
     ///
     /// # Errors
-    /// `ClientException` if there is no such provider, `InvalidParameterException` for bad settings.
+    ///
+    /// Returns `ClientException` if the provider does not exist, or `InvalidParameterException` for invalid
+    /// settings.
     pub async fn update_capacity_provider(
         &self,
         caller: &Caller,
         text: &str,
         change: impl FnOnce(ProviderSettings) -> Result<ProviderSettings, OperationError>,
     ) -> Result<CapacityProviderView, OperationError> {
-        let name = self.created_provider_name(text)?;
+        let name = self.custom_provider_name(text)?;
         let read = self.read(Consistency::Linearizable, |state| {
             let provider = state.capacity_provider(&name);
             provider.map(|provider| provider.settings).ok_or_else(|| not_found(&name))
         });
         let settings = change(read.await?)?;
-        check(&settings)?;
+        validate_settings(&settings)?;
         let command = UpdateCapacityProvider { name: name.clone(), settings };
         self.propose(caller, Command::UpdateCapacityProvider(command)).await?;
         self.provider_view(&name)
     }
 
-    /// Deletes a capacity provider that no cluster has; answers with it as it was.
+    /// Deletes a capacity provider and returns its last state.
     ///
     /// # Errors
-    /// `ClientException` if there is no such provider or a cluster has it.
+    ///
+    /// Returns `ClientException` if the provider does not exist or is associated with a cluster.
     pub async fn delete_capacity_provider(
         &self,
         caller: &Caller,
         text: &str,
     ) -> Result<CapacityProviderView, OperationError> {
-        let name = self.created_provider_name(text)?;
+        let name = self.custom_provider_name(text)?;
         self.read(Consistency::Linearizable, |_| Ok(())).await?;
         let view = self.provider_view(&name)?;
         self.propose(caller, Command::DeleteCapacityProvider(DeleteCapacityProvider { name })).await?;
         Ok(view)
     }
 
-    /// The capacity providers of these names or ARNs; of a cluster only those that it has.
+    /// Describes capacity providers by name or ARN. If `cluster` is given, returns only those associated with
+    /// it.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed name or more than 100, `ClusterNotFoundException`.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed name or more than
+    /// 100 names.
     pub async fn describe_capacity_providers(
         &self,
         cluster: Option<&str>,
@@ -153,14 +162,14 @@ impl Operations {
         self.read(consistency, |state| {
             let cluster =
                 cluster.map(|text| resolve::cluster(state, self.scope(), Some(text))).transpose()?;
-            let is_its = |name: &CapacityProviderName| {
+            let is_associated = |name: &CapacityProviderName| {
                 cluster.is_none_or(|cluster| cluster.settings.capacity.providers.contains(name))
             };
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in providers {
                 let name = self.scope().parse_capacity_provider(text)?;
                 match state.capacity_provider(&name).cloned().or_else(|| built_in(&name)) {
-                    Some(provider) if is_its(&name) => {
+                    Some(provider) if is_associated(&name) => {
                         described.found.push(self.view_of_provider(state, &provider));
                     }
                     Some(_) => {}
@@ -172,10 +181,11 @@ impl Operations {
         .await
     }
 
-    /// All capacity providers, or those of a cluster, in order of their names.
+    /// Lists all capacity providers, or those of a cluster, ordered by name.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for an invalid token.
     pub async fn list_capacity_providers(
         &self,
         cluster: Option<&str>,
@@ -188,27 +198,28 @@ impl Operations {
                 None => None,
                 Some(text) => Some(resolve::cluster(state, self.scope(), Some(text))?),
             };
-            let wanted = all(state).into_iter().filter(|provider| {
+            let matching = all_providers(state).into_iter().filter(|provider| {
                 after.as_ref().is_none_or(|after| provider.name > *after)
                     && cluster
                         .is_none_or(|cluster| cluster.settings.capacity.providers.contains(&provider.name))
             });
-            let paged = Paged::cut(wanted, page, |provider| provider.name.to_string());
+            let paged = Paged::take_page(matching, page, |provider| provider.name.to_string());
             Ok(paged.map(|provider| self.view_of_provider(state, &provider)))
         })
         .await
     }
 
-    /// Reads a provider's name or ARN.
+    /// Parses a provider's name or ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed name.
+    ///
+    /// Returns `InvalidParameterException` for a malformed name.
     pub fn provider_name(&self, text: &str) -> Result<CapacityProviderName, OperationError> {
         Ok(self.scope().parse_capacity_provider(text)?)
     }
 
-    /// The same, for one that somebody has created and may change.
-    fn created_provider_name(&self, text: &str) -> Result<CapacityProviderName, OperationError> {
+    /// Parses a provider's name or ARN, rejecting the built-in providers.
+    fn custom_provider_name(&self, text: &str) -> Result<CapacityProviderName, OperationError> {
         let name = self.provider_name(text)?;
         if fargate::is_provider(&name) {
             return Err(OperationError::client(format!(
@@ -226,9 +237,9 @@ impl Operations {
     }
 
     fn view_of_provider(&self, state: &State, provider: &Arc<CapacityProvider>) -> CapacityProviderView {
-        // Those of Fargate are there for all clusters, with the same machines.
+        // The Fargate providers are available to all clusters and share their instances.
         let is_fargate = fargate::is_provider(&provider.name);
-        let cluster = state.clusters().find(|cluster| !is_fargate && cluster.has(provider));
+        let cluster = state.clusters().find(|cluster| !is_fargate && cluster.has_provider(provider));
         let cluster = cluster.map(|cluster| cluster.name.clone());
         let members = match &cluster {
             Some(cluster) => {
@@ -236,7 +247,7 @@ impl Operations {
                     |instance: &&Arc<ContainerInstance>| instance.group() == provider.group_name();
                 state.instances_of(cluster).filter(is_member).count()
             }
-            None if is_fargate => state.instances().filter(|instance| instance.is_provided()).count(),
+            None if is_fargate => state.instances().filter(|instance| instance.is_fargate()).count(),
             None => 0,
         };
         let waiting =
@@ -251,18 +262,18 @@ impl Operations {
     }
 }
 
-/// Those that were created and those that are always there, in order of their names. The groups behind the latter have no
-/// name for callers.
-fn all(state: &State) -> Vec<Arc<CapacityProvider>> {
+/// Returns the user-created and built-in providers, ordered by name. The groups behind the built-in providers
+/// are hidden from callers.
+fn all_providers(state: &State) -> Vec<Arc<CapacityProvider>> {
     let created = state.capacity_providers().filter(|provider| !fargate::is_group(&provider.group)).cloned();
     let names = fargate::PROVIDERS.iter().filter_map(|name| CapacityProviderName::new(name).ok());
     let mut all: Vec<Arc<CapacityProvider>> =
         created.chain(names.filter_map(|name| built_in(&name))).collect();
-    all.sort_by(|one, other| one.name.cmp(&other.name));
+    all.sort_by(|a, b| a.name.cmp(&b.name));
     all
 }
 
-/// A provider that is there without being created: it has no group and no settings.
+/// Returns the built-in provider with this name, which has no group and default settings.
 fn built_in(name: &CapacityProviderName) -> Option<Arc<CapacityProvider>> {
     fargate::is_provider(name).then(|| {
         Arc::new(CapacityProvider {
@@ -277,7 +288,7 @@ fn built_in(name: &CapacityProviderName) -> Option<Arc<CapacityProvider>> {
     })
 }
 
-fn check(settings: &ProviderSettings) -> Result<(), OperationError> {
+fn validate_settings(settings: &ProviderSettings) -> Result<(), OperationError> {
     settings.scaling.validate()?;
     if settings.termination_protection && !settings.scaling.enabled {
         return Err(OperationError::client(

@@ -17,48 +17,48 @@ use barque_state::command::{CreateCluster, DeleteCluster, UpdateCluster};
 use barque_state::{CapacityRejection, Command, Rejection, State};
 use std::sync::Arc;
 
-/// A cluster with what is counted in it.
+/// A cluster and its statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterView {
     /// The cluster.
     pub cluster: Arc<Cluster>,
     /// Its ARN.
     pub arn: String,
-    /// Container instances registered.
+    /// Number of registered container instances.
     pub instance_count: u32,
-    /// Tasks RUNNING.
+    /// Number of RUNNING tasks.
     pub running_task_count: u32,
-    /// Tasks on their way to RUNNING.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending_task_count: u32,
-    /// Services ACTIVE.
+    /// Number of ACTIVE services.
     pub active_service_count: u32,
-    /// How much of its machines is reserved.
+    /// The reserved share of its instances' resources.
     pub reservation: Reservation,
-    /// What of these is of launch type `FARGATE`.
+    /// The portion of these counts with launch type `FARGATE`.
     pub fargate: FargateCounts,
 }
 
-/// How much of a cluster is of launch type `FARGATE`.
+/// A cluster's statistics for launch type `FARGATE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct FargateCounts {
-    /// Instances that Barque provides.
+    /// Number of instances that Barque provisions.
     pub instances: u32,
-    /// Tasks RUNNING.
+    /// Number of RUNNING tasks.
     pub running_tasks: u32,
-    /// Tasks on their way to RUNNING.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending_tasks: u32,
-    /// Services ACTIVE.
+    /// Number of ACTIVE services.
     pub active_services: u32,
 }
 
-/// What a caller wants to set for a cluster; `None` stays.
+/// Changes to a cluster's settings. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterUpdate {
-    /// `containerInsights`.
+    /// The `containerInsights` setting.
     pub container_insights: Option<ContainerInsights>,
-    /// What is kept of commands that users run in containers.
+    /// The logging and encryption configuration for `ExecuteCommand`.
     pub execute_command: Option<ExecuteCommandConfiguration>,
-    /// Its capacity providers and default strategy.
+    /// The capacity providers and default strategy.
     pub capacity: Option<ClusterCapacity>,
 }
 
@@ -69,19 +69,20 @@ impl ClusterUpdate {
             check_associated(capacity, &capacity.default_strategy)?;
         }
         let overrides =
-            self.execute_command.as_ref().filter(|given| given.logging == ExecuteCommandLogging::Override);
-        if overrides.is_some_and(|given| given.log.is_none()) {
-            return Err(OperationError::invalid("logConfiguration must be given with the logging OVERRIDE."));
+            self.execute_command.as_ref().filter(|config| config.logging == ExecuteCommandLogging::Override);
+        if overrides.is_some_and(|config| config.log.is_none()) {
+            return Err(OperationError::invalid("logConfiguration is required when logging is OVERRIDE."));
         }
         Ok(())
     }
 }
 
 impl Operations {
-    /// Creates a cluster; one that exists is answered as it is. No name means `default`.
+    /// Creates a cluster, or returns the existing one unchanged. The name defaults to `default`.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad name or bad tags.
+    ///
+    /// Returns `InvalidParameterException` for an invalid name or tags.
     pub async fn create_cluster(
         &self,
         caller: &Caller,
@@ -94,10 +95,11 @@ impl Operations {
         self.cluster_view(&name)
     }
 
-    /// Creates a cluster with settings. Those of one that exists stay as they are, as everything about it does.
+    /// Creates a cluster with settings, or returns the existing one unchanged.
     ///
     /// # Errors
-    /// As [`Operations::create_cluster`] and [`Operations::update_cluster`].
+    ///
+    /// Same as [`Operations::create_cluster`] and [`Operations::update_cluster`].
     pub async fn create_cluster_with(
         &self,
         caller: &Caller,
@@ -108,7 +110,7 @@ impl Operations {
         let key = ClusterName::new(name.unwrap_or("default"))?;
         update.validate()?;
         let exists = self.read(Consistency::Linearizable, |state| {
-            // Before anything is made: what is refused changes nothing.
+            // Validate before creating the cluster, so that a rejected call changes nothing.
             for provider in update.capacity.iter().flat_map(|capacity| &capacity.providers) {
                 if state.capacity_provider(provider).is_none() && !fargate::is_provider(provider) {
                     return Err(Rejection::from(CapacityRejection::ProviderNotFound(provider.clone())).into());
@@ -124,11 +126,13 @@ impl Operations {
         self.update_cluster(caller, Some(key.as_str()), update).await
     }
 
-    /// Changes what is set for a cluster.
+    /// Updates a cluster's settings.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ClientException` for an unknown capacity provider, `ResourceInUseException` if one that is
-    /// in use is left out, `InvalidParameterException` for a bad strategy.
+    ///
+    /// Returns `ClusterNotFoundException`, `ClientException` for an unknown capacity provider,
+    /// `ResourceInUseException` if a provider in use is removed, or `InvalidParameterException` for an
+    /// invalid strategy.
     pub async fn update_cluster(
         &self,
         caller: &Caller,
@@ -143,10 +147,11 @@ impl Operations {
         self.cluster_view(&name)
     }
 
-    /// Makes an empty cluster INACTIVE.
+    /// Marks an empty cluster INACTIVE.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `ClusterContains...` while it is not empty.
+    ///
+    /// Returns `ClusterNotFoundException`, or `ClusterContains...` if the cluster is not empty.
     pub async fn delete_cluster(
         &self,
         caller: &Caller,
@@ -157,10 +162,11 @@ impl Operations {
         self.cluster_view(&name)
     }
 
-    /// The clusters of these names or ARNs; none means `default`.
+    /// Describes clusters by name or ARN. An empty list means `default`.
     ///
     /// # Errors
-    /// `InvalidParameterException` for more than 100.
+    ///
+    /// Returns `InvalidParameterException` for more than 100 clusters.
     pub async fn describe_clusters(
         &self,
         clusters: &[String],
@@ -170,10 +176,10 @@ impl Operations {
             return Err(OperationError::invalid("Clusters cannot have more than 100 elements."));
         }
         let default = ["default".to_owned()];
-        let asked = if clusters.is_empty() { &default } else { clusters };
+        let requested = if clusters.is_empty() { &default } else { clusters };
         self.read(consistency, |state| {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
-            for text in asked {
+            for text in requested {
                 let name = self.scope().parse_cluster(Some(text))?;
                 match state.cluster(&name) {
                     Some(cluster) => described.found.push(view(self, state, cluster)),
@@ -189,10 +195,11 @@ impl Operations {
         .await
     }
 
-    /// All active clusters in order of their names.
+    /// Lists the active clusters, ordered by name.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `InvalidParameterException` for an invalid token.
     pub async fn list_clusters(
         &self,
         page: &Page,
@@ -203,7 +210,7 @@ impl Operations {
             let rest =
                 state.clusters().filter(|cluster| after.as_ref().is_none_or(|after| cluster.name > *after));
             let active = rest.filter(|cluster| cluster.active);
-            let paged = Paged::cut(active, page, |cluster| cluster.name.to_string());
+            let paged = Paged::take_page(active, page, |cluster| cluster.name.to_string());
             Ok(paged.map(|cluster| view(self, state, cluster)))
         })
         .await
@@ -219,28 +226,28 @@ impl Operations {
 
 fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> ClusterView {
     let (mut instances, mut running, mut pending) = (0_u32, 0_u32, 0_u32);
-    let mut of_fargate = FargateCounts::default();
+    let mut fargate_counts = FargateCounts::default();
     for instance in state.instances_of(&cluster.name) {
         instances += 1;
-        of_fargate.instances += u32::from(instance.is_provided());
+        fargate_counts.instances += u32::from(instance.is_fargate());
         if let Some(usage) = state.usage(instance.id) {
             running += usage.running_tasks;
             pending += usage.pending_tasks;
-            if instance.is_provided() {
-                of_fargate.running_tasks += usage.running_tasks;
-                of_fargate.pending_tasks += usage.pending_tasks;
+            if instance.is_fargate() {
+                fargate_counts.running_tasks += usage.running_tasks;
+                fargate_counts.pending_tasks += usage.pending_tasks;
             }
         }
     }
     for task in state.waiting_tasks().filter(|task| task.cluster == cluster.name) {
         pending += 1;
-        of_fargate.pending_tasks += u32::from(task.launch_type == LaunchType::Fargate);
+        fargate_counts.pending_tasks += u32::from(task.launch_type == LaunchType::Fargate);
     }
     let mut services = 0;
     let all = state.services_of(&cluster.name);
     for service in all.filter(|service| service.status == ServiceStatus::Active) {
         services += 1;
-        of_fargate.active_services += u32::from(service.launch_type == LaunchType::Fargate);
+        fargate_counts.active_services += u32::from(service.launch_type == LaunchType::Fargate);
     }
     ClusterView {
         cluster: Arc::clone(cluster),
@@ -250,6 +257,6 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         pending_task_count: pending,
         active_service_count: services,
         reservation: reservation(state, &cluster.name),
-        fargate: of_fargate,
+        fargate: fargate_counts,
     }
 }

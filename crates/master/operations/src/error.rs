@@ -1,4 +1,4 @@
-//! The errors of all operations, in ECS's terms. The one place where refusals become ECS's error types.
+//! The error type of all operations, and the single mapping from rejections to ECS error types.
 
 use barque_model::Invalid;
 use barque_replica::{ArchiveError, ProposeError, ReadError};
@@ -6,18 +6,18 @@ use barque_state::{AccessRejection, CapacityRejection, Rejection};
 use barque_streams::NotConnected;
 use thiserror::Error;
 
-/// ECS's error types, without `Exception`.
+/// ECS error types, without the `Exception` suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
-    /// The policies of the caller do not allow it.
+    /// The caller's policies do not allow the call.
     AccessDenied,
-    /// He calls too often.
+    /// The caller exceeded a rate limit.
     Throttled,
-    /// A parameter is not acceptable.
+    /// A parameter is invalid.
     InvalidParameter,
-    /// The action or the resource does not allow it.
+    /// The action is not permitted on the resource in its current state.
     Client,
-    /// No such cluster.
+    /// The cluster does not exist.
     ClusterNotFound,
     /// The cluster has instances.
     ClusterContainsContainerInstances,
@@ -25,70 +25,70 @@ pub enum ErrorKind {
     ClusterContainsServices,
     /// The cluster has tasks.
     ClusterContainsTasks,
-    /// No such service.
+    /// The service does not exist.
     ServiceNotFound,
     /// The service is not ACTIVE.
     ServiceNotActive,
-    /// No such task set of a service.
+    /// The task set does not exist.
     TaskSetNotFound,
-    /// No such deployment of a service.
+    /// The service deployment does not exist.
     ServiceDeploymentNotFound,
-    /// The same token came with other parameters.
+    /// The client token was reused with different parameters, or the resource already exists.
     Conflict,
-    /// A limit is reached.
+    /// A quota was exceeded.
     LimitExceeded,
-    /// Something else that does not exist.
+    /// A resource of another type does not exist.
     ResourceNotFound,
     /// The resource is in use.
     ResourceInUse,
-    /// The instance that something is about does not exist.
+    /// The target instance does not exist.
     TargetNotFound,
-    /// The instance has as many attributes as it may.
+    /// The instance has the maximum number of attributes.
     AttributeLimitExceeded,
-    /// The agent is as new as it can be.
+    /// The agent is up to date.
     NoUpdateAvailable,
-    /// The agent is being updated already.
+    /// An update of the agent is already in progress.
     UpdateInProgress,
-    /// Not an ability of this installation.
+    /// This installation does not support the feature.
     UnsupportedFeature,
-    /// The container cannot be reached.
+    /// The container is unreachable.
     TargetNotConnected,
-    /// The masters cannot answer now. Try again.
+    /// The masters are temporarily unavailable. The call can be retried.
     Unavailable,
-    /// A master's disk is nearly full: nothing new is taken.
+    /// A master's disk is nearly full, so new resources are rejected.
     StorageFull,
-    /// Nobody answered in time; the outcome is unknown.
+    /// The call timed out and its outcome is unknown.
     Timeout,
-    /// This master is broken.
+    /// An internal error occurred on this master.
     Server,
 }
 
-/// An operation was refused or could not be carried out.
+/// The error of a rejected or failed operation.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{message}")]
 pub struct OperationError {
-    /// What kind.
+    /// The ECS error type.
     pub kind: ErrorKind,
-    /// In ECS's words where they are known; says what to do where that is not obvious.
+    /// ECS's own message where it is known. Includes a remedy if that is not obvious.
     pub message: String,
-    /// ARNs that a `ConflictException` names.
+    /// The ARNs reported in a `ConflictException`.
     pub resource_ids: Vec<String>,
-    /// The state's refusal behind it, for surfaces with finer words than ECS's.
+    /// The underlying state machine rejection, for surfaces with more specific errors than ECS.
     pub rejection: Option<Rejection>,
 }
 
 impl OperationError {
-    /// An error of this kind with its message.
+    /// Creates an error with the given kind and message.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), resource_ids: Vec::new(), rejection: None }
     }
 
-    /// `InvalidParameterException`.
+    /// Creates an `InvalidParameterException`.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidParameter, message)
     }
 
-    /// `ClientException`.
+    /// Creates a `ClientException`.
     pub fn client(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Client, message)
     }
@@ -126,8 +126,8 @@ impl From<Rejection> for OperationError {
             | Rejection::TaskDefinitionInactive(_)
             | Rejection::InstanceNotActive(_)
             | Rejection::InstanceDisconnected(_)
-            | Rejection::NoRoom { .. }
-            | Rejection::PortTaken { .. }
+            | Rejection::InsufficientResources { .. }
+            | Rejection::PortInUse { .. }
             | Rejection::AttributeMissing { .. }
             | Rejection::NotDistinct(_)
             | Rejection::TaskExists(_)
@@ -137,28 +137,28 @@ impl From<Rejection> for OperationError {
             | Rejection::ServiceChanged(_)
             | Rejection::Network(_)
             | Rejection::FeatureLevelTooLow(_) => ErrorKind::Client,
-            Rejection::Capacity(rejection) => kind_of(rejection),
-            Rejection::Access(rejection) => kind_of_access(rejection),
+            Rejection::Capacity(rejection) => capacity_error_kind(rejection),
+            Rejection::Access(rejection) => access_error_kind(rejection),
         };
         Self { rejection: Some(rejection), ..Self::new(kind, message) }
     }
 }
 
-fn kind_of(rejection: &CapacityRejection) -> ErrorKind {
+fn capacity_error_kind(rejection: &CapacityRejection) -> ErrorKind {
     match rejection {
         CapacityRejection::TooManyAttributes(_) => ErrorKind::AttributeLimitExceeded,
         CapacityRejection::ProviderInUse(_) => ErrorKind::ResourceInUse,
         CapacityRejection::TaskNotWaiting(_)
         | CapacityRejection::ProviderNotFound(_)
         | CapacityRejection::ProviderExists(_)
-        | CapacityRejection::GroupTaken(_)
+        | CapacityRejection::GroupInUse(_)
         | CapacityRejection::ProviderAssociated(..)
-        | CapacityRejection::NoDevice(..)
+        | CapacityRejection::InsufficientDevices(..)
         | CapacityRejection::InstanceNotIdle(_) => ErrorKind::Client,
     }
 }
 
-fn kind_of_access(rejection: &AccessRejection) -> ErrorKind {
+fn access_error_kind(rejection: &AccessRejection) -> ErrorKind {
     match rejection {
         AccessRejection::UserNotFound(_)
         | AccessRejection::KeyNotFound(_)

@@ -1,4 +1,4 @@
-//! Into containers: where ExecuteCommand may run a command, and the record of who reached into which task for what.
+//! Access to containers: resolves `ExecuteCommand` targets, and opens and logs exec, file and port streams.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::task::TaskView;
@@ -6,33 +6,35 @@ use crate::{Caller, Consistency, Operations, resolve};
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
 use barque_model::{ContainerState, DesiredStatus, Task, TaskStatus};
-use barque_proto::agent::v1::files_wanted::Action;
-use barque_proto::agent::v1::stream_open::Want;
-use barque_proto::agent::v1::{ExecWanted, FilesWanted, PortWanted};
+use barque_proto::agent::v1::files_request::Action;
+use barque_proto::agent::v1::stream_open::StreamRequest;
+use barque_proto::agent::v1::{ContainerExecRequest, FilesRequest, PortForwardRequest};
 use barque_streams::AgentStream;
 
-/// In ECS's words.
+/// ECS's message.
 const NOT_ENABLED: &str = "The execute command failed because execute command was not enabled when the task was run \
                            or the execute command agent isn\u{2019}t running. Wait and try again or run a new task \
                            with execute command enabled and try again.";
 
-/// A container in which ExecuteCommand may run a command.
+/// A container in which `ExecuteCommand` may run a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExecTarget {
-    /// Its task.
+    /// The container's task.
     pub task: TaskView,
-    /// Its place in the task.
+    /// The container's index in the task.
     pub index: usize,
-    /// Its name.
+    /// The container name.
     pub container: String,
 }
 
 impl Operations {
-    /// The container that ExecuteCommand means. One that is not named must be its task's only one.
+    /// Resolves the target of `ExecuteCommand`. The container name may be omitted if the task has only one
+    /// container.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `InvalidParameterException` if there is no such container or if it takes no commands,
-    /// `TargetNotConnectedException` while nobody reaches its agent.
+    ///
+    /// Returns `ClusterNotFoundException`, `InvalidParameterException` if the container does not exist or
+    /// does not accept commands, or `TargetNotConnectedException` if its agent is disconnected.
     pub async fn exec_target(
         &self,
         cluster: Option<&str>,
@@ -41,15 +43,15 @@ impl Operations {
     ) -> Result<ExecTarget, OperationError> {
         let found = self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
-            cluster.settings.execute_command.as_ref().map_or(Ok(()), admit)?;
+            cluster.settings.execute_command.as_ref().map_or(Ok(()), check_supported)?;
             Ok(self.task_view(state, resolve::task(state, self.scope(), &cluster.name, task)?))
         });
         let view = found.await?;
-        let (index, container) = choose(&view.task, container.filter(|name| !name.is_empty()))?;
-        let runs = view.task.desired_status == DesiredStatus::Running
+        let (index, container) = select_container(&view.task, container.filter(|name| !name.is_empty()))?;
+        let accepts_commands = view.task.desired_status == DesiredStatus::Running
             && container.last_status == TaskStatus::Running
             && view.task.enable_execute_command;
-        if !runs {
+        if !accepts_commands {
             return Err(OperationError::invalid(NOT_ENABLED));
         }
         if !view.connected {
@@ -60,99 +62,108 @@ impl Operations {
         Ok(ExecTarget { task: view, index, container })
     }
 
-    /// Runs a command in a container. Who runs what and where goes into this master's log first.
+    /// Logs the caller, command and target, then runs the command in a container.
     ///
     /// # Errors
-    /// As [`Operations::attach`].
+    ///
+    /// Same as [`Operations::attach`].
     pub async fn exec(
         &self,
         caller: &Caller,
         task: &Task,
-        wanted: ExecWanted,
+        request: ContainerExecRequest,
     ) -> Result<AgentStream, OperationError> {
         let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
-        let ExecWanted { container, command, .. } = &wanted;
-        tracing::info!(principal, task = arn, container, ?command, "a command is run in a container");
-        self.attach(task, Want::Exec(wanted)).await
+        let ContainerExecRequest { container, command, .. } = &request;
+        tracing::info!(principal, task = arn, container, ?command, "running a command in a container");
+        self.attach(task, StreamRequest::Exec(request)).await
     }
 
-    /// Looks at files of a container, reads or writes them. Who does what and where goes into this master's log first.
+    /// Logs the caller, action and path, then inspects, reads or writes files in a container.
     ///
     /// # Errors
-    /// As [`Operations::attach`].
+    ///
+    /// Same as [`Operations::attach`].
     pub async fn files(
         &self,
         caller: &Caller,
         task: &Task,
-        wanted: FilesWanted,
+        request: FilesRequest,
     ) -> Result<AgentStream, OperationError> {
         let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
-        let FilesWanted { container, path, .. } = &wanted;
-        match wanted.action() {
+        let FilesRequest { container, path, .. } = &request;
+        match request.action() {
             Action::Write => {
-                tracing::info!(principal, task = arn, container, path, "files of a container are written")
+                tracing::info!(principal, task = arn, container, path, "writing files to a container")
             }
             Action::Read => {
-                tracing::info!(principal, task = arn, container, path, "files of a container are read")
+                tracing::info!(principal, task = arn, container, path, "reading files from a container")
             }
             Action::Look | Action::Unspecified => {
-                tracing::info!(principal, task = arn, container, path, "a file of a container is looked at");
+                tracing::info!(principal, task = arn, container, path, "inspecting a file in a container");
             }
         }
-        self.attach(task, Want::Files(wanted)).await
+        self.attach(task, StreamRequest::Files(request)).await
     }
 
-    /// Connects to a port of a container. Who does and where goes into this master's log first.
+    /// Logs the caller and target, then connects to a container port.
     ///
     /// # Errors
-    /// As [`Operations::attach`].
+    ///
+    /// Same as [`Operations::attach`].
     pub async fn connect_port(
         &self,
         caller: &Caller,
         task: &Task,
-        wanted: PortWanted,
+        request: PortForwardRequest,
     ) -> Result<AgentStream, OperationError> {
         let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
-        let PortWanted { container, port, .. } = &wanted;
-        tracing::info!(principal, task = arn, container, port, "a port of a container is connected to");
-        self.attach(task, Want::Port(wanted)).await
+        let PortForwardRequest { container, port, .. } = &request;
+        tracing::info!(principal, task = arn, container, port, "connecting to a container port");
+        self.attach(task, StreamRequest::Port(request)).await
     }
 
-    /// A stream to the agent of a task's instance.
+    /// Opens a stream to the agent of a task's instance.
     ///
     /// # Errors
-    /// `ClientException` if the task is on no instance, `TargetNotConnectedException` if nobody reaches the agent.
-    pub async fn attach(&self, task: &Task, want: Want) -> Result<AgentStream, OperationError> {
+    ///
+    /// Returns `ClientException` if the task has not been placed, or `TargetNotConnectedException` if the
+    /// agent is unreachable.
+    pub async fn attach(&self, task: &Task, request: StreamRequest) -> Result<AgentStream, OperationError> {
         let Some(instance) = task.instance else {
-            let message = "The task is on no container instance: it waits for capacity, or was stopped before that came.";
+            let message = "The task has no container instance: it is waiting for capacity or was stopped before it \
+             was placed.";
             return Err(OperationError::client(message));
         };
-        Ok(self.streams().open(instance, want).await?)
+        Ok(self.streams().open(instance, request).await?)
     }
 }
 
-/// Whether sessions can be as their cluster wants them. One that must be recorded or encrypted with a key is not begun without.
-fn admit(wanted: &ExecuteCommandConfiguration) -> Result<(), OperationError> {
-    let what = match (wanted.kms_key_id.as_str(), wanted.logging) {
+/// Rejects sessions if the cluster requires session logging or KMS encryption, which are not supported.
+fn check_supported(config: &ExecuteCommandConfiguration) -> Result<(), OperationError> {
+    let setting = match (config.kms_key_id.as_str(), config.logging) {
         ("", ExecuteCommandLogging::None | ExecuteCommandLogging::Default) => return Ok(()),
         ("", ExecuteCommandLogging::Override) => "logging=OVERRIDE",
         _ => "kmsKeyId",
     };
     Err(OperationError::invalid(format!(
-        "The executeCommandConfiguration of the cluster demands '{what}', which this server cannot do yet. Take it out with \
-         UpdateCluster to run commands all the same."
+        "The cluster's executeCommandConfiguration requires '{setting}', which this server does not \
+         support yet. Remove it with UpdateCluster to run commands."
     )))
 }
 
-fn choose<'t>(task: &'t Task, named: Option<&str>) -> Result<(usize, &'t ContainerState), OperationError> {
+fn select_container<'t>(
+    task: &'t Task,
+    named: Option<&str>,
+) -> Result<(usize, &'t ContainerState), OperationError> {
     let mut containers = task.containers.iter().enumerate();
     match (named, task.containers.as_slice()) {
         (None, [only]) => Ok((0, only)),
         (None, _) => Err(OperationError::invalid(
-            "The task has more than one container: name the one to run the command in.",
+            "The task has more than one container. Specify the container in which to run the command.",
         )),
         (Some(name), _) => containers
             .find(|(_, container)| container.name == name)
-            .ok_or_else(|| OperationError::invalid(format!("There is no container '{name}' in the task."))),
+            .ok_or_else(|| OperationError::invalid(format!("The task has no container named '{name}'."))),
     }
 }

@@ -1,37 +1,46 @@
-//! Why tasks were not started, in the words of ECS's `failures[]`.
+//! Converts placement failures to entries of ECS's `failures[]`.
 
 use crate::{ErrorKind, Failure, OperationError};
 use barque_model::Scope;
 use barque_model::container_definition::ResourceType;
 use barque_model::id::{ClusterName, InstanceId};
-use barque_placement::{Refusal, Verdict};
+use barque_placement::{FilterFailure, PlacementFailure};
 use barque_state::{CapacityRejection, NetworkRejection, Rejection};
 
-/// Most failures in one answer. In a large cluster all would be a megabyte, and `PlanTasks` tells them.
+/// Maximum failures per response. The full list can reach a megabyte in a large cluster; `PlanTasks` returns
+/// it.
 const FAILURES_MAX: usize = 100;
 
-/// One failure per instance, as ECS answers; of many those that came closest.
-pub(crate) fn failures_of(scope: &Scope, cluster: &ClusterName, refusal: &Refusal) -> Vec<Failure> {
-    let mut verdicts: Vec<&(InstanceId, Verdict)> = refusal.verdicts.iter().collect();
-    if verdicts.len() > FAILURES_MAX {
-        verdicts.sort_by(|(_, one), (_, other)| other.cmp(one));
-        verdicts.truncate(FAILURES_MAX);
-        verdicts.sort_by_key(|(id, _)| *id);
+/// Returns one failure per instance, as ECS does. Above the limit, keeps the instances that came closest to
+/// fitting.
+pub(crate) fn from_placement_failure(
+    scope: &Scope,
+    cluster: &ClusterName,
+    failure: &PlacementFailure,
+) -> Vec<Failure> {
+    let mut evaluations: Vec<&(InstanceId, FilterFailure)> = failure.reasons.iter().collect();
+    if evaluations.len() > FAILURES_MAX {
+        evaluations.sort_by(|(_, a), (_, b)| b.cmp(a));
+        evaluations.truncate(FAILURES_MAX);
+        evaluations.sort_by_key(|(id, _)| *id);
     }
-    verdicts.into_iter().map(|(instance, verdict)| of_verdict(scope, cluster, *instance, verdict)).collect()
+    evaluations
+        .into_iter()
+        .map(|(instance, evaluation)| from_evaluation(scope, cluster, *instance, evaluation))
+        .collect()
 }
 
-pub(crate) fn of_verdict(
+pub(crate) fn from_evaluation(
     scope: &Scope,
     cluster: &ClusterName,
     instance: InstanceId,
-    verdict: &Verdict,
+    evaluation: &FilterFailure,
 ) -> Failure {
-    let (reason, detail) = (verdict.reason().into(), verdict.to_string());
+    let (reason, detail) = (evaluation.reason().into(), evaluation.to_string());
     Failure { arn: scope.instance(cluster, instance), reason, detail }
 }
 
-pub(crate) fn failure_of(
+pub(crate) fn from_rejection(
     scope: &Scope,
     cluster: &ClusterName,
     instance: InstanceId,
@@ -41,11 +50,15 @@ pub(crate) fn failure_of(
         Rejection::InstanceNotFound(_) => "MISSING",
         Rejection::InstanceNotActive(_) => "INACTIVE",
         Rejection::InstanceDisconnected(_) => "AGENT",
-        Rejection::NoRoom { free, wanted, .. } if free.cpu_units < wanted.cpu_units => "RESOURCE:CPU",
-        Rejection::NoRoom { .. } => "RESOURCE:MEMORY",
-        Rejection::PortTaken { .. } => "RESOURCE:PORTS",
-        Rejection::Capacity(CapacityRejection::NoDevice(_, ResourceType::Gpu)) => "RESOURCE:GPU",
-        Rejection::Capacity(CapacityRejection::NoDevice(_, ResourceType::NeuronDevice)) => {
+        Rejection::InsufficientResources { free, required: wanted, .. }
+            if free.cpu_units < wanted.cpu_units =>
+        {
+            "RESOURCE:CPU"
+        }
+        Rejection::InsufficientResources { .. } => "RESOURCE:MEMORY",
+        Rejection::PortInUse { .. } => "RESOURCE:PORTS",
+        Rejection::Capacity(CapacityRejection::InsufficientDevices(_, ResourceType::Gpu)) => "RESOURCE:GPU",
+        Rejection::Capacity(CapacityRejection::InsufficientDevices(_, ResourceType::NeuronDevice)) => {
             "RESOURCE:NEURON_DEVICE"
         }
         Rejection::Network(NetworkRejection::NoInterface(_) | NetworkRejection::NoAddress(_)) => {
@@ -84,8 +97,8 @@ pub(crate) fn failure_of(
     Failure { arn: scope.instance(cluster, instance), reason: reason.into(), detail: rejection.to_string() }
 }
 
-/// For tasks of a call that had started some before it failed.
-pub(crate) fn of_call(error: &OperationError) -> Failure {
+/// Returns the failure for the remaining tasks of a call that failed after starting some.
+pub(crate) fn from_error(error: &OperationError) -> Failure {
     let reason = if error.kind == ErrorKind::Timeout { "UNKNOWN" } else { "UNAVAILABLE" };
     Failure { arn: String::new(), reason: reason.into(), detail: error.message.clone() }
 }

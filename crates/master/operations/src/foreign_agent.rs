@@ -1,7 +1,8 @@
-//! What agents say that speak only AWS's API: it goes the way of what our own agents say in their sessions.
+//! Registration and task reports from agents that use only the AWS API. They produce the same commands as
+//! Barque's own agent sessions.
 //!
-//! Such an agent has no session, so nothing tells it what to do: it asks for its tasks. It counts as connected for as long as
-//! an agent may be silent after each registration.
+//! Such an agent has no session and receives no assignments, so it polls for its tasks. It counts as
+//! connected for one heartbeat timeout after each registration.
 
 use crate::instance::InstanceView;
 use crate::{Caller, Consistency, OperationError, Operations, resolve};
@@ -15,42 +16,42 @@ use barque_model::{
 use barque_state::Command;
 use barque_state::command::{RegisterInstance, ReportTasks};
 
-/// Attributes of an instance at the most, as in a session.
+/// Maximum attributes per instance, the same as for agent sessions.
 const ATTRIBUTES_MAX: usize = 256;
-/// Reserved ports of an instance at the most, as in a session.
+/// Maximum reserved ports per instance, the same as for agent sessions.
 const PORTS_MAX: usize = 256;
-/// Devices of an instance at the most: machines have some dozens.
+/// Maximum devices per instance. Real hosts have a few dozen at most.
 const DEVICES_MAX: usize = 256;
 
-/// What an agent says of its machine.
+/// An agent's description of its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// Its ARN or id, if it has registered before.
+    /// The instance ARN or ID, if the host has registered before.
     pub instance: Option<String>,
-    /// Its name; may be empty.
+    /// The host name. May be empty.
     pub name: String,
-    /// What it has in total.
+    /// The host's total resources.
     pub registered: Resources,
-    /// Ports that tasks may not take.
+    /// Ports that tasks may not use.
     pub reserved_ports: Vec<Port>,
-    /// Its GPUs and the like.
+    /// GPUs and other devices.
     pub devices: Vec<Device>,
-    /// Its attributes.
+    /// The instance attributes.
     pub attributes: Vec<Attribute>,
     /// Version of the agent.
     pub agent_version: String,
     /// Version of the container runtime.
     pub runtime_version: String,
-    /// Tags to add to those it has.
+    /// Tags to add to the instance's existing tags.
     pub tags: Vec<Tag>,
 }
 
-/// What an agent says of a task; what is `None` or empty has not changed.
+/// A task state change reported by an agent. `None` or empty means unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TaskChange {
-    /// Where it is.
+    /// The task's current status.
     pub last_status: Option<TaskStatus>,
-    /// Why it stopped.
+    /// The stop reason.
     pub reason: String,
     /// Containers that changed.
     pub containers: Vec<ContainerChange>,
@@ -58,34 +59,36 @@ pub struct TaskChange {
     pub pull_started_at: Option<Timestamp>,
     /// When the last image pull ended.
     pub pull_stopped_at: Option<Timestamp>,
-    /// When its containers had ended.
+    /// When the task's containers exited.
     pub execution_stopped_at: Option<Timestamp>,
 }
 
-/// What an agent says of a container; what is `None` or empty has not changed.
+/// A container state change reported by an agent. `None` or empty means unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ContainerChange {
-    /// Its name in the definition.
+    /// The container name in the task definition.
     pub name: String,
-    /// Where it is.
+    /// The container's current status.
     pub last_status: Option<TaskStatus>,
-    /// Its exit code.
+    /// The exit code.
     pub exit_code: Option<i32>,
-    /// Why it failed.
+    /// The failure reason.
     pub reason: String,
-    /// The runtime's id.
+    /// The container runtime's ID for the container.
     pub runtime_id: String,
-    /// `sha256:...` of its image.
+    /// The image digest (`sha256:...`).
     pub image_digest: String,
     /// Ports published on the host.
     pub network_bindings: Vec<NetworkBinding>,
 }
 
 impl Operations {
-    /// Registers a machine, or brings one up to date that has registered before.
+    /// Registers a host, or updates one that has registered before.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed description or an instance of another cluster.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed description or an
+    /// instance of another cluster.
     pub async fn register_machine(
         &self,
         caller: &Caller,
@@ -105,11 +108,12 @@ impl Operations {
         }
         for text in [&machine.name, &machine.agent_version, &machine.runtime_version] {
             if text.len() > limits::NAME_LENGTH_MAX {
-                return Err(OperationError::invalid(format!("Too long: '{text}'.")));
+                return Err(OperationError::invalid(format!("The value '{text}' is too long.")));
             }
         }
         tag::validate(&machine.tags)?;
-        let (cluster, id) = self.which_instance(cluster, machine.instance.as_deref()).await?;
+        let (cluster, id) =
+            self.resolve_or_generate_instance_id(cluster, machine.instance.as_deref()).await?;
         let command = RegisterInstance {
             id,
             cluster: cluster.clone(),
@@ -129,10 +133,11 @@ impl Operations {
         self.get_instance(Some(cluster.as_str()), &id.to_string(), Consistency::Stale).await
     }
 
-    /// Brings a task up to what its agent says.
+    /// Applies a task state change reported by an agent.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` if there is no such task.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` if the task does not exist.
     pub async fn report_task(
         &self,
         caller: &Caller,
@@ -141,9 +146,9 @@ impl Operations {
         change: TaskChange,
     ) -> Result<(), OperationError> {
         let task = self.get_task(cluster, task, Consistency::Linearizable).await?.task;
-        let container = |said: ContainerChange| {
-            let known = task.containers.iter().find(|known| known.name == said.name)?;
-            Some(container_report(known, said))
+        let container = |reported: ContainerChange| {
+            let current = task.containers.iter().find(|current| current.name == reported.name)?;
+            Some(container_report(current, reported))
         };
         let report = TaskReport {
             task: task.id,
@@ -158,14 +163,16 @@ impl Operations {
             execution_stopped_at: change.execution_stopped_at,
         };
         let Some(instance) = task.instance else {
-            return Err(OperationError::invalid("The task waits for capacity and is on no instance yet."));
+            return Err(OperationError::invalid(
+                "The task is waiting for capacity and has not been placed on an instance yet.",
+            ));
         };
         let command = ReportTasks { instance, reports: vec![report] };
         self.propose(caller, Command::ReportTasks(command)).await?;
         Ok(())
     }
 
-    async fn which_instance(
+    async fn resolve_or_generate_instance_id(
         &self,
         cluster: Option<&str>,
         instance: Option<&str>,
@@ -182,17 +189,17 @@ impl Operations {
     }
 }
 
-fn container_report(known: &ContainerState, said: ContainerChange) -> ContainerReport {
+fn container_report(current: &ContainerState, reported: ContainerChange) -> ContainerReport {
     ContainerReport {
-        name: said.name,
-        last_status: said.last_status.unwrap_or(known.last_status),
-        runtime_id: said.runtime_id,
-        image_digest: said.image_digest,
+        name: reported.name,
+        last_status: reported.last_status.unwrap_or(current.last_status),
+        runtime_id: reported.runtime_id,
+        image_digest: reported.image_digest,
         is_from_registry: false,
-        exit_code: said.exit_code,
-        reason: said.reason,
-        health: known.health,
-        network_bindings: said.network_bindings,
-        restart_count: known.restart_count,
+        exit_code: reported.exit_code,
+        reason: reported.reason,
+        health: current.health,
+        network_bindings: reported.network_bindings,
+        restart_count: current.restart_count,
     }
 }

@@ -1,4 +1,4 @@
-//! Tasks that have stopped, also those that have left the state: the answering master has them in its archive.
+//! Queries for stopped tasks, including those that have moved from the state to this master's archive.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
@@ -11,23 +11,25 @@ use barque_state::Rejection;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Which stopped tasks to list.
+/// Filter for listing stopped tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StoppedFilter {
-    /// Only of this service: name or ARN. It may be gone.
+    /// Only tasks of this service, by name or ARN. The service need not exist anymore.
     pub service: Option<String>,
-    /// Only of this family.
+    /// Only tasks of this family.
     pub family: Option<String>,
-    /// Only those that stopped then or later.
+    /// Only tasks that stopped at or after this time.
     pub since: Timestamp,
 }
 
 impl Operations {
-    /// Stopped tasks of a cluster, those that stopped last first. A page may be short though there are more.
+    /// Lists a cluster's stopped tasks, most recently stopped first. A page may be short even if more results
+    /// follow.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `InvalidParameterException` for a malformed filter or token; unavailable if the archive
-    /// of this master cannot be read.
+    ///
+    /// Returns `ClusterNotFoundException`, `InvalidParameterException` for a malformed filter or token, or an
+    /// unavailable error if this master's archive cannot be read.
     pub async fn list_stopped_tasks(
         &self,
         cluster: Option<&str>,
@@ -39,32 +41,32 @@ impl Operations {
         let service = filter.service.as_deref().map(|text| self.scope().parse_service(&cluster, text));
         let service = service.transpose()?;
         let family = filter.family.as_deref().map(Family::new).transpose()?;
-        let wanted = move |task: &Task| {
-            service
-                .as_ref()
-                .is_none_or(|wanted| task.service.as_ref().is_some_and(|(name, _)| name == wanted))
-                && family.as_ref().is_none_or(|family| task.definition.family == *family)
+        let matches_filter = move |task: &Task| {
+            service.as_ref().is_none_or(|matches_filter| {
+                task.service.as_ref().is_some_and(|(name, _)| name == matches_filter)
+            }) && family.as_ref().is_none_or(|family| task.definition.family == *family)
         };
-        let (before, limit, since) = (page.after(read_place)?, page.limit.max(1), filter.since);
+        let (before, limit, since) = (page.after(parse_sort_key)?, page.limit.max(1), filter.since);
         let mut tasks = self
             .read(consistency, |state| {
                 if state.cluster(&cluster).is_none() {
                     return Err(Rejection::ClusterNotFound(cluster.clone()).into());
                 }
-                let young = state.stopped_tasks_before(before).take_while(|task| place(task).0 >= since);
-                let found = young.filter(|task| task.cluster == cluster && wanted(task));
+                let recent = state.stopped_tasks_before(before).take_while(|task| sort_key(task).0 >= since);
+                let found = recent.filter(|task| task.cluster == cluster && matches_filter(task));
                 Ok(found.take(limit).cloned().collect::<Vec<Arc<Task>>>())
             })
             .await?;
-        let mut next = tasks.last().map(|task| place(task));
+        let mut next = tasks.last().map(|task| sort_key(task));
         if tasks.len() < limit {
             let count_max = limit - tasks.len();
-            let search = ArchiveSearch { cluster, since, before, count_max, wanted: Box::new(wanted) };
+            let search =
+                ArchiveSearch { cluster, since, before, count_max, filter: Box::new(matches_filter) };
             let archived = self.replica().archive().search(search).await?;
             next = archived.next;
-            // One that left the state between the two is in both.
-            let known: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
-            tasks.extend(archived.tasks.into_iter().filter(|task| !known.contains(&task.id)));
+            // A task archived between the two reads appears in both.
+            let seen: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
+            tasks.extend(archived.tasks.into_iter().filter(|task| !seen.contains(&task.id)));
         }
         let items =
             self.replica().with_state(|state| tasks.iter().map(|task| self.task_view(state, task)).collect());
@@ -72,10 +74,11 @@ impl Operations {
         Ok(Paged { items, next })
     }
 
-    /// One task by id, ARN or a unique beginning of its id, also if it has left the state.
+    /// Finds a task in the state or the archive by ID, ARN or unique ID prefix.
     ///
     /// # Errors
-    /// As [`Operations::get_task`]; unavailable if only the archive can know and cannot be read.
+    ///
+    /// Same as [`Operations::get_task`], or an unavailable error if the archive is needed and cannot be read.
     pub async fn find_task(
         &self,
         cluster: Option<&str>,
@@ -84,7 +87,7 @@ impl Operations {
     ) -> Result<TaskView, OperationError> {
         let missing = match self.get_task(cluster, text, consistency).await {
             Err(error) if error.kind == ErrorKind::InvalidParameter => error,
-            answer => return answer,
+            result => return result,
         };
         let cluster: ClusterName = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
         let Some(ids) = resolve::task_ids(self.scope(), &cluster, text) else { return Err(missing) };
@@ -96,11 +99,11 @@ impl Operations {
     }
 }
 
-fn place(task: &Task) -> (Timestamp, TaskId) {
+fn sort_key(task: &Task) -> (Timestamp, TaskId) {
     (task.times.stopped_at.unwrap_or_default(), task.id)
 }
 
-fn read_place(text: &str) -> Option<(Timestamp, TaskId)> {
+fn parse_sort_key(text: &str) -> Option<(Timestamp, TaskId)> {
     let (at, id) = text.split_once('/')?;
     Some((Timestamp(at.parse().ok()?), id.parse().ok()?))
 }

@@ -11,43 +11,45 @@ use barque_state::command::{DeregisterInstance, SetInstanceStatus};
 use barque_state::{Command, Output, Rejection, State};
 use std::sync::Arc;
 
-/// An instance with what is taken of it.
+/// A container instance and its resource usage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InstanceView {
     /// The instance.
     pub instance: Arc<ContainerInstance>,
     /// Its ARN.
     pub arn: String,
-    /// What is left of it.
+    /// The unreserved resources.
     pub remaining: Resources,
-    /// Ports that tasks have taken, in order.
-    pub ports_taken: Vec<Port>,
-    /// GPUs and the like of which tasks have taken something, in order.
-    pub devices_taken: Vec<Device>,
-    /// Tasks RUNNING on it.
+    /// Ports used by tasks, sorted.
+    pub used_ports: Vec<Port>,
+    /// Devices, such as GPUs, that tasks use fully or partly, sorted.
+    pub used_devices: Vec<Device>,
+    /// Number of RUNNING tasks.
     pub running_task_count: u32,
-    /// Tasks on their way on it.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending_task_count: u32,
-    /// The capacity provider that it belongs to.
+    /// The capacity provider that the instance belongs to.
     pub capacity_provider: Option<CapacityProviderName>,
 }
 
-/// Which instances to list.
+/// Filter for listing instances.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct InstanceFilter {
-    /// Cluster query language.
+    /// An expression in the cluster query language.
     pub filter: Option<String>,
-    /// Only this status; `None` means all but INACTIVE.
+    /// Only instances with this status. `None` means all except INACTIVE.
     pub status: Option<InstanceStatus>,
-    /// Not those that Barque provides for tasks of launch type `FARGATE`.
-    pub leaves_out_provided: bool,
+    /// Whether to exclude the instances that Barque provisions for `FARGATE` tasks.
+    pub excludes_fargate: bool,
 }
 
 impl Operations {
-    /// The instances of these ids or ARNs, also those that were deregistered not long ago: INACTIVE.
+    /// Describes instances by ID or ARN. Recently deregistered instances are returned as INACTIVE.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed id or more than 100.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ID or more than 100
+    /// IDs.
     pub async fn describe_instances(
         &self,
         cluster: Option<&str>,
@@ -65,7 +67,7 @@ impl Operations {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in instances {
                 let id = self.scope().parse_instance(cluster, text)?;
-                let known = state.instance(id).or_else(|| state.former_instance(id));
+                let known = state.instance(id).or_else(|| state.deregistered_instance(id));
                 match known.filter(|instance| instance.cluster == *cluster) {
                     Some(instance) => described.found.push(self.instance_view(state, instance)),
                     None => described.failures.push(Failure::missing(self.scope().instance(cluster, id))),
@@ -76,10 +78,11 @@ impl Operations {
         .await
     }
 
-    /// One instance by id, ARN, a unique beginning of its id or the name of its machine.
+    /// Returns an instance by ID, ARN, unique ID prefix or host name.
     ///
     /// # Errors
-    /// `InvalidParameterException` if none or more than one matches.
+    ///
+    /// Returns `InvalidParameterException` unless exactly one instance matches.
     pub async fn get_instance(
         &self,
         cluster: Option<&str>,
@@ -94,10 +97,11 @@ impl Operations {
         .await
     }
 
-    /// The instances of a cluster in order of their ids.
+    /// Lists a cluster's instances, ordered by ID.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a bad filter or token.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for an invalid filter or token.
     pub async fn list_instances(
         &self,
         cluster: Option<&str>,
@@ -116,28 +120,30 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let former = filter.status == Some(InstanceStatus::Inactive);
             let registered = (!former).then(|| state.instances_of(cluster)).into_iter().flatten();
-            let former = former.then(|| state.former_instances_of(cluster)).into_iter().flatten();
-            let wanted = registered
+            let former = former.then(|| state.deregistered_instances_of(cluster)).into_iter().flatten();
+            let matching = registered
                 .chain(former)
                 .filter(|instance| after.is_none_or(|after| instance.id > after))
                 .filter(|instance| filter.status.is_none_or(|status| instance.status == status))
-                .filter(|instance| !(filter.leaves_out_provided && instance.is_provided()))
+                .filter(|instance| !(filter.excludes_fargate && instance.is_fargate()))
                 .filter(|instance| {
                     expression.as_ref().is_none_or(|expression| {
-                        view::of_instance(state, cluster, instance.id)
+                        view::for_instance(state, cluster, instance.id)
                             .is_some_and(|candidate| expression.matches(&candidate))
                     })
                 });
-            let paged = Paged::cut(wanted, page, |instance| instance.id.to_string());
+            let paged = Paged::take_page(matching, page, |instance| instance.id.to_string());
             Ok(paged.map(|instance| self.instance_view(state, instance)))
         })
         .await
     }
 
-    /// Makes up to 10 instances ACTIVE or DRAINING.
+    /// Sets up to 10 instances to ACTIVE or DRAINING.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for another status, a malformed id or more than 10.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for any other status, a malformed
+    /// ID or more than 10 instances.
     pub async fn set_instances_status(
         &self,
         caller: &Caller,
@@ -182,10 +188,12 @@ impl Operations {
         Ok(described)
     }
 
-    /// Takes an instance out; answers with it as it was, but INACTIVE.
+    /// Deregisters an instance and returns its last state, with status INACTIVE.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` if it is not there or has tasks and `force` is not set.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` if the instance does not exist, or
+    /// has tasks and `force` is not set.
     pub async fn deregister_instance(
         &self,
         caller: &Caller,
@@ -214,8 +222,8 @@ impl Operations {
                 cpu_units: instance.registered.cpu_units.saturating_sub(usage.reserved.cpu_units),
                 memory_mib: instance.registered.memory_mib.saturating_sub(usage.reserved.memory_mib),
             },
-            ports_taken: usage.ports.into_iter().collect(),
-            devices_taken: usage.devices.into_keys().collect(),
+            used_ports: usage.ports.into_iter().collect(),
+            used_devices: usage.devices.into_keys().collect(),
             running_task_count: usage.running_tasks,
             pending_task_count: usage.pending_tasks,
             capacity_provider: state.provider_of(instance).map(|provider| provider.name.clone()),
@@ -224,7 +232,8 @@ impl Operations {
     }
 }
 
-/// An id that is well formed but unknown is a failure of that one, not of the call.
+/// Accepts a well-formed but unknown ID, so that it becomes a per-instance failure instead of failing the
+/// call.
 fn resolve_or_id(
     operations: &Operations,
     state: &State,

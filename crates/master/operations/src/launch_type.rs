@@ -1,4 +1,4 @@
-//! What a launch type asks of tasks.
+//! Validates tasks and services against their launch type.
 
 use crate::error::OperationError;
 use crate::run_task::Launch;
@@ -7,7 +7,8 @@ use barque_model::{
     LaunchType, PlacementConstraint, PlacementStrategy, Resources, SchedulingStrategy, TaskDefinition,
 };
 
-/// Checks that tasks of a definition can be launched so. Where `FARGATE` tasks go is not for their owner to say.
+/// Checks that a definition supports the launch type. `FARGATE` does not allow placement constraints or
+/// strategies.
 pub(crate) fn check(
     definition: &TaskDefinition,
     launch_type: LaunchType,
@@ -18,16 +19,16 @@ pub(crate) fn check(
         let message = format!("Task definition does not support launch_type {launch_type}.");
         return Err(OperationError::invalid(message));
     }
-    let refused = match launch_type {
+    let unsupported = match launch_type {
         LaunchType::Ec2 | LaunchType::External => return Ok(()),
         LaunchType::Fargate if !constraints.is_empty() => "Placement constraints",
         LaunchType::Fargate if !strategy.is_empty() => "Placement strategies",
         LaunchType::Fargate => return Ok(()),
     };
-    Err(OperationError::invalid(format!("{refused} are not supported with FARGATE launch type.")))
+    Err(OperationError::invalid(format!("{unsupported} are not supported with FARGATE launch type.")))
 }
 
-/// Checks that a service can be scheduled so. One task per instance means nothing where nobody sees instances.
+/// Rejects DAEMON scheduling with `FARGATE`, where instances are not visible to the user.
 pub(crate) fn check_scheduling(
     launch_type: LaunchType,
     scheduling_strategy: SchedulingStrategy,
@@ -40,7 +41,7 @@ pub(crate) fn check_scheduling(
     Ok(())
 }
 
-/// Checks that tasks of launch type `FARGATE` have a size that their machines come in, whatever was changed about it.
+/// Checks that `FARGATE` tasks have a supported size after overrides are applied.
 pub(crate) fn check_size(definition: &TaskDefinition, launch: &Launch) -> Result<(), OperationError> {
     let Resources { cpu_units, memory_mib } = definition.spec.reserved_with(&launch.overrides);
     if launch.launch_type == LaunchType::Fargate && !is_fargate_size(cpu_units, memory_mib) {

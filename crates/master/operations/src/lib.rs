@@ -1,18 +1,20 @@
-//! What a caller may ask of the clusters: one method per operation, shared by every surface.
+//! The operations that callers can perform on clusters: one method per operation, shared by all API surfaces.
 //!
-//! A surface (AWS wire, gRPC) decodes a request, calls a method of [`Operations`] and encodes the answer. Here the input is
-//! validated, names are resolved, ids and seeds drawn, the command proposed, and the answer read back.
+//! A surface (the AWS gateway, the gRPC API) decodes a request, calls a method of [`Operations`] and encodes
+//! the response. This crate validates the input, resolves names, generates IDs and seeds, proposes the
+//! command and reads back the result.
 //!
 //! **Invariants**
-//! - Whatever can be refused by looking at the input is refused here, with ECS's message, before anything is proposed.
-//! - Reads are linearizable unless the caller asks for stale ones.
-//! - Refusals are turned into ECS's error types in one place: [`error`].
-//! - A call that was refused has changed nothing. A call whose outcome is unknown says so.
-//! - Who may do what is asked in one place, [`access`], by the surfaces before they call anything else here; and how often, in [`rate`].
-//! - What changes the state for a caller and the record of his call are one entry of the log ([`call`]).
+//! - Invalid input is rejected here, with ECS's message, before anything is proposed.
+//! - Reads are linearizable unless the caller requests a stale read.
+//! - Rejections are mapped to ECS error types in one place: [`error`].
+//! - A rejected call has changed nothing. If the outcome of a call is unknown, its error states that.
+//! - Surfaces check authorization ([`access`]) and rate limits ([`rate`]) before they call anything else in
+//!   this crate.
+//! - A caller's state change and the audit record of the call are written in the same log entry ([`call`]).
 //!
-//! **Not here**: wire formats (`barque-gateway`, `barque-control`), the rules of the state (`barque-state`), how
-//! services are kept at their count (`barque-reconcile`).
+//! **Not here**: wire formats (`barque-gateway`, `barque-control`), state transition rules (`barque-state`),
+//! and service reconciliation (`barque-reconcile`).
 
 pub mod access;
 pub mod account_setting;
@@ -69,30 +71,30 @@ use barque_model::healthy_after::HEALTHY_AFTER_S;
 use barque_replica::Replica;
 use barque_state::State;
 use barque_streams::Streams;
-use rate::Rates;
+use rate::RateLimiter;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 pub use barque_model::Failure;
 pub use barque_replica::Consistency;
 
-/// Who calls. Every mutation carries it into the log.
+/// The identity of a caller. Every mutation records it in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     /// An ARN, such as `arn:aws:iam::000000000000:user/dev`.
     pub principal: String,
 }
 
-/// What was found of what was asked for.
+/// The result of a `Describe*` operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Described<T> {
-    /// What was found, in the order asked for.
+    /// The resources that were found, in request order.
     pub found: Vec<T>,
-    /// What was not.
+    /// One failure for each resource that was not found.
     pub failures: Vec<Failure>,
 }
 
-/// All operations. Cheap to clone.
+/// The entry point for all operations. Cheap to clone.
 #[derive(Clone)]
 pub struct Operations {
     replica: Replica,
@@ -100,14 +102,14 @@ pub struct Operations {
     streams: Arc<dyn Streams>,
     access: Arc<Access>,
     trail: Arc<Trail>,
-    rates: Arc<Rates>,
-    /// What new services get that do not say when their tasks count as healthy.
+    rates: Arc<RateLimiter>,
+    /// Default for new services: seconds after which a task without a health check counts as healthy.
     healthy_after_s: Option<u32>,
     backups: Option<Backups>,
-    /// The program of this master, where it is one of its own.
-    program: Option<Arc<dyn upgrade::Program>>,
-    /// One program at a time.
-    updating: Arc<Semaphore>,
+    /// This master's binary, if the master runs as a standalone executable.
+    binary: Option<Arc<dyn upgrade::MasterBinary>>,
+    /// Serializes binary updates.
+    update_permit: Arc<Semaphore>,
 }
 
 impl std::fmt::Debug for Operations {
@@ -117,7 +119,8 @@ impl std::fmt::Debug for Operations {
 }
 
 impl Operations {
-    /// Operations over a replica, for one region and account, with the way to reach agents.
+    /// Creates the operations for one region and account, backed by `replica`. `streams` provides connections
+    /// to agents.
     #[must_use]
     pub fn new(replica: Replica, scope: Scope, streams: Arc<dyn Streams>) -> Self {
         Self {
@@ -129,37 +132,38 @@ impl Operations {
             rates: Arc::default(),
             healthy_after_s: Some(HEALTHY_AFTER_S),
             backups: None,
-            program: None,
-            updating: Arc::new(Semaphore::new(1)),
+            binary: None,
+            update_permit: Arc::new(Semaphore::new(1)),
         }
     }
 
-    /// The same with what encrypts the secrets of access keys. Without it nobody gets one.
+    /// Sets the sealer that encrypts secret access keys. Access keys cannot be created without one.
     #[must_use]
     pub fn with_sealer(self, sealer: Sealer) -> Self {
         Self { access: Arc::new(Access::new(sealer)), ..self }
     }
 
-    /// The same, but tasks without a health check count as healthy after so many seconds, in services that are created from now
-    /// on and say nothing of it, instead of ECS's 40. 0 means at once, unless a circuit breaker is on.
+    /// Sets the number of seconds after which a task without a health check counts as healthy, replacing
+    /// ECS's 40. Applies to services created from now on that do not specify a value. 0 means immediately,
+    /// unless a circuit breaker is enabled.
     #[must_use]
     pub fn with_healthy_after(self, seconds: u32) -> Self {
         Self { healthy_after_s: Some(seconds).filter(|seconds| *seconds > 0), ..self }
     }
 
-    /// Region and account, for ARNs.
+    /// Returns the region and account used in ARNs.
     #[must_use]
     pub fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// The replica behind it.
+    /// Returns the underlying replica.
     #[must_use]
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// Streams to agents: logs, exec, images.
+    /// Returns the streams to agents, used for logs, exec and images.
     #[must_use]
     pub fn streams(&self) -> &Arc<dyn Streams> {
         &self.streams
@@ -169,7 +173,7 @@ impl Operations {
         self.access.sealer.as_ref().ok_or_else(|| {
             OperationError::new(
                 ErrorKind::UnsupportedFeature,
-                "This master has nothing to encrypt secrets with.",
+                "This master has no key for encrypting secrets.",
             )
         })
     }

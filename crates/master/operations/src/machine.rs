@@ -1,68 +1,74 @@
-//! What operators do on the machines of instances, and the record of who did what.
+//! Operations on the hosts of instances: remote commands and agent updates.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::instance::InstanceView;
 use crate::{Consistency, Operations};
 use barque_model::attribute::CPU_ARCHITECTURE;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
-use barque_proto::agent::v1::{AgentUpdateWanted, MachineCommand, MachineCommandWanted, StreamEnd};
+use barque_proto::agent::v1::stream_open::StreamRequest;
+use barque_proto::agent::v1::{AgentUpdateRequest, MachineCommand, MachineCommandRequest, StreamEnd};
 use barque_streams::{AgentStream, upload};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use tokio_util::io::ReaderStream;
 
-/// This very program, also when its file has been replaced since it was started.
-const OWN_PROGRAM: &str = "/proc/self/exe";
-/// Pieces in which it is read.
-const PIECE_BYTES: usize = 256 * 1024;
+/// The running binary, even if its file has been replaced since startup.
+const CURRENT_EXE: &str = "/proc/self/exe";
+/// Size of the chunks in which the binary is read.
+const CHUNK_BYTES: usize = 256 * 1024;
 
-/// What an agent ends with that has another update to do (`proto/barque/agent/v1/machine.proto`).
-const IN_PROGRESS: i32 = 2;
+/// The exit code with which an agent reports that another update is in progress
+/// (`proto/barque/agent/v1/machine.proto`).
+const EXIT_UPDATE_IN_PROGRESS: i32 = 2;
 
-/// An agent that changes to another program.
+/// An agent update that has been started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentUpdate {
-    /// Version of that program.
+    /// The version of the new binary.
     pub version: String,
-    /// By this the instance tells how it went (`barque_model::attribute::AGENT_UPDATE`). Empty if the agent is that program already.
+    /// The ID under which the instance reports the result (`barque_model::attribute::AGENT_UPDATE`). Empty if
+    /// the agent already runs this binary.
     pub id: String,
 }
 
 impl Operations {
-    /// Runs a command on the machine of an instance. Who runs what and where goes into this master's log first.
+    /// Logs the caller, command and instance, then runs the command on the instance's host.
     ///
     /// # Errors
-    /// `TargetNotConnectedException` if nobody reaches its agent. What the agent refuses stands in the stream's end.
+    ///
+    /// Returns `TargetNotConnectedException` if the agent is unreachable. A rejection by the agent is
+    /// reported in the stream's final frame.
     pub async fn run_on_machine(
         &self,
-        who: &str,
+        caller: &str,
         view: &InstanceView,
         command: MachineCommand,
     ) -> Result<AgentStream, OperationError> {
-        let (instance, action, words) = (&view.arn, command.action(), &command.command);
-        tracing::info!(who, instance, ?action, command = ?words, "a command is run on a machine");
-        let wanted = MachineCommandWanted { caller: who.to_owned(), command: Some(command) };
-        Ok(self.streams().open(view.instance.id, Want::MachineCommand(wanted)).await?)
+        let (instance, action, argv) = (&view.arn, command.action(), &command.command);
+        tracing::info!(caller, instance, ?action, command = ?argv, "running a command on a host");
+        let request = MachineCommandRequest { caller: caller.to_owned(), command: Some(command) };
+        Ok(self.streams().open(view.instance.id, StreamRequest::MachineCommand(request)).await?)
     }
 
-    /// Gives the agent of an instance another program to be. It has looked at that program when this answers, and then changes to
-    /// it by itself. Who does that goes into this master's log first.
+    /// Logs the caller, then sends a new binary to an instance's agent. Returns once the agent has verified
+    /// the binary; the agent then switches to it on its own.
     ///
     /// # Errors
-    /// `TargetNotConnectedException` if nobody reaches the agent, `ClientException` if it refuses, and what `program` fails with.
+    ///
+    /// Returns `TargetNotConnectedException` if the agent is unreachable, `ClientException` if it rejects the
+    /// binary, or the error that `binary` yields.
     pub async fn update_agent(
         &self,
-        who: &str,
+        caller: &str,
         view: &InstanceView,
-        program: impl Stream<Item = Result<Bytes, OperationError>>,
+        binary: impl Stream<Item = Result<Bytes, OperationError>>,
     ) -> Result<AgentUpdate, OperationError> {
-        tracing::info!(who, instance = view.arn, "an agent is given another program to be");
+        tracing::info!(caller, instance = view.arn, "sending a new binary to an agent");
         let id = format!("{:016x}", rand::random::<u64>());
-        let wanted = AgentUpdateWanted { caller: who.to_owned(), update: id.clone() };
-        let opened = self.streams().open(view.instance.id, Want::AgentUpdate(wanted)).await?;
+        let request = AgentUpdateRequest { caller: caller.to_owned(), update: id.clone() };
+        let opened = self.streams().open(view.instance.id, StreamRequest::AgentUpdate(request)).await?;
         let AgentStream { to_agent, mut from_agent } = opened;
-        let mut sending = std::pin::pin!(upload(&to_agent, program));
+        let mut sending = std::pin::pin!(upload(&to_agent, binary));
         let (mut is_sent, mut version) = (false, String::new());
         loop {
             let frame = tokio::select! {
@@ -75,8 +81,9 @@ impl Operations {
                 }
             };
             match frame {
-                Some(Frame::End(StreamEnd { exit_code: IN_PROGRESS, .. })) => {
-                    let message = "Another update of this agent is under way: wait until it is back.";
+                Some(Frame::End(StreamEnd { exit_code: EXIT_UPDATE_IN_PROGRESS, .. })) => {
+                    let message =
+                        "Another update of this agent is in progress. Wait until the agent reconnects.";
                     return Err(OperationError::new(ErrorKind::UpdateInProgress, message));
                 }
                 Some(Frame::End(StreamEnd { exit_code, error })) if error.is_empty() => {
@@ -84,39 +91,43 @@ impl Operations {
                 }
                 Some(Frame::End(end)) => return Err(OperationError::client(end.error)),
                 Some(frame) => {
-                    if let Frame::Output(said) = frame {
-                        version += &String::from_utf8_lossy(&said.data);
+                    if let Frame::Output(output) = frame {
+                        version += &String::from_utf8_lossy(&output.data);
                     }
                 }
                 None => {
-                    let message = "The connection to the agent broke: try again.";
+                    let message = "The connection to the agent was lost. Try again.";
                     return Err(OperationError::new(ErrorKind::TargetNotConnected, message));
                 }
             }
         }
     }
 
-    /// Brings the agent of an instance to the release of this master, by sending it the program that both are.
+    /// Updates an instance's agent to this master's release by sending it this master's binary.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `InvalidParameterException` for an unknown instance, `NoUpdateAvailableException` if the agent is of
-    /// this release, `ClientException` if it cannot be this program, and as [`Operations::update_agent`].
-    pub async fn update_agent_from_here(
+    ///
+    /// Returns `ClusterNotFoundException`, `InvalidParameterException` for an unknown instance,
+    /// `NoUpdateAvailableException` if the agent already runs this release, `ClientException` if it cannot
+    /// run this binary, or an error of [`Operations::update_agent`].
+    pub async fn update_agent_to_master_release(
         &self,
-        who: &str,
+        caller: &str,
         cluster: Option<&str>,
         text: &str,
     ) -> Result<InstanceView, OperationError> {
         let view = self.get_instance(cluster, text, Consistency::Linearizable).await?;
         let (agent, master) = (&view.instance.agent_version, env!("CARGO_PKG_VERSION"));
         if agent == master {
-            let message =
-                format!("The agent is of release {agent}, as the masters are: there is no update available.");
+            let message = format!(
+                "The agent already runs release {agent}, the same as the masters: there is no update \
+                 available."
+            );
             return Err(OperationError::new(ErrorKind::NoUpdateAvailable, message));
         }
-        match self.update_agent(who, &view, self.own_program(&view).await?).await {
+        match self.update_agent(caller, &view, self.stream_own_binary(&view).await?).await {
             Ok(_) => Ok(view),
-            // ECS has no word for it here.
+            // ECS does not define this error type for this operation.
             Err(error) if error.kind == ErrorKind::TargetNotConnected => {
                 Err(OperationError::client(error.message))
             }
@@ -124,27 +135,32 @@ impl Operations {
         }
     }
 
-    /// The program that this master is, for the agent of an instance.
+    /// Streams this master's binary, for updating an instance's agent.
     ///
     /// # Errors
-    /// `ClientException` if it does not run on that machine, or cannot be read.
-    pub async fn own_program(
+    ///
+    /// Returns `ClientException` if the instance has a different CPU architecture, or a server error if the
+    /// binary cannot be read.
+    pub async fn stream_own_binary(
         &self,
         view: &InstanceView,
     ) -> Result<impl Stream<Item = Result<Bytes, OperationError>> + use<>, OperationError> {
-        let own = if cfg!(target_arch = "aarch64") { "arm64" } else { std::env::consts::ARCH };
-        if let Some(other) = view.instance.attribute(CPU_ARCHITECTURE).filter(|other| *other != own) {
+        let master_arch = if cfg!(target_arch = "aarch64") { "arm64" } else { std::env::consts::ARCH };
+        if let Some(instance_arch) =
+            view.instance.attribute(CPU_ARCHITECTURE).filter(|instance_arch| *instance_arch != master_arch)
+        {
             return Err(OperationError::client(format!(
-                "The machine is of architecture {other}, this master of {own}: its program does not run there."
+                "The instance's architecture is {instance_arch} and this master's is {master_arch}, \
+                 so the master's binary cannot run there."
             )));
         }
-        let failed = |error: std::io::Error| {
+        let read_error = |error: std::io::Error| {
             OperationError::new(
                 ErrorKind::Server,
-                format!("This master cannot read its own program: {error}"),
+                format!("This master failed to read its own binary: {error}"),
             )
         };
-        let file = tokio::fs::File::open(OWN_PROGRAM).await.map_err(failed)?;
-        Ok(ReaderStream::with_capacity(file, PIECE_BYTES).map_err(failed))
+        let file = tokio::fs::File::open(CURRENT_EXE).await.map_err(read_error)?;
+        Ok(ReaderStream::with_capacity(file, CHUNK_BYTES).map_err(read_error))
     }
 }

@@ -1,4 +1,4 @@
-//! Operations on the masters: the installation at a glance, and its Raft members.
+//! The installation overview, and Raft membership changes.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Consistency, Operations};
@@ -10,39 +10,41 @@ use barque_storage::Node;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A member that has been silent longer does not count as reachable: many heartbeats, in every profile.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+/// A member that has not responded for this long is reported as unreachable. Spans many heartbeats in every
+/// timing profile.
+const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a member does.
+/// The Raft role of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It leads.
+    /// The current leader.
     Leader,
-    /// It votes.
+    /// A voter that is not the leader.
     Follower,
-    /// It follows without a vote.
+    /// A non-voting member.
     Learner,
 }
 
 /// A Raft member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Master {
-    /// Raft id.
+    /// The Raft node ID.
     pub id: u64,
     /// Name, zone and addresses.
     pub node: Node,
-    /// What it does, as the answering master knows.
+    /// The member's role, as known to the responding master.
     pub role: Role,
-    /// The last entry it is known to have: only the leader knows.
+    /// The highest log index known to be replicated to the member. Only the leader reports this.
     pub matched_index: Option<u64>,
-    /// Whether it answered the leader within the last second: false unless the leader tells.
+    /// Whether the member responded to the leader within the last second. Always false unless the responding
+    /// master is the leader.
     pub reachable: bool,
 }
 
-/// The installation at a glance, as the answering master sees it.
+/// A summary of the installation, as seen by the responding master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overview {
-    /// Name of the answering master.
+    /// Name of the responding master.
     pub answered_by: String,
     /// Name of the leader; empty while there is none.
     pub leader: String,
@@ -52,38 +54,39 @@ pub struct Overview {
     pub last_log_index: u64,
     /// Index of the last entry applied.
     pub applied_index: u64,
-    /// Feature level in force.
+    /// The active feature level.
     pub feature_level: u32,
-    /// All members, in order of their ids.
+    /// All members, ordered by ID.
     pub masters: Vec<Master>,
-    /// What is counted.
+    /// Resource counts.
     pub counts: Counts,
-    /// What somebody must see to, for people.
+    /// Human-readable conditions that need an operator's attention.
     pub alarms: Vec<String>,
 }
 
-/// What is counted in all clusters together.
+/// Resource counts across all clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
-    /// Clusters ACTIVE.
+    /// Number of ACTIVE clusters.
     pub clusters: u32,
-    /// Instances registered.
+    /// Number of registered instances.
     pub instances: u32,
-    /// Instances whose agents are connected.
+    /// Number of instances whose agents are connected.
     pub connected_instances: u32,
-    /// Tasks RUNNING.
+    /// Number of RUNNING tasks.
     pub running_tasks: u32,
-    /// Tasks on their way to RUNNING.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending_tasks: u32,
-    /// Services ACTIVE.
+    /// Number of ACTIVE services.
     pub services: u32,
 }
 
 impl Operations {
-    /// The installation at a glance. A stale one is answered even without a leader.
+    /// Returns a summary of the installation. A stale read succeeds even without a leader.
     ///
     /// # Errors
-    /// If a linearizable one cannot be had now.
+    ///
+    /// Returns an unavailable error if a linearizable read is requested and cannot be served.
     pub async fn overview(&self, consistency: Consistency) -> Result<Overview, OperationError> {
         let counts = self.read(consistency, |state| {
             let mut counts = Counts::default();
@@ -107,7 +110,7 @@ impl Operations {
         Ok(Overview { alarms, ..overview(&status, counts, feature_level) })
     }
 
-    /// Where AWS clients reach the answering master; `None` if it was not told.
+    /// Returns the address of this master's AWS endpoint, or `None` if none is configured.
     #[must_use]
     pub fn aws_address(&self) -> Option<String> {
         let status = self.replica().consensus().status();
@@ -118,58 +121,67 @@ impl Operations {
     /// Adds a master as a learner.
     ///
     /// # Errors
-    /// `InvalidParameterException` if name, id or address are in use; see also [`Operations::remove_master`].
+    ///
+    /// Returns `InvalidParameterException` if the name, ID or address is in use. See also
+    /// [`Operations::remove_master`].
     pub async fn add_learner(&self, id: u64, node: &Node) -> Result<(), OperationError> {
-        self.check_new(id, node)?;
+        self.validate_new_member(id, node)?;
         self.replica().consensus().add_learner(id, node).await?;
-        self.tell(&node.name, "is a member, without a vote").await;
+        self.emit_membership_event(&node.name, "is a member, without a vote").await;
         Ok(())
     }
 
-    /// Makes a learner a voter.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
-    /// As [`Operations::remove_master`].
+    ///
+    /// Same as [`Operations::remove_master`].
     pub async fn promote_learner(&self, name: &str) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
         self.replica().consensus().promote(id).await?;
-        self.tell(name, "has a vote").await;
+        self.emit_membership_event(name, "has a vote").await;
         Ok(())
     }
 
-    /// Takes a master out.
+    /// Removes a master from the Raft membership.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is none of this name, `InvalidParameterException` if consensus refuses, unavailable
-    /// if no leader carried it out in time.
+    ///
+    /// Returns `ResourceNotFoundException` if no master has this name, `InvalidParameterException` if the
+    /// membership change is rejected, or an unavailable error if no leader completes it in time.
     pub async fn remove_master(&self, name: &str) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
         self.replica().consensus().remove(id).await?;
-        self.tell(name, "was taken out").await;
+        self.emit_membership_event(name, "was taken out").await;
         Ok(())
     }
 
-    /// Puts a new master in the place of an old one.
+    /// Replaces the master `old` with a new one.
     ///
     /// # Errors
-    /// As [`Operations::add_learner`] and [`Operations::remove_master`].
+    ///
+    /// Same as [`Operations::add_learner`] and [`Operations::remove_master`].
     pub async fn replace_master(&self, old: &str, id: u64, node: &Node) -> Result<(), OperationError> {
         let old_id = self.master_id(old)?;
-        self.check_new(id, node)?;
+        self.validate_new_member(id, node)?;
         self.replica().consensus().replace(old_id, id, node).await?;
-        self.tell(&node.name, &format!("has the vote of master {old}, which was taken out")).await;
+        self.emit_membership_event(&node.name, &format!("has the vote of master {old}, which was taken out"))
+            .await;
         Ok(())
     }
 
-    /// Who did it is in the audit trail.
-    async fn tell(&self, name: &str, what: &str) {
-        self.replica().tell_of_master("barque:masters", name, &format!("master {name} {what}")).await;
+    /// Emits a membership event. The caller is recorded separately, in the audit trail.
+    async fn emit_membership_event(&self, name: &str, description: &str) {
+        self.replica()
+            .record_master_event("barque:masters", name, &format!("master {name} {description}"))
+            .await;
     }
 
-    /// Hands leadership to another voter; to whichever is furthest if none is named.
+    /// Transfers leadership to the named voter, or by default to the most up-to-date one.
     ///
     /// # Errors
-    /// As [`Operations::remove_master`].
+    ///
+    /// Same as [`Operations::remove_master`].
     pub async fn transfer_leadership(&self, to: Option<&str>) -> Result<(), OperationError> {
         let to = to.map(|name| self.master_id(name)).transpose()?;
         Ok(self.replica().consensus().transfer_leadership(to).await?)
@@ -187,30 +199,30 @@ impl Operations {
         })
     }
 
-    fn check_new(&self, id: u64, node: &Node) -> Result<(), OperationError> {
+    fn validate_new_member(&self, id: u64, node: &Node) -> Result<(), OperationError> {
         if node.name.is_empty() || node.name.len() > limits::NAME_LENGTH_MAX {
-            return Err(OperationError::invalid("A master needs a name of 1 to 255 characters."));
+            return Err(OperationError::invalid("A master's name must be 1 to 255 characters long."));
         }
         let level = self.replica().with_state(State::feature_level);
         if node.non_voter && level < NON_VOTERS {
             return Err(OperationError::new(
                 ErrorKind::UnsupportedFeature,
                 format!(
-                    "Masters that never vote need feature level {NON_VOTERS}, and {} is in force: upgrade all masters, then \
-                     `barque upgrade --finalize`.",
+                    "Non-voting masters require feature level {NON_VOTERS}, but the active level is \
+                     {}. Upgrade all masters, then run `barque upgrade --finalize`.",
                     level.max(1)
                 ),
             ));
         }
         let members: BTreeMap<u64, Node> = self.replica().consensus().status().members;
-        let clash = members.iter().find(|(other, member)| {
+        let conflict = members.iter().find(|(other, member)| {
             **other == id && !member.has_same_settings(node)
                 || **other != id && (member.name == node.name || member.raft_addr == node.raft_addr)
         });
-        match clash {
+        match conflict {
             None => Ok(()),
             Some((other, member)) => Err(OperationError::invalid(format!(
-                "Master {} ({other}, {}) has this id, name or address already.",
+                "Master {} ({other}, {}) already has this ID, name or address.",
                 member.name, member.raft_addr
             ))),
         }
@@ -228,17 +240,18 @@ fn overview(status: &Status, counts: Counts, feature_level: u32) -> Overview {
             Role::Learner
         }
     };
-    let leads = status.leader == Some(status.node_id);
-    let answers = |id: u64| {
+    let is_leader = status.leader == Some(status.node_id);
+    let is_reachable = |id: u64| {
         let silent_for = status.silent_for.get(&id).copied().flatten();
-        leads && (id == status.node_id || silent_for.is_some_and(|silence| silence <= SILENCE_MAX))
+        is_leader
+            && (id == status.node_id || silent_for.is_some_and(|silence| silence <= REACHABILITY_TIMEOUT))
     };
     let masters = status.members.iter().map(|(id, node)| Master {
         id: *id,
         node: node.clone(),
         role: role(id),
         matched_index: status.replicated_index.get(id).copied().flatten(),
-        reachable: answers(*id),
+        reachable: is_reachable(*id),
     });
     Overview {
         answered_by: name(status.node_id),
@@ -261,17 +274,17 @@ impl From<MembershipError> for OperationError {
     fn from(error: MembershipError) -> Self {
         let kind = match &error {
             MembershipError::NoLeader => ErrorKind::Unavailable,
-            MembershipError::Refused(_) => ErrorKind::InvalidParameter,
+            MembershipError::Rejected(_) => ErrorKind::InvalidParameter,
             MembershipError::Halted(_) => ErrorKind::Server,
         };
         Self::new(kind, error.to_string())
     }
 }
 
-/// The Raft id of a master of this name. Names are never given to another master, so neither are ids; 63 bits of a digest do not
-/// meet by chance among a handful of names.
+/// Derives a master's Raft node ID from its name. Names are never reused, so neither are IDs. A collision in
+/// 63 bits of SHA-256 is negligible for a handful of names.
 #[must_use]
-pub fn id_of(name: &str) -> u64 {
+pub fn node_id_for(name: &str) -> u64 {
     use sha2::{Digest, Sha256};
     let digest = Sha256::digest(name);
     let mut head = [0_u8; 8];

@@ -1,4 +1,4 @@
-//! The network of tasks in mode `awsvpc`: what callers may say of it, and how it is.
+//! Operations on the `awsvpc` task network, and validation of network configurations.
 
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
@@ -8,37 +8,40 @@ use barque_model::{LaunchType, NetworkConfiguration, SecurityGroupId, Subnet, Su
 use barque_state::command::SetNetworkRange;
 use barque_state::{Command, State};
 
-/// The task network with its subnets.
+/// The task network and its subnets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkView {
-    /// All its addresses.
+    /// The address range of the whole network.
     pub range: AddressRange,
-    /// One per zone, in the order in which the zones came.
+    /// One subnet per zone, in the order in which the zones were first seen.
     pub subnets: Vec<SubnetView>,
 }
 
-/// A subnet with what is taken of it.
+/// A subnet and its address usage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubnetView {
     /// The subnet.
     pub subnet: Subnet,
-    /// Addresses that tasks have.
-    pub taken: u32,
+    /// Number of addresses assigned to tasks.
+    pub used_addresses: u32,
 }
 
 impl Operations {
-    /// The task network.
+    /// Returns the task network.
     ///
     /// # Errors
-    /// If the masters cannot answer now.
+    ///
+    /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn network(&self, consistency: Consistency) -> Result<NetworkView, OperationError> {
         self.read(consistency, |state| Ok(view(state))).await
     }
 
-    /// Gives the task network other addresses.
+    /// Changes the address range of the task network.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a range that is too large or too small, `ClientException` while tasks have addresses.
+    ///
+    /// Returns `InvalidParameterException` if the range is too large or too small, or `ClientException` while
+    /// tasks hold addresses.
     pub async fn set_network_range(
         &self,
         caller: &Caller,
@@ -52,37 +55,39 @@ impl Operations {
 
 fn view(state: &State) -> NetworkView {
     let network = state.network();
-    let subnet =
-        |subnet: &Subnet| SubnetView { taken: state.addresses_taken(subnet.range), subnet: subnet.clone() };
+    let subnet = |subnet: &Subnet| SubnetView {
+        used_addresses: state.allocated_address_count(subnet.range),
+        subnet: subnet.clone(),
+    };
     NetworkView { range: network.range(), subnets: network.subnets().iter().map(subnet).collect() }
 }
 
-/// Checks the network configuration of tasks or a service against what they run and what there is. Tasks in mode `awsvpc`
-/// need none here, unlike in ECS: without one they may be in all subnets.
+/// Validates a network configuration against the task definition and the existing subnets and security
+/// groups. Unlike in ECS, `awsvpc` tasks do not require one; by default they may use any subnet.
 pub(crate) fn check(
     state: &State,
     definition: &TaskDefinition,
     launch_type: LaunchType,
-    given: Option<&NetworkConfiguration>,
+    config: Option<&NetworkConfiguration>,
 ) -> Result<(), OperationError> {
-    let Some(given) = given.filter(|given| !given.says_nothing()) else { return Ok(()) };
+    let Some(config) = config.filter(|config| !config.is_unspecified()) else { return Ok(()) };
     if definition.spec.network_mode != NetworkMode::Awsvpc {
         return Err(OperationError::invalid(
             "Network Configuration is not valid for the given networkMode of this task definition.",
         ));
     }
-    given.validate()?;
-    if let Some(unknown) = given.subnets.iter().find(|id| state.network().subnet(**id).is_none()) {
+    config.validate()?;
+    if let Some(unknown) = config.subnets.iter().find(|id| state.network().subnet(**id).is_none()) {
         return Err(SubnetId::not_found(&unknown.to_string()).into());
     }
-    if let Some(unknown) = given.security_groups.iter().find(|id| state.security_group(**id).is_none()) {
+    if let Some(unknown) = config.security_groups.iter().find(|id| state.security_group(**id).is_none()) {
         return Err(SecurityGroupId::not_found(&unknown.to_string()).into());
     }
     match launch_type {
-        LaunchType::Ec2 | LaunchType::External if given.assign_public_ip => {
+        LaunchType::Ec2 | LaunchType::External if config.assign_public_ip => {
             Err(OperationError::invalid("Assign public IP is not supported for this launch type."))
         }
-        // Its tasks reach the outside through their machine, as all others do.
+        // Fargate tasks reach external networks through their host, like all other tasks.
         LaunchType::Ec2 | LaunchType::External | LaunchType::Fargate => Ok(()),
     }
 }

@@ -1,13 +1,14 @@
-//! Lists in pages. A token names the last item given, so that pages stay right while items come and go.
+//! Pagination. A token encodes the key of the last item returned, so pages stay consistent while items are
+//! added and removed.
 
 use crate::error::OperationError;
 
-/// Which page of a list.
+/// A request for one page of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// At most so many items; at least 1.
+    /// Maximum number of items; at least 1.
     pub limit: usize,
-    /// `next` of the page before; `None` for the first.
+    /// The previous page's `next` token, or `None` for the first page.
     pub token: Option<String>,
 }
 
@@ -22,27 +23,37 @@ impl Default for Page {
 pub struct Paged<T> {
     /// The items.
     pub items: Vec<T>,
-    /// Where to go on; `None` if that was all.
+    /// The token for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
 impl Page {
-    /// The key that the page before ended with, as `read` reads it; `None` for the first page.
+    /// Decodes the token and parses the previous page's last key with `parse_key`. Returns `None` for the
+    /// first page.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a token that no page ever had.
-    pub(crate) fn after<K>(&self, read: impl Fn(&str) -> Option<K>) -> Result<Option<K>, OperationError> {
+    ///
+    /// Returns `InvalidParameterException` for a malformed token.
+    pub(crate) fn after<K>(
+        &self,
+        parse_key: impl Fn(&str) -> Option<K>,
+    ) -> Result<Option<K>, OperationError> {
         let Some(token) = self.token.as_deref().filter(|token| !token.is_empty()) else { return Ok(None) };
-        let key = hex::decode(token).ok().and_then(|bytes| read(std::str::from_utf8(&bytes).ok()?));
+        let key = hex::decode(token).ok().and_then(|bytes| parse_key(std::str::from_utf8(&bytes).ok()?));
         key.map(Some).ok_or_else(|| {
-            OperationError::invalid("Invalid token: nextToken must come from the response before.")
+            OperationError::invalid("Invalid token: nextToken must come from the previous response.")
         })
     }
 }
 
 impl<T> Paged<T> {
-    /// Takes one page from `rest`: everything after [`Page::after`], in the list's order. `key` is what is read there again.
-    pub(crate) fn cut(mut rest: impl Iterator<Item = T>, page: &Page, key: impl Fn(&T) -> String) -> Self {
+    /// Takes one page from `rest`, the ordered items after [`Page::after`]. `key` formats the key that the
+    /// next request parses.
+    pub(crate) fn take_page(
+        mut rest: impl Iterator<Item = T>,
+        page: &Page,
+        key: impl Fn(&T) -> String,
+    ) -> Self {
         let items: Vec<T> = rest.by_ref().take(page.limit.max(1)).collect();
         let next = match (rest.next(), items.last()) {
             (Some(_), Some(last)) => Some(hex::encode(key(last))),
@@ -51,7 +62,7 @@ impl<T> Paged<T> {
         Self { items, next }
     }
 
-    /// The same page with other items.
+    /// Maps the items, keeping the token.
     pub fn map<U>(self, map: impl FnMut(T) -> U) -> Paged<U> {
         Paged { items: self.items.into_iter().map(map).collect(), next: self.next }
     }
@@ -64,11 +75,11 @@ mod tests {
     fn page(all: &[&str], page: &Page) -> Result<Paged<String>, OperationError> {
         let after = page.after(|key| Some(key.to_owned()))?;
         let rest = all.iter().filter(|item| after.as_deref().is_none_or(|after| **item > after));
-        Ok(Paged::cut(rest.map(ToString::to_string), page, Clone::clone))
+        Ok(Paged::take_page(rest.map(ToString::to_string), page, Clone::clone))
     }
 
     #[test]
-    fn an_item_that_went_away_does_not_disturb_the_next_page() {
+    fn next_page_is_stable_when_last_item_is_deleted() {
         let after_b = Page { limit: 2, token: Some(hex::encode("b")) };
         let paged = page(&["a", "c", "d", "e"], &after_b).unwrap();
         assert_eq!(paged.items, ["c", "d"]);
@@ -78,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_token_is_refused() {
+    fn rejects_malformed_token() {
         for token in ["not a token", "ff", "6"] {
             assert!(page(&["a"], &Page { limit: 2, token: Some(token.into()) }).is_err(), "{token}");
         }

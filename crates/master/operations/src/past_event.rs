@@ -1,4 +1,4 @@
-//! What happened, as the answering master remembers it.
+//! Queries the event history in this master's archive.
 
 use crate::Operations;
 use crate::error::OperationError;
@@ -6,30 +6,32 @@ use crate::page::{Page, Paged};
 use barque_model::{PastEvent, Timestamp};
 use barque_replica::PastEventSearch;
 
-/// Characters of an id that are enough to ask for it.
-const BEGINNING_MIN: usize = 4;
-/// Length of a whole id.
+/// Minimum length of an ID prefix.
+const ID_PREFIX_MIN: usize = 4;
+/// Length of a full ID.
 const ID_LENGTH: usize = 32;
 
-/// Which events to list.
+/// Filter for listing past events.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PastEventFilter {
-    /// Only of this cluster (name or ARN), and what concerns all of them.
+    /// Only events of this cluster (name or ARN), plus installation-wide events.
     pub cluster: Option<String>,
-    /// Only what concerns this: a name, an id or its beginning, or an ARN.
+    /// Only events about this resource: a name, ID, ID prefix or ARN.
     pub about: Option<String>,
-    /// Only what happened then or later.
+    /// Only events at or after this time.
     pub since: Timestamp,
-    /// Only what happened after this log index.
+    /// Only events after this log index.
     pub after_index: u64,
 }
 
 impl Operations {
-    /// What happened, the newest first. A page may be short though there is more. Everything applied on this master before
-    /// the call is in it.
+    /// Lists past events, newest first, including everything that this master applied before the call. A page
+    /// may be short even if more results follow.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed cluster or token; unavailable if the archive of this master cannot be read.
+    ///
+    /// Returns `InvalidParameterException` for a malformed cluster or token, or an unavailable error if this
+    /// master's archive cannot be read.
     pub async fn list_past_events(
         &self,
         filter: &PastEventFilter,
@@ -39,15 +41,18 @@ impl Operations {
             filter.cluster.as_deref().map(|text| self.scope().parse_cluster(Some(text))).transpose()?;
         let about = filter.about.as_deref().map(|text| text.rsplit('/').next().unwrap_or(text).to_owned());
         let after_index = filter.after_index;
-        let wanted = move |event: &PastEvent| {
+        let matches_filter = move |event: &PastEvent| {
             event.index > after_index
-                && cluster.as_ref().is_none_or(|wanted| event.cluster.as_ref().is_none_or(|is| is == wanted))
+                && cluster.as_ref().is_none_or(|matches_filter| {
+                    event.cluster.as_ref().is_none_or(|actual| actual == matches_filter)
+                })
                 && about.as_deref().is_none_or(|about| concerns(event, about))
         };
-        let (before, count_max) = (page.after(read_place)?, page.limit.max(1));
-        let search = PastEventSearch { since: filter.since, before, count_max, wanted: Box::new(wanted) };
+        let (before, count_max) = (page.after(parse_position)?, page.limit.max(1));
+        let search =
+            PastEventSearch { since: filter.since, before, count_max, filter: Box::new(matches_filter) };
         let found = self.replica().archive().search_events(search).await?;
-        // What comes next is older still.
+        // Later pages contain only older events.
         let next = found.next.filter(|(_, index, _)| *index > after_index);
         let next = next.map(|(at, index, ordinal)| hex::encode(format!("{}/{index}/{ordinal}", at.0)));
         Ok(Paged { items: found.events, next })
@@ -55,17 +60,19 @@ impl Operations {
 }
 
 fn concerns(event: &PastEvent, about: &str) -> bool {
-    let is_beginning =
-        |known: &str| known.len() == ID_LENGTH && about.len() >= BEGINNING_MIN && known.starts_with(about);
-    // Services go by their cluster and name.
-    let is =
-        |known: &String| known == about || is_beginning(known) || known.rsplit('/').next() == Some(about);
-    event.concerns.iter().any(is)
+    let has_id_prefix = |subject: &str| {
+        subject.len() == ID_LENGTH && about.len() >= ID_PREFIX_MIN && subject.starts_with(about)
+    };
+    // Services are recorded as `cluster/name`.
+    let is_match = |subject: &String| {
+        subject == about || has_id_prefix(subject) || subject.rsplit('/').next() == Some(about)
+    };
+    event.concerns.iter().any(is_match)
 }
 
-fn read_place(text: &str) -> Option<(Timestamp, u64, u32)> {
+fn parse_position(text: &str) -> Option<(Timestamp, u64, u32)> {
     let mut parts = text.split('/');
-    let place =
+    let position =
         (Timestamp(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-    parts.next().is_none().then_some(place)
+    parts.next().is_none().then_some(position)
 }

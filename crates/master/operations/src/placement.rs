@@ -1,4 +1,4 @@
-//! Where tasks would go, and why not elsewhere: asked without starting anything.
+//! Dry-run placement: reports where tasks would be placed and why other instances are ineligible.
 
 use crate::error::OperationError;
 use crate::service::check_placement;
@@ -7,85 +7,88 @@ use barque_model::{
     Attribute, ClusterName, ContainerInstance, LaunchType, PlacementConstraint, PlacementStrategy,
     TaskDefinition, TaskId, TaskOverride, attribute, limits,
 };
-use barque_placement::{Candidate, Placement, Request, Verdict, check, place, service_strategies};
+use barque_placement::{Candidate, FilterFailure, Placement, Request, check, place, service_strategies};
 use barque_reconcile::Move;
-use barque_reconcile::capacity::machine_to_come;
+use barque_reconcile::capacity::prospective_instance;
 use barque_reconcile::view::{self, SERVICE_GROUP_PREFIX};
 use barque_state::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Tasks that nobody starts yet.
+/// The hypothetical tasks to place.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Question {
-    /// `family`, `family:revision` or an ARN; `None` means what the service runs.
+pub struct PlanRequest {
+    /// `family`, `family:revision` or an ARN. Defaults to the service's task definition.
     pub task_definition: Option<String>,
-    /// As tasks of this service: in its group, under its constraints and strategies.
+    /// Places the tasks as part of this service, with its group, constraints and strategies.
     pub service: Option<String>,
-    /// How many, from 1.
+    /// Number of tasks; at least 1.
     pub count: u32,
-    /// Rules that bind, beside those of the definition and the service.
+    /// Constraints in addition to those of the task definition and the service.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Preferences; none means those of the service.
+    /// Placement strategies. Defaults to those of the service.
     pub placement_strategy: Vec<PlacementStrategy>,
-    /// Changes for these tasks.
+    /// Task overrides.
     pub overrides: TaskOverride,
 }
 
-/// Where they would go.
+/// The result of a dry-run placement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
-    /// Every instance of the cluster, in order of their ids, and behind them what is still to come.
-    pub findings: Vec<Finding>,
-    /// The instance of each task that finds a place, in their order. Tasks of launch type `FARGATE` always do: of a machine that is
-    /// still to come this is what it will be like.
-    pub places: Vec<Arc<ContainerInstance>>,
-    /// Tasks that find none.
+pub struct PlacementPlan {
+    /// One entry per instance of the cluster, ordered by ID, followed by any instance that would be
+    /// provisioned.
+    pub evaluations: Vec<InstanceEvaluation>,
+    /// The instance of each placed task, in order. `FARGATE` tasks are always placed, if necessary on a
+    /// placeholder for an instance that would be provisioned.
+    pub placements: Vec<Arc<ContainerInstance>>,
+    /// Number of tasks that cannot be placed.
     pub unplaced: u32,
-    /// What keeps them from it, in a line; empty if all find a place.
+    /// A one-line explanation of the placement failure. Empty if all tasks are placed.
     pub summary: String,
 }
 
-/// What placement makes of an instance.
+/// The placement evaluation of one instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct InstanceEvaluation {
     /// The instance.
     pub instance: Arc<ContainerInstance>,
-    /// Its ARN.
+    /// The instance ARN.
     pub arn: String,
-    /// The first thing that keeps a task from it as it is now; `None` if it would take one.
-    pub verdict: Option<Verdict>,
-    /// How many of the tasks it would get.
+    /// The first reason why the instance cannot take a task now, or `None` if it can.
+    pub ineligibility: Option<FilterFailure>,
+    /// Number of tasks that the instance would receive.
     pub tasks: u32,
 }
 
-/// How a service could be spread more evenly.
+/// A plan for spreading a service's tasks more evenly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rebalancing {
-    /// Whether its tasks are moved by themselves.
+    /// Whether automatic rebalancing is enabled.
     pub enabled: bool,
-    /// Why they never are, even if that is enabled.
+    /// The reason why the service cannot be rebalanced, even if rebalancing is enabled.
     pub obstacle: Option<&'static str>,
-    /// The moves that would make it even, in their order; up to 100.
+    /// The moves that would balance the service, in order; at most 100.
     pub moves: Vec<TaskMove>,
 }
 
-/// A task that would start anew elsewhere.
+/// A task that would be replaced by one on another instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskMove {
-    /// The task that goes once its successor is healthy.
+    /// The task that is stopped once its replacement is healthy.
     pub task: TaskId,
-    /// Its instance.
+    /// The task's current instance.
     pub from: Arc<ContainerInstance>,
-    /// That of the successor; of one that is still to come only what it will be like.
+    /// The replacement's instance, which is a placeholder if it has yet to be provisioned.
     pub to: Arc<ContainerInstance>,
 }
 
 impl Operations {
-    /// The moves that would spread a service evenly over zones and instances. Nothing changes.
+    /// Computes the moves that would spread a service evenly across zones and instances, without changing
+    /// anything.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ServiceNotFoundException`.
+    ///
+    /// Returns `ClusterNotFoundException` or `ServiceNotFoundException`.
     pub async fn plan_rebalancing(
         &self,
         cluster: Option<&str>,
@@ -96,103 +99,115 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let service = resolve::service(state, self.scope(), cluster, service)?;
             let moves = barque_reconcile::moves(state, &service.key, state.now(), rand::random());
-            let named = |Move { task, from, to }: Move| {
+            let to_task_move = |Move { task, from, to }: Move| {
                 Some(TaskMove { task, from: state.instance(from)?.clone(), to })
             };
             Ok(Rebalancing {
                 enabled: service.settings.availability_zone_rebalancing,
-                obstacle: service.rebalancing_obstacle(),
-                moves: moves.into_iter().filter_map(named).collect(),
+                obstacle: service.rebalancing_ineligibility_reason(),
+                moves: moves.into_iter().filter_map(to_task_move).collect(),
             })
         })
         .await
     }
 
-    /// Places tasks without starting them, and looks at every instance. Nothing changes.
+    /// Simulates placing tasks and evaluates every instance, without changing anything.
     ///
     /// # Errors
-    /// As `RunTask` for the same input; `ServiceNotFoundException` for an unknown service.
+    ///
+    /// Returns the errors of `RunTask` for the same input, or `ServiceNotFoundException` for an unknown
+    /// service.
     pub async fn plan_tasks(
         &self,
         cluster: Option<&str>,
-        question: &Question,
+        plan: &PlanRequest,
         consistency: Consistency,
-    ) -> Result<Answer, OperationError> {
-        if !(1..=limits::SERVICE_DESIRED_COUNT_MAX).contains(&question.count) {
-            let most = limits::SERVICE_DESIRED_COUNT_MAX;
-            return Err(OperationError::invalid(format!("Count must be between 1 and {most}.")));
+    ) -> Result<PlacementPlan, OperationError> {
+        if !(1..=limits::SERVICE_DESIRED_COUNT_MAX).contains(&plan.count) {
+            let max = limits::SERVICE_DESIRED_COUNT_MAX;
+            return Err(OperationError::invalid(format!("Count must be between 1 and {max}.")));
         }
-        check_placement(&question.placement_constraints, &question.placement_strategy)?;
+        check_placement(&plan.placement_constraints, &plan.placement_strategy)?;
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
-            let (request, is_fargate) = self.request(state, cluster, question)?;
-            let request = view::prepared(state, cluster, request);
-            let mut view = view::of_cluster(state, cluster, &request);
-            let before: Vec<(Candidate, Option<Verdict>)> =
-                view.in_order().map(|each| (each.clone(), check(&request, each).err())).collect();
-            let Placement { placed, mut refused } = place(&request, &mut view, rand::random());
+            let (request, is_fargate) = self.request(state, cluster, plan)?;
+            let request = view::prepare_request(state, cluster, request);
+            let mut view = view::for_cluster(state, cluster, &request);
+            let before: Vec<(Candidate, Option<FilterFailure>)> = view
+                .in_order()
+                .map(|candidate| (candidate.clone(), check(&request, candidate).err()))
+                .collect();
+            let Placement { placed, unplaced: mut refused } = place(&request, &mut view, rand::random());
             let mut tasks: BTreeMap<_, u32> = BTreeMap::new();
             for placed in &placed {
                 *tasks.entry(placed.instance).or_default() += 1;
             }
-            let finding = |(candidate, verdict): (Candidate, Option<Verdict>)| Finding {
-                arn: self.scope().instance(cluster, candidate.instance.id),
-                tasks: tasks.get(&candidate.instance.id).copied().unwrap_or_default(),
-                instance: candidate.instance,
-                verdict,
-            };
-            let places = placed.iter().filter_map(|placed| state.instance(placed.instance).cloned());
-            let mut places: Vec<Arc<ContainerInstance>> = places.collect();
-            let mut findings: Vec<Finding> = before.into_iter().map(finding).collect();
-            if let Some(refusal) = refused.take_if(|_| is_fargate) {
-                let instance = Arc::new(machine_to_come(cluster, &request));
-                places.extend((0..refusal.count).map(|_| Arc::clone(&instance)));
+            let evaluate =
+                |(candidate, ineligibility): (Candidate, Option<FilterFailure>)| InstanceEvaluation {
+                    arn: self.scope().instance(cluster, candidate.instance.id),
+                    tasks: tasks.get(&candidate.instance.id).copied().unwrap_or_default(),
+                    instance: candidate.instance,
+                    ineligibility,
+                };
+            let placements = placed.iter().filter_map(|placed| state.instance(placed.instance).cloned());
+            let mut placements: Vec<Arc<ContainerInstance>> = placements.collect();
+            let mut evaluations: Vec<InstanceEvaluation> = before.into_iter().map(evaluate).collect();
+            if let Some(failure) = refused.take_if(|_| is_fargate) {
+                let instance = Arc::new(prospective_instance(cluster, &request));
+                placements.extend((0..failure.count).map(|_| Arc::clone(&instance)));
                 let arn = self.scope().instance(cluster, instance.id);
-                findings.push(Finding { instance, arn, verdict: None, tasks: refusal.count });
+                evaluations.push(InstanceEvaluation {
+                    instance,
+                    arn,
+                    ineligibility: None,
+                    tasks: failure.count,
+                });
             }
-            Ok(Answer {
-                findings,
-                places,
-                unplaced: refused.as_ref().map_or(0, |refusal| refusal.count),
-                summary: refused.map(|refusal| refusal.to_string()).unwrap_or_default(),
+            Ok(PlacementPlan {
+                evaluations,
+                placements,
+                unplaced: refused.as_ref().map_or(0, |failure| failure.count),
+                summary: refused.map(|failure| failure.to_string()).unwrap_or_default(),
             })
         })
         .await
     }
 
-    /// What to place, and whether machines come for it.
+    /// Builds the placement request. The flag is true for `FARGATE` services, whose instances are provisioned
+    /// on demand.
     fn request(
         &self,
         state: &State,
         cluster: &ClusterName,
-        question: &Question,
+        plan: &PlanRequest,
     ) -> Result<(Request, bool), OperationError> {
-        let service = question.service.as_deref();
+        let service = plan.service.as_deref();
         let service = service.map(|text| resolve::service(state, self.scope(), cluster, text)).transpose()?;
-        let definition: &Arc<TaskDefinition> = match (&question.task_definition, service) {
+        let definition: &Arc<TaskDefinition> = match (&plan.task_definition, service) {
             (Some(text), _) => resolve::task_definition(state, self.scope(), text)?,
             (None, Some(service)) => {
                 let id = service.definition.as_ref().ok_or_else(|| {
-                    OperationError::invalid("The service has no primary task set: name a task definition.")
+                    OperationError::invalid("The service has no primary task set. Specify a task definition.")
                 })?;
                 resolve::task_definition(state, self.scope(), &id.to_string())?
             }
-            (None, None) => return Err(OperationError::invalid("Name a task definition or a service.")),
+            (None, None) => return Err(OperationError::invalid("Specify a task definition or a service.")),
         };
         let group = match service {
             Some(service) => format!("{SERVICE_GROUP_PREFIX}{}", service.key.name),
             None => format!("family:{}", definition.id.family),
         };
-        let of_service = service.map(|service| service.placement_constraints.as_slice()).unwrap_or_default();
+        let service_constraints =
+            service.map(|service| service.placement_constraints.as_slice()).unwrap_or_default();
         let strategies = match service {
-            Some(service) if question.placement_strategy.is_empty() => {
+            Some(service) if plan.placement_strategy.is_empty() => {
                 service_strategies(&service.placement_strategy)
             }
-            _ => question.placement_strategy.clone(),
+            _ => plan.placement_strategy.clone(),
         };
-        let request = Request::new(&definition.spec, group, question.count)
-            .and_then(|request| request.with_constraints(of_service))
-            .and_then(|request| request.with_constraints(&question.placement_constraints));
+        let request = Request::new(&definition.spec, group, plan.count)
+            .and_then(|request| request.with_constraints(service_constraints))
+            .and_then(|request| request.with_constraints(&plan.placement_constraints));
         let request = request.map_err(|error| {
             OperationError::invalid(format!("Invalid placement constraint expression: {error}"))
         })?;
@@ -200,12 +215,12 @@ impl Operations {
         let request = request
             .with_attributes(&definition.requires_attributes)
             .with_zones(state.network().zones(network))
-            .with_filter(state.is_filtered(network))
+            .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);
-        let mut request = request.with_overrides(&definition.spec, &question.overrides);
+        let mut request = request.with_overrides(&definition.spec, &plan.overrides);
         let is_fargate = service.is_some_and(|service| service.launch_type == LaunchType::Fargate);
         if is_fargate {
-            let group = Some(machine_to_come(cluster, &request).name);
+            let group = Some(prospective_instance(cluster, &request).name);
             request.attributes.push(Attribute { name: attribute::INSTANCE_GROUP.into(), value: group });
         }
         Ok((request, is_fargate))

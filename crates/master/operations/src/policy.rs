@@ -10,10 +10,13 @@ use barque_state::{AccessRejection, Command, Rejection};
 use std::sync::Arc;
 
 impl Operations {
-    /// Puts a document under a name. Whoever has a policy of this name has the new one from then on.
+    /// Creates or replaces a policy. A new document applies immediately to all users that the policy is
+    /// attached to.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad name, or a document that names anything that could not be honoured here.
+    ///
+    /// Returns `InvalidParameterException` for an invalid name, or a document that is malformed or uses
+    /// unsupported elements.
     pub async fn put_policy(
         &self,
         caller: &Caller,
@@ -24,23 +27,25 @@ impl Operations {
         Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
         let command = PutPolicy { name: name.clone(), document: document.to_owned() };
         self.propose(caller, Command::PutPolicy(command)).await?;
-        self.policy_now(&name)
+        self.local_policy(&name)
     }
 
-    /// Deletes a policy that no user has.
+    /// Deletes a policy that is not attached to any user.
     ///
     /// # Errors
-    /// `ResourceNotFoundException`, `ResourceInUseException`.
+    ///
+    /// Returns `ResourceNotFoundException` or `ResourceInUseException`.
     pub async fn delete_policy(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = PolicyName::new(name)?;
         self.propose(caller, Command::DeletePolicy(DeletePolicy { name })).await?;
         Ok(())
     }
 
-    /// One policy.
+    /// Returns a policy by name.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is none of this name.
+    ///
+    /// Returns `ResourceNotFoundException` if the policy does not exist.
     pub async fn get_policy(
         &self,
         name: &str,
@@ -48,22 +53,23 @@ impl Operations {
     ) -> Result<Arc<Policy>, OperationError> {
         let name = PolicyName::new(name)?;
         self.ready(consistency).await?;
-        self.policy_now(&name)
+        self.local_policy(&name)
     }
 
-    /// Who has a policy, as this master knows, in the order of their names.
+    /// Returns the users that a policy is attached to, ordered by name, from the local state.
     #[must_use]
-    pub fn users_with(&self, policy: &PolicyName) -> Vec<UserName> {
+    pub fn users_with_policy(&self, policy: &PolicyName) -> Vec<UserName> {
         self.replica().with_state(|state| {
-            let having = state.users().filter(|user| user.policies.contains(policy));
-            having.map(|user| user.name.clone()).collect()
+            let attached = state.users().filter(|user| user.policies.contains(policy));
+            attached.map(|user| user.name.clone()).collect()
         })
     }
 
-    /// All policies in the order of their names.
+    /// Lists all policies, ordered by name.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `InvalidParameterException` for an invalid token.
     pub async fn list_policies(
         &self,
         page: &Page,
@@ -73,12 +79,12 @@ impl Operations {
         self.read(consistency, |state| {
             let rest =
                 state.policies().filter(|policy| after.as_ref().is_none_or(|after| policy.name > *after));
-            Ok(Paged::cut(rest.cloned(), page, |policy| policy.name.to_string()))
+            Ok(Paged::take_page(rest.cloned(), page, |policy| policy.name.to_string()))
         })
         .await
     }
 
-    fn policy_now(&self, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
+    fn local_policy(&self, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
         let policy = self.replica().with_state(|state| state.policy(name).cloned());
         policy.ok_or_else(|| Rejection::from(AccessRejection::PolicyNotFound(name.clone())).into())
     }

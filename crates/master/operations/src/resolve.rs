@@ -1,4 +1,4 @@
-//! From what callers write to what is meant: names, ids, ARNs, unique beginnings of ids.
+//! Resolves caller input (names, IDs, ARNs and unique ID prefixes) to resources.
 
 use crate::error::{ErrorKind, OperationError};
 use barque_model::id::{ClusterName, InstanceId, ServiceKey, TaskId};
@@ -7,7 +7,7 @@ use barque_state::{Rejection, State};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// An active cluster.
+/// Resolves an active cluster.
 pub(crate) fn cluster<'s>(
     state: &'s State,
     scope: &Scope,
@@ -20,7 +20,7 @@ pub(crate) fn cluster<'s>(
     }
 }
 
-/// A revision: the latest ACTIVE one where none is named.
+/// Resolves a task definition revision. Defaults to the latest ACTIVE revision.
 pub(crate) fn task_definition<'s>(
     state: &'s State,
     scope: &Scope,
@@ -34,7 +34,7 @@ pub(crate) fn task_definition<'s>(
     found.ok_or_else(|| Rejection::TaskDefinitionNotFound(text.to_owned()).into())
 }
 
-/// A task by id, ARN or a unique beginning of its id.
+/// Resolves a task by ID, ARN or unique ID prefix.
 pub(crate) fn task<'s>(
     state: &'s State,
     scope: &Scope,
@@ -45,18 +45,18 @@ pub(crate) fn task<'s>(
     if let Ok(id) = scope.parse_task(cluster, text) {
         return state.task(id).filter(|task| task.cluster == *cluster).ok_or_else(not_found);
     }
-    let ids = beginning(text);
+    let ids = id_prefix_range(text);
     let before = ids.as_ref().and_then(|ids| ids.start().checked_sub(1)).map(TaskId);
     let mut matching = state
         .tasks_of_after(cluster, before)
         .take_while(|task| ids.as_ref().is_some_and(|ids| ids.contains(&task.id.0)));
-    one_of(matching.next(), matching.next(), text, "task")?.ok_or_else(|| {
-        // What was written is no beginning of anything: say what is wrong with it rather than that nothing was found.
+    at_most_one(matching.next(), matching.next(), text, "task")?.ok_or_else(|| {
+        // No ID has this prefix, so the parse error is more useful than "not found".
         scope.parse_task(cluster, text).err().map_or_else(not_found, OperationError::from)
     })
 }
 
-/// An instance by id, ARN, the name of its machine or a unique beginning of its id.
+/// Resolves an instance by ID, ARN, host name or unique ID prefix.
 pub(crate) fn instance<'s>(
     state: &'s State,
     scope: &Scope,
@@ -67,14 +67,14 @@ pub(crate) fn instance<'s>(
     if let Ok(id) = scope.parse_instance(cluster, text) {
         return state.instance(id).filter(|instance| instance.cluster == *cluster).ok_or_else(not_found);
     }
-    let ids = beginning(text);
+    let ids = id_prefix_range(text);
     let mut matching = state.instances_of(cluster).filter(|instance| {
         instance.name == text || ids.as_ref().is_some_and(|ids| ids.contains(&instance.id.0))
     });
-    one_of(matching.next(), matching.next(), text, "container instance")?.ok_or_else(not_found)
+    at_most_one(matching.next(), matching.next(), text, "container instance")?.ok_or_else(not_found)
 }
 
-/// A service, INACTIVE ones too.
+/// Resolves a service, including INACTIVE ones.
 pub(crate) fn service<'s>(
     state: &'s State,
     scope: &Scope,
@@ -85,13 +85,13 @@ pub(crate) fn service<'s>(
     state.service(&key).ok_or_else(|| Rejection::ServiceNotFound(key).into())
 }
 
-/// The ids of tasks that an id, an ARN or the beginning of an id can mean.
+/// Returns the range of task IDs that an ID, ARN or ID prefix can match.
 pub(crate) fn task_ids(scope: &Scope, cluster: &ClusterName, text: &str) -> Option<RangeInclusive<u128>> {
-    scope.parse_task(cluster, text).map_or_else(|_| beginning(text), |id| Some(id.0..=id.0))
+    scope.parse_task(cluster, text).map_or_else(|_| id_prefix_range(text), |id| Some(id.0..=id.0))
 }
 
-/// The ids that begin with these digits. Four at least: fewer would match by chance.
-pub(crate) fn beginning(text: &str) -> Option<RangeInclusive<u128>> {
+/// Returns the range of IDs with this hex prefix. Requires at least four digits, to avoid accidental matches.
+pub(crate) fn id_prefix_range(text: &str) -> Option<RangeInclusive<u128>> {
     let well_formed = text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
     if !(4..=32).contains(&text.len()) || !well_formed {
         return None;
@@ -101,7 +101,7 @@ pub(crate) fn beginning(text: &str) -> Option<RangeInclusive<u128>> {
     Some(first..=last)
 }
 
-fn one_of<T>(
+fn at_most_one<T>(
     first: Option<T>,
     second: Option<T>,
     text: &str,
@@ -113,8 +113,8 @@ fn one_of<T>(
     Ok(first)
 }
 
-/// A beginning that does not name one thing.
+/// Returns the error for an ID prefix that matches several resources.
 pub(crate) fn ambiguous(text: &str, noun: &str) -> OperationError {
-    let message = format!("'{text}' is the beginning of more than one {noun}: write more of the id.");
+    let message = format!("'{text}' matches more than one {noun}. Specify more characters of the ID.");
     OperationError::new(ErrorKind::InvalidParameter, message)
 }

@@ -1,4 +1,4 @@
-//! Operations on certificates that were lost.
+//! Certificate revocation.
 
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations, resolve};
@@ -8,43 +8,48 @@ use barque_state::command::RevokeIdentity;
 use barque_state::{Command, Rejection, State};
 
 impl Operations {
-    /// Revokes the certificates that somebody has now: `operator/ann`, `agent/` with the id or the name of an instance,
-    /// `master/` and a name. All masters cut him off as soon as they apply it.
+    /// Revokes all current certificates of an identity: `operator/NAME`, `agent/` with an instance ID or
+    /// name, or `master/NAME`. Each master disconnects the identity as soon as it applies the revocation.
     ///
     /// # Errors
-    /// `InvalidParameterException` if nobody can be meant, or a master that is still a member.
+    ///
+    /// Returns `InvalidParameterException` if the identity cannot be resolved or is a master that is still a
+    /// member.
     pub async fn revoke(&self, caller: &Caller, identity: &str) -> Result<Revocation, OperationError> {
-        let named: Identity = identity
+        let parsed: Identity = identity
             .parse()
             .map_err(|error: barque_identity::IdentityError| OperationError::invalid(error.to_string()))?;
-        let identity = match named.role() {
-            Role::Operator => named.to_string(),
+        let identity = match parsed.role() {
+            Role::Operator => parsed.to_string(),
             Role::Agent => {
-                let read = |state: &State| instance(state, named.name());
+                let read = |state: &State| instance(state, parsed.name());
                 format!("{}/{}", Role::Agent.as_str(), self.read(Consistency::Linearizable, read).await?)
             }
             Role::Master => {
                 let members = self.replica().consensus().status().members;
-                if members.values().any(|member| member.name == named.name()) {
+                if members.values().any(|member| member.name == parsed.name()) {
                     let message = format!(
-                        "{} is one of the masters: take it out first, with `barque master remove`.",
-                        named.name()
+                        "Master {} is still a member. Remove it first with `barque master remove`.",
+                        parsed.name()
                     );
                     return Err(OperationError::invalid(message));
                 }
-                named.to_string()
+                parsed.to_string()
             }
         };
         let command = RevokeIdentity { identity: identity.clone() };
         self.propose(caller, Command::RevokeIdentity(command)).await?;
         let revoked = self.replica().with_state(|state| state.revocations().get(&identity).cloned());
-        revoked.ok_or_else(|| OperationError::client("It was revoked, and forgotten at once."))
+        revoked.ok_or_else(|| {
+            OperationError::client("The identity was revoked, but the revocation is no longer stored.")
+        })
     }
 
-    /// Whose certificates were revoked, in order.
+    /// Lists revocations, ordered by identity.
     ///
     /// # Errors
-    /// If the masters cannot answer now.
+    ///
+    /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn list_revocations(
         &self,
         consistency: Consistency,
@@ -53,16 +58,16 @@ impl Operations {
     }
 }
 
-/// The instance that a whole id means, known or not, or the name of a machine or a unique beginning of an id.
+/// Resolves a host name, a unique ID prefix, or a full ID, which need not exist.
 fn instance(state: &State, text: &str) -> Result<InstanceId, OperationError> {
     if let Ok(id) = text.parse() {
         return Ok(id);
     }
-    let ids = resolve::beginning(text);
-    let mut meant = state.instances().filter(|instance| {
+    let ids = resolve::id_prefix_range(text);
+    let mut matching = state.instances().filter(|instance| {
         instance.name == text || ids.as_ref().is_some_and(|ids| ids.contains(&instance.id.0))
     });
-    match (meant.next(), meant.next()) {
+    match (matching.next(), matching.next()) {
         (Some(instance), None) => Ok(instance.id),
         (Some(_), Some(_)) => Err(resolve::ambiguous(text, "container instance")),
         (None, _) => Err(Rejection::InstanceNotFound(InstanceId(0)).into()),

@@ -1,78 +1,80 @@
-//! Starting tasks: placed here against the state, decided by the state.
+//! `RunTask` and `StartTask`. Placement is computed here against the local state and validated again by the
+//! state machine.
 //!
-//! Any master may place: its decision is a command that `apply` checks again, so a stale view costs another round, never an
-//! oversold instance. `RunTask` answers with what started and, for the rest, what kept each instance from taking it.
+//! Any master may place tasks. Because `apply` rechecks the command, a stale view costs another round but
+//! never overcommits an instance. `RunTask` returns the started tasks and, for the rest, the reason why each
+//! instance was ineligible.
 
 use crate::capacity_provider::Capacity;
 use crate::error::OperationError;
-use crate::failure::{self, failure_of, failures_of};
-use crate::service::{check_placement, constraints_together};
+use crate::failure::{self, from_placement_failure, from_rejection};
+use crate::service::{check_combined_constraints, check_placement};
 use crate::task::TaskView;
 use crate::{Caller, Consistency, Failure, Operations, launch_type, network, resolve, token};
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, TaskId};
 use barque_model::task_definition::validate_overrides;
 use barque_model::{
-    LaunchType, NetworkConfiguration, PlacementConstraint, PlacementStrategy, PlacementWish, PropagateTags,
+    LaunchType, NetworkConfiguration, PlacementConstraint, PlacementRules, PlacementStrategy, PropagateTags,
     Tag, Task, TaskDefinition, TaskDefinitionStatus, TaskOverride, fargate, limits, tag,
 };
-use barque_placement::{Request, Verdict};
-use barque_reconcile::capacity::{Seat, Seating, Shares, seat};
+use barque_placement::{FilterFailure, Request};
+use barque_reconcile::capacity::{BatchAssignment, ProviderShares, TaskAssignment, assign};
 use barque_reconcile::{batch, view};
 use barque_state::command::{ClientToken, CompleteCall, NewTask, StartTasks};
 use barque_state::{Command, Output, Rejection, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Rounds of placing what the state refused because others were faster.
-const ROUNDS: usize = 5;
+/// Maximum placement rounds. A round is repeated when concurrent calls take the capacity first.
+const PLACEMENT_ROUNDS_MAX: usize = 5;
 
-/// What a caller of RunTask wants.
+/// The input of `RunTask`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunTask {
     /// `family`, `family:revision` or an ARN.
     pub task_definition: String,
-    /// How many: 1 to 10.
+    /// Number of tasks, from 1 to 10.
     pub count: u32,
-    /// Rules that bind, beside the definition's.
+    /// Constraints in addition to those of the task definition.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Preferences, in order.
+    /// Placement strategies, in order.
     pub placement_strategy: Vec<PlacementStrategy>,
-    /// Whose machines they may go to.
+    /// The capacity on which the tasks may be placed.
     pub capacity: Capacity,
-    /// What RunTask and StartTask share.
+    /// Parameters shared with `StartTask`.
     pub launch: Launch,
 }
 
-/// What RunTask and StartTask share.
+/// Parameters shared by `RunTask` and `StartTask`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Launch {
-    /// Changes for these tasks.
+    /// Task overrides.
     pub overrides: TaskOverride,
-    /// Their group; `None` means `family:NAME`.
+    /// The task group. Defaults to `family:NAME`.
     pub group: Option<String>,
-    /// Who starts them.
+    /// The `startedBy` value.
     pub started_by: Option<String>,
-    /// How they are launched.
+    /// The launch type.
     pub launch_type: LaunchType,
-    /// Where their interfaces belong, in network mode `awsvpc`.
+    /// The network configuration, for network mode `awsvpc`.
     pub network: Option<NetworkConfiguration>,
-    /// Their own tags.
+    /// The tasks' own tags.
     pub tags: Vec<Tag>,
-    /// Whose tags they get beside: their definition's or nobody's.
+    /// The source of propagated tags: the task definition or none.
     pub propagate_tags: PropagateTags,
-    /// Whether they get the tags of ECS itself (`enableECSManagedTags`).
+    /// Whether to add ECS managed tags (`enableECSManagedTags`).
     pub enable_managed_tags: bool,
-    /// Whether ExecuteCommand may run commands in them.
+    /// Whether `ExecuteCommand` is enabled for the tasks.
     pub enable_execute_command: bool,
 }
 
-/// What became of it.
+/// The result of `RunTask` or `StartTask`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Started {
     /// The tasks that were started.
     pub tasks: Vec<TaskView>,
-    /// Why the others were not.
+    /// The reasons why the other tasks were not started.
     pub failures: Vec<Failure>,
 }
 
@@ -80,57 +82,57 @@ pub struct Started {
 #[derive(Default)]
 struct Batches {
     accepted: Vec<Arc<Task>>,
-    refused: Vec<(TaskId, Rejection)>,
-    /// How many of the accepted tasks the state remembers for the client token.
+    rejected: Vec<(TaskId, Rejection)>,
+    /// Number of accepted tasks that the state associates with the client token.
     with_token: usize,
     /// Why the remaining commands were not proposed.
     error: Option<OperationError>,
 }
 
-/// ECS's words for a cluster in which nothing could ever be placed.
+/// ECS's message for a cluster without candidate instances.
 const NO_INSTANCES: &str = "No Container Instances were found in your cluster.";
 
-/// What a call turns out to be.
-enum Call {
-    /// Made before: this was its answer.
+/// The result of checking a call's client token.
+enum TokenCheck {
+    /// A retry, with the original response.
     Repeated(Started),
-    /// To be carried out.
-    New(Box<Resolved>),
+    /// A new call to execute.
+    New(Box<ResolvedLaunch>),
 }
 
-/// What one round of placing comes to.
+/// The result of one placement round.
 enum Round {
-    /// The call was made before: this was its answer.
+    /// A retry, with the original response.
     Repeated(Started),
-    /// Who goes where.
-    Placed(Seating),
+    /// The placement decisions.
+    Placed(BatchAssignment),
 }
 
-/// What all rounds come to.
+/// The result of all placement rounds.
 enum Outcome {
-    /// The call was made before: this was its answer.
+    /// A retry, with the original response.
     Repeated(Started),
-    /// It was carried out.
+    /// The call was executed.
     Started {
         started: Started,
-        /// How many of the tasks started in the first round that started any: those that its token stands for.
-        first: usize,
+        /// Number of tasks stored with the client token, which are those of the first successful command.
+        token_task_count: usize,
     },
 }
 
-/// A call whose names are resolved.
-struct Resolved {
+/// A call with its names resolved.
+struct ResolvedLaunch {
     cluster: ClusterName,
     definition: Arc<TaskDefinition>,
     group: String,
     launch: Launch,
-    /// Which capacity providers get which part; empty means any instance.
+    /// The capacity provider strategy. Empty means any instance.
     strategy: Vec<StrategyItem>,
-    /// What a task remembers while it waits for capacity.
-    wish: PlacementWish,
-    /// Where they may be because of their subnets.
+    /// The constraints and strategies stored with a task while it waits for capacity.
+    placement: PlacementRules,
+    /// The zones that the subnets allow.
     zones: Option<Vec<String>>,
-    /// Whether their security groups keep anything from them.
+    /// Whether the security groups block any traffic.
     is_filtered: bool,
 }
 
@@ -138,8 +140,10 @@ impl Operations {
     /// Places and starts 1 to 10 tasks.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ClientException` for an unknown or INACTIVE revision, `InvalidParameterException` for bad
-    /// input, `ConflictException` for a token used with other parameters. Tasks that find no place are failures, not errors.
+    ///
+    /// Returns `ClusterNotFoundException`, `ClientException` for an unknown or INACTIVE revision,
+    /// `InvalidParameterException` for invalid input, or `ConflictException` if the token was used with
+    /// different parameters. Tasks that cannot be placed are reported as failures, not errors.
     pub async fn run_task(
         &self,
         caller: &Caller,
@@ -160,10 +164,11 @@ impl Operations {
             limits::RUN_TASK_TOKEN_LENGTH_MAX,
             &request,
         )?;
-        // The token first: a call that is made again has its answer even if it could not be made anew.
+        // Check the token first, so that a retry gets its original response even if the request is no longer
+        // valid.
         let call = self.read(Consistency::Linearizable, |state| {
-            if let Some(started) = self.remembered(state, &name, token.as_ref())? {
-                return Ok(Call::Repeated(started));
+            if let Some(started) = self.previous_result(state, &name, token.as_ref())? {
+                return Ok(TokenCheck::Repeated(started));
             }
             let mut resolved = self.resolve_launch(
                 state,
@@ -175,22 +180,25 @@ impl Operations {
             let (constraints, strategy) = (&request.placement_constraints, &request.placement_strategy);
             launch_type::check(&resolved.definition, resolved.launch.launch_type, constraints, strategy)?;
             launch_type::check_size(&resolved.definition, &resolved.launch)?;
-            resolved.wish = PlacementWish { constraints: constraints.clone(), strategy: strategy.clone() };
-            constraints_together(&request.placement_constraints, &resolved.definition)?;
-            Ok(Call::New(Box::new(resolved)))
+            resolved.placement =
+                PlacementRules { constraints: constraints.clone(), strategy: strategy.clone() };
+            check_combined_constraints(&request.placement_constraints, &resolved.definition)?;
+            Ok(TokenCheck::New(Box::new(resolved)))
         });
         let resolved = match call.await? {
-            Call::Repeated(started) => return Ok(started),
-            Call::New(resolved) => resolved,
+            TokenCheck::Repeated(started) => return Ok(started),
+            TokenCheck::New(resolved) => resolved,
         };
-        let wanted = placement_request(&resolved, &request)?;
-        self.place_and_start(caller, &resolved, wanted, token).await
+        let placement = placement_request(&resolved, &request)?;
+        self.place_and_start(caller, &resolved, placement, token).await
     }
 
-    /// Starts one task on each of 1 to 10 instances, wherever the caller says.
+    /// Starts one task on each of 1 to 10 specified instances.
     ///
     /// # Errors
-    /// As [`Operations::run_task`]. Instances that do not take it are failures, not errors.
+    ///
+    /// Same as [`Operations::run_task`]. Instances that cannot take the task are reported as failures, not
+    /// errors.
     pub async fn start_task(
         &self,
         caller: &Caller,
@@ -214,7 +222,7 @@ impl Operations {
         let mut started = Started { tasks: Vec::new(), failures: Vec::new() };
         let mut targets = Vec::new();
         for text in instances {
-            let id = self.instance_named(&resolved.cluster, text)?;
+            let id = self.resolve_instance_id(&resolved.cluster, text)?;
             let has_full_disk = self.replica().with_state(|state| {
                 let known = state.instance(id).filter(|instance| instance.cluster == resolved.cluster);
                 known.map(|instance| instance.has_full_disk())
@@ -223,7 +231,12 @@ impl Operations {
             match has_full_disk {
                 None => started.failures.push(Failure::missing(scope.instance(cluster, id))),
                 Some(true) => {
-                    started.failures.push(failure::of_verdict(scope, cluster, id, &Verdict::FullDisk));
+                    started.failures.push(failure::from_evaluation(
+                        scope,
+                        cluster,
+                        id,
+                        &FilterFailure::FullDisk,
+                    ));
                 }
                 Some(false) => targets.push(id),
             }
@@ -231,21 +244,23 @@ impl Operations {
         if targets.is_empty() {
             return Ok(started);
         }
-        let tasks: Vec<NewTask> =
-            targets.into_iter().map(|instance| new_task(&resolved, Seat::on(instance), false)).collect();
-        let Batches { accepted, refused, error, .. } =
+        let tasks: Vec<NewTask> = targets
+            .into_iter()
+            .map(|instance| new_task(&resolved, TaskAssignment::on(instance), false))
+            .collect();
+        let Batches { accepted, rejected: refused, error, .. } =
             self.start(caller, &resolved.cluster, &tasks, None).await?;
-        started.failures.extend(error.as_ref().map(failure::of_call));
+        started.failures.extend(error.as_ref().map(failure::from_error));
         started.tasks = self.task_views(&accepted);
         started.failures.extend(refused.iter().filter_map(|(id, rejection)| {
             let instance = tasks.iter().find(|task| task.id == *id)?.instance?;
-            Some(failure_of(self.scope(), &resolved.cluster, instance, rejection))
+            Some(from_rejection(self.scope(), &resolved.cluster, instance, rejection))
         }));
         Ok(started)
     }
 
-    /// An instance by its id or ARN, which need not be there, or one that is there by its name or the beginning of its id.
-    fn instance_named(&self, cluster: &ClusterName, text: &str) -> Result<InstanceId, OperationError> {
+    /// Resolves an ID or ARN, which need not exist, or the name or ID prefix of an existing instance.
+    fn resolve_instance_id(&self, cluster: &ClusterName, text: &str) -> Result<InstanceId, OperationError> {
         self.scope().parse_instance(cluster, text).or_else(|malformed| {
             let found = self.replica().with_state(|state| {
                 resolve::instance(state, self.scope(), cluster, text).map(|instance| instance.id)
@@ -261,7 +276,7 @@ impl Operations {
         task_definition: &str,
         launch: &Launch,
         capacity: &Capacity,
-    ) -> Result<Resolved, OperationError> {
+    ) -> Result<ResolvedLaunch, OperationError> {
         let cluster = resolve::cluster(state, self.scope(), cluster)?;
         let (strategy, cluster) = (capacity.strategy(cluster)?, cluster.name.clone());
         let mut launch = launch.clone();
@@ -273,15 +288,15 @@ impl Operations {
         validate_overrides(&definition.spec, &launch.overrides)?;
         network::check(state, &definition, launch.launch_type, launch.network.as_ref())?;
         let group = launch.group.clone().unwrap_or_else(|| format!("family:{}", definition.id.family));
-        launch.tags = tags_of_tasks(&cluster, &definition, &launch)?;
+        launch.tags = task_tags(&cluster, &definition, &launch)?;
         let zones = state.network().zones(launch.network.as_ref());
-        let wish = PlacementWish::default();
-        let is_filtered = state.is_filtered(launch.network.as_ref());
-        Ok(Resolved { cluster, definition, group, launch, strategy, wish, zones, is_filtered })
+        let placement = PlacementRules::default();
+        let is_filtered = state.restricts_traffic(launch.network.as_ref());
+        Ok(ResolvedLaunch { cluster, definition, group, launch, strategy, placement, zones, is_filtered })
     }
 
-    /// The answer that a token was given before, if it was.
-    fn remembered(
+    /// Returns the original response if the client token has been used before.
+    fn previous_result(
         &self,
         state: &State,
         cluster: &ClusterName,
@@ -304,25 +319,29 @@ impl Operations {
         error
     }
 
-    /// Places and starts, and sees to it that the same call has the same answer when it is made again.
+    /// Places and starts the tasks, and stores the full result under the client token so that a retry gets
+    /// the same response.
     async fn place_and_start(
         &self,
         caller: &Caller,
-        resolved: &Resolved,
-        wanted: Request,
+        resolved: &ResolvedLaunch,
+        request: Request,
         token: Option<ClientToken>,
     ) -> Result<Started, OperationError> {
-        let (started, first) = match self.place_in_rounds(caller, resolved, wanted, token.as_ref()).await? {
-            Outcome::Repeated(started) => return Ok(started),
-            Outcome::Started { started, first } => (started, first),
+        let (started, token_task_count) =
+            match self.place_in_rounds(caller, resolved, request, token.as_ref()).await? {
+                Outcome::Repeated(started) => return Ok(started),
+                Outcome::Started { started, token_task_count } => (started, token_task_count),
+            };
+        let Some(ClientToken { token, .. }) = token.filter(|_| token_task_count > 0) else {
+            return Ok(started);
         };
-        let Some(ClientToken { token, .. }) = token.filter(|_| first > 0) else { return Ok(started) };
-        if started.tasks.len() > first || !started.failures.is_empty() {
+        if started.tasks.len() > token_task_count || !started.failures.is_empty() {
             let tasks = started.tasks.iter().map(|view| view.task.id).collect();
             let command = CompleteCall { token, tasks, failures: started.failures.clone() };
             if let Err(error) = self.propose(caller, Command::CompleteCall(command)).await {
-                // The tasks run: an error now would say that nothing was done.
-                tracing::debug!(%error, "a repeated call would hear of its first tasks only");
+                // The tasks have started, and an error would imply that nothing changed.
+                tracing::debug!(%error, "failed to store the full result; a retry would return only the first tasks");
             }
         }
         Ok(started)
@@ -331,81 +350,87 @@ impl Operations {
     async fn place_in_rounds(
         &self,
         caller: &Caller,
-        resolved: &Resolved,
-        mut wanted: Request,
+        resolved: &ResolvedLaunch,
+        mut request: Request,
         token: Option<&ClientToken>,
     ) -> Result<Outcome, OperationError> {
         let mut started = Started { tasks: Vec::new(), failures: Vec::new() };
-        let mut first = 0;
-        for _ in 0..ROUNDS {
-            // The token stands for the call, and the call for the first tasks that were started for it.
-            let token = token.filter(|_| first == 0);
+        let mut token_task_count = 0;
+        for _ in 0..PLACEMENT_ROUNDS_MAX {
+            // Only the first command that starts tasks carries the token.
+            let token = token.filter(|_| token_task_count == 0);
             let round = self.replica().with_state(|state| {
-                // The same call may have come twice at once: what the other one has started is no lack of room for this one.
-                if let Some(started) = self.remembered(state, &resolved.cluster, token)? {
+                // A concurrent duplicate of this call may have started the tasks. Return those instead of
+                // reporting a lack of capacity.
+                if let Some(started) = self.previous_result(state, &resolved.cluster, token)? {
                     return Ok(Round::Repeated(started));
                 }
-                let present = by_provider(&started.tasks);
-                let shares = Shares {
+                let present = count_by_provider(&started.tasks);
+                let shares = ProviderShares {
                     launch_type: resolved.launch.launch_type,
                     strategy: &resolved.strategy,
                     present: &present,
                 };
-                let seating = seat(self.replica(), state, &resolved.cluster, &wanted, shares, rand::random());
-                Ok::<_, OperationError>(Round::Placed(seating))
+                let placement =
+                    assign(self.replica(), state, &resolved.cluster, &request, shares, rand::random());
+                Ok::<_, OperationError>(Round::Placed(placement))
             })?;
-            let Seating { seats, refused } = match round {
+            let BatchAssignment { assignments: seats, unplaced: refused } = match round {
                 Round::Repeated(started) => return Ok(Outcome::Repeated(started)),
-                Round::Placed(seating) => seating,
+                Round::Placed(placement) => placement,
             };
             let tasks: Vec<NewTask> =
-                seats.into_iter().map(|seat| new_task(resolved, seat, wanted.distinct_instance)).collect();
-            let mut lost = 0;
+                seats.into_iter().map(|seat| new_task(resolved, seat, request.distinct_instance)).collect();
+            let mut conflicts = 0;
             if !tasks.is_empty() {
                 let round = self.start(caller, &resolved.cluster, &tasks, token.cloned()).await;
-                let Batches { accepted, refused, with_token, error } = match round {
+                let Batches { accepted, rejected: refused, with_token, error } = match round {
                     Ok(outcome) => outcome,
                     Err(error) if started.tasks.is_empty() => return Err(error),
-                    // Tasks of the rounds before run: an error now would say that nothing was done.
+                    // Earlier rounds started tasks, and an error would imply that nothing changed.
                     Err(error) => {
-                        started.failures.push(failure::of_call(&error));
-                        return Ok(Outcome::Started { started, first });
+                        started.failures.push(failure::from_error(&error));
+                        return Ok(Outcome::Started { started, token_task_count });
                     }
                 };
                 let is_ours = |task: &Arc<Task>| tasks.iter().any(|new| new.id == task.id);
                 if !accepted.iter().all(is_ours) {
-                    // The same call came twice at once, and the other one was first.
+                    // A concurrent duplicate of this call committed first.
                     let tasks = self.task_views(&accepted);
                     return Ok(Outcome::Repeated(Started { tasks, failures: Vec::new() }));
                 }
                 started.tasks.extend(self.task_views(&accepted));
-                if first == 0 {
-                    first = with_token;
+                if token_task_count == 0 {
+                    token_task_count = with_token;
                 }
                 if let Some(error) = error {
-                    started.failures.push(failure::of_call(&error));
-                    return Ok(Outcome::Started { started, first });
+                    started.failures.push(failure::from_error(&error));
+                    return Ok(Outcome::Started { started, token_task_count });
                 }
-                lost = u32::try_from(refused.len()).unwrap_or(u32::MAX);
+                conflicts = u32::try_from(refused.len()).unwrap_or(u32::MAX);
             }
             match refused {
-                None if lost == 0 => return Ok(Outcome::Started { started, first }),
-                Some(refusal) if lost == 0 => {
-                    if refusal.verdicts.is_empty() && started.tasks.is_empty() {
+                None if conflicts == 0 => return Ok(Outcome::Started { started, token_task_count }),
+                Some(failure) if conflicts == 0 => {
+                    if failure.reasons.is_empty() && started.tasks.is_empty() {
                         return Err(OperationError::invalid(NO_INSTANCES));
                     }
-                    started.failures.extend(failures_of(self.scope(), &resolved.cluster, &refusal));
-                    return Ok(Outcome::Started { started, first });
+                    started.failures.extend(from_placement_failure(
+                        self.scope(),
+                        &resolved.cluster,
+                        &failure,
+                    ));
+                    return Ok(Outcome::Started { started, token_task_count });
                 }
-                refusal => wanted.count = lost + refusal.map_or(0, |refusal| refusal.count),
+                failure => request.count = conflicts + failure.map_or(0, |failure| failure.count),
             }
         }
         started.failures.push(Failure {
             arn: String::new(),
             reason: "RESOURCE:CONTENTION".into(),
-            detail: format!("{} tasks found no place before others took it: try again", wanted.count),
+            detail: format!("{} tasks found no place before others took it: try again", request.count),
         });
-        Ok(Outcome::Started { started, first })
+        Ok(Outcome::Started { started, token_task_count })
     }
 
     /// Starts tasks with as many commands as their size requires. Fails only if no task was started.
@@ -416,26 +441,26 @@ impl Operations {
         tasks: &[NewTask],
         token: Option<ClientToken>,
     ) -> Result<Batches, OperationError> {
-        let mut done = Batches::default();
+        let mut batches = Batches::default();
         for batch in batch::split(tasks.iter().cloned()) {
-            let token = token.clone().filter(|_| done.accepted.is_empty());
+            let token = token.clone().filter(|_| batches.accepted.is_empty());
             let (accepted, refused) = match self.start_batch(caller, cluster, batch, token).await {
                 Ok(outcome) => outcome,
-                Err(error) if done.accepted.is_empty() => return Err(error),
-                Err(error) => return Ok(Batches { error: Some(error), ..done }),
+                Err(error) if batches.accepted.is_empty() => return Err(error),
+                Err(error) => return Ok(Batches { error: Some(error), ..batches }),
             };
             // The token was used by a concurrent call, whose tasks these are.
             let is_repeated = accepted.iter().any(|task| tasks.iter().all(|new| new.id != task.id));
-            if done.accepted.is_empty() {
-                done.with_token = accepted.len();
+            if batches.accepted.is_empty() {
+                batches.with_token = accepted.len();
             }
-            done.accepted.extend(accepted);
-            done.refused.extend(refused);
+            batches.accepted.extend(accepted);
+            batches.rejected.extend(refused);
             if is_repeated {
                 break;
             }
         }
-        Ok(done)
+        Ok(batches)
     }
 
     async fn start_batch(
@@ -454,14 +479,15 @@ impl Operations {
                 }
             })?;
         match output {
-            Output::Tasks { accepted, refused } => Ok((accepted, refused)),
+            Output::Tasks { accepted, rejected: refused } => Ok((accepted, refused)),
             Output::Done
             | Output::Cluster(_)
             | Output::TaskDefinition(_)
             | Output::Instance(_)
-            | Output::Service(_) => {
-                Err(OperationError::new(crate::ErrorKind::Server, "The state answered with something else."))
-            }
+            | Output::Service(_) => Err(OperationError::new(
+                crate::ErrorKind::Server,
+                "The state machine returned an unexpected output.",
+            )),
         }
     }
 
@@ -470,22 +496,22 @@ impl Operations {
     }
 }
 
-fn placement_request(resolved: &Resolved, request: &RunTask) -> Result<Request, OperationError> {
+fn placement_request(resolved: &ResolvedLaunch, request: &RunTask) -> Result<Request, OperationError> {
     let spec = &resolved.definition.spec;
-    let unreadable =
+    let invalid_expression =
         |error| OperationError::invalid(format!("Invalid placement constraint expression: {error}"));
-    let wanted = Request::new(spec, resolved.group.clone(), request.count)
-        .and_then(|wanted| wanted.with_constraints(&request.placement_constraints))
-        .map_err(unreadable)?
+    let placement = Request::new(spec, resolved.group.clone(), request.count)
+        .and_then(|placement| placement.with_constraints(&request.placement_constraints))
+        .map_err(invalid_expression)?
         .with_attributes(&resolved.definition.requires_attributes)
         .with_zones(resolved.zones.clone())
-        .with_filter(resolved.is_filtered)
+        .with_security_group_filter(resolved.is_filtered)
         .with_strategies(request.placement_strategy.clone());
-    Ok(wanted.with_overrides(spec, &resolved.launch.overrides))
+    Ok(placement.with_overrides(spec, &resolved.launch.overrides))
 }
 
-/// How many tasks each capacity provider has got.
-fn by_provider(tasks: &[TaskView]) -> BTreeMap<CapacityProviderName, u32> {
+/// Counts tasks by capacity provider.
+fn count_by_provider(tasks: &[TaskView]) -> BTreeMap<CapacityProviderName, u32> {
     let mut counts = BTreeMap::new();
     for provider in tasks.iter().filter_map(|view| view.task.capacity_provider.clone()) {
         *counts.entry(provider).or_default() += 1;
@@ -493,7 +519,7 @@ fn by_provider(tasks: &[TaskView]) -> BTreeMap<CapacityProviderName, u32> {
     counts
 }
 
-fn new_task(resolved: &Resolved, seat: Seat, distinct_instance: bool) -> NewTask {
+fn new_task(resolved: &ResolvedLaunch, seat: TaskAssignment, distinct_instance: bool) -> NewTask {
     NewTask {
         id: TaskId(rand::random()),
         network: seat.network(resolved.launch.network.as_ref()),
@@ -505,29 +531,30 @@ fn new_task(resolved: &Resolved, seat: Seat, distinct_instance: bool) -> NewTask
         service: None,
         launch_type: resolved.launch.launch_type,
         capacity_provider: seat.provider,
-        placement: resolved.wish.clone(),
+        placement: resolved.placement.clone(),
         tags: resolved.launch.tags.clone(),
         enable_execute_command: resolved.launch.enable_execute_command,
         distinct_instance,
     }
 }
 
-/// The tags of tasks: their definition's if those are wanted, then the call's own, which win, then those of ECS itself.
-fn tags_of_tasks(
+/// Merges the task tags: propagated tags from the definition, then the call's tags, which take precedence,
+/// then ECS managed tags.
+fn task_tags(
     cluster: &ClusterName,
     definition: &TaskDefinition,
     launch: &Launch,
 ) -> Result<Vec<Tag>, OperationError> {
     let propagated = match launch.propagate_tags {
-        PropagateTags::Nobody => &[],
+        PropagateTags::None => &[],
         PropagateTags::TaskDefinition => definition.spec.tags.as_slice(),
         PropagateTags::Service => {
-            let message = "A task that no service starts cannot get a service's tags: propagateTags must be \
-                           TASK_DEFINITION or NONE.";
+            let message = "A standalone task cannot inherit a service's tags: propagateTags must be TASK_DEFINITION \
+             or NONE.";
             return Err(OperationError::invalid(message));
         }
     };
-    let mut tags = tag::changed(propagated, &launch.tags, &[]);
+    let mut tags = tag::apply_changes(propagated, &launch.tags, &[]);
     tag::validate(&tags)?;
     if launch.enable_managed_tags {
         tags.extend(tag::managed(cluster, None));
@@ -535,7 +562,7 @@ fn tags_of_tasks(
     Ok(tags)
 }
 
-/// What can be said of a launch without looking at anything else.
+/// Performs the validation that does not depend on the state.
 fn check_launch(launch: &Launch, started_by_length_max: usize) -> Result<(), OperationError> {
     tag::validate(&launch.tags)?;
     if launch.started_by.as_ref().is_some_and(|text| text.chars().count() > started_by_length_max) {

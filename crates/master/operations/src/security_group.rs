@@ -1,4 +1,4 @@
-//! Security groups. A person names them by id or by name, in rules too.
+//! Operations on security groups. Callers refer to groups by ID or name, including in rules.
 
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
@@ -8,38 +8,40 @@ use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, Delet
 use barque_state::{Command, State};
 use std::sync::Arc;
 
-/// A rule as somebody wrote it.
+/// A security group rule whose peer has not been parsed yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WrittenRule {
-    /// Who begins.
+pub struct RuleInput {
+    /// Ingress or egress.
     pub direction: Direction,
-    /// What it is.
+    /// The protocol and ports.
     pub traffic: Traffic,
-    /// Who is at the other end: addresses, or the id or name of a group.
+    /// A CIDR block, or the ID or name of a group.
     pub peer: String,
 }
 
 impl Operations {
-    /// All security groups in order of their names.
+    /// Lists all security groups, ordered by name.
     ///
     /// # Errors
-    /// If the masters cannot answer now.
+    ///
+    /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn list_security_groups(
         &self,
         consistency: Consistency,
     ) -> Result<Vec<Arc<SecurityGroup>>, OperationError> {
         self.read(consistency, |state| {
             let mut groups: Vec<_> = state.security_groups().cloned().collect();
-            groups.sort_by(|one, other| one.name.cmp(&other.name));
+            groups.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(groups)
         })
         .await
     }
 
-    /// Makes a security group.
+    /// Creates a security group.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a name that is none or is taken.
+    ///
+    /// Returns `InvalidParameterException` if the name is invalid or in use.
     pub async fn create_security_group(
         &self,
         caller: &Caller,
@@ -48,50 +50,54 @@ impl Operations {
     ) -> Result<Arc<SecurityGroup>, OperationError> {
         let command = CreateSecurityGroup { name: name.to_owned(), description: description.to_owned() };
         self.propose(caller, Command::CreateSecurityGroup(command)).await?;
-        self.security_group_after(SecurityGroupId::of(name))
+        self.local_security_group(SecurityGroupId::of(name))
     }
 
-    /// Adds rules to a security group and takes others away, all or none.
+    /// Atomically adds and removes rules of a security group.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a group that is not there, a rule that is there already or is not, and too many of them;
-    /// `ClientException` if a task of the group is where it could not be kept.
+    ///
+    /// Returns `InvalidParameterException` for an unknown group, a duplicate or missing rule, or too many
+    /// rules. Returns `ClientException` if a task of the group runs on an instance that cannot enforce the
+    /// rules.
     pub async fn change_security_group_rules(
         &self,
         caller: &Caller,
         group: &str,
-        allow: &[WrittenRule],
-        revoke: &[WrittenRule],
+        allow: &[RuleInput],
+        revoke: &[RuleInput],
     ) -> Result<Arc<SecurityGroup>, OperationError> {
-        let rules = |rules: &[WrittenRule]| rules.iter().map(read_rule).collect::<Result<Vec<_>, _>>();
+        let rules = |rules: &[RuleInput]| rules.iter().map(parse_rule).collect::<Result<Vec<_>, _>>();
         let (allowed, revoked) = (rules(allow)?, rules(revoke)?);
         let group = self.read(Consistency::Linearizable, |state| resolve(state, group)).await?;
         let command = ChangeSecurityGroupRules { group, allowed, revoked };
         self.propose(caller, Command::ChangeSecurityGroupRules(command)).await?;
-        self.security_group_after(group)
+        self.local_security_group(group)
     }
 
     /// Deletes a security group.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a group that is not there, `ClientException` for one that is in use.
+    ///
+    /// Returns `InvalidParameterException` for an unknown group, or `ClientException` if the group is in use.
     pub async fn delete_security_group(&self, caller: &Caller, group: &str) -> Result<(), OperationError> {
         let group = self.read(Consistency::Linearizable, |state| resolve(state, group)).await?;
         self.propose(caller, Command::DeleteSecurityGroup(DeleteSecurityGroup { group })).await?;
         Ok(())
     }
 
-    /// A group as a change has left it, unless somebody has deleted it since.
-    fn security_group_after(&self, id: SecurityGroupId) -> Result<Arc<SecurityGroup>, OperationError> {
+    /// Reads a group back after a change. Fails if the group has been deleted since.
+    fn local_security_group(&self, id: SecurityGroupId) -> Result<Arc<SecurityGroup>, OperationError> {
         let group = self.replica().with_state(|state| state.security_group(id).cloned());
         group.ok_or_else(|| SecurityGroupId::not_found(&id.to_string()).into())
     }
 }
 
-/// The id of a group that is named by it, or by its name.
+/// Parses a security group ID, or derives the ID from a group name.
 ///
 /// # Errors
-/// `InvalidParameterException` for an id that is none.
+///
+/// Returns `InvalidParameterException` for a malformed ID.
 pub fn security_group_id(text: &str) -> Result<SecurityGroupId, OperationError> {
     if text.starts_with("sg-") { Ok(text.parse()?) } else { Ok(SecurityGroupId::of(text)) }
 }
@@ -102,10 +108,10 @@ fn resolve(state: &State, text: &str) -> Result<SecurityGroupId, OperationError>
     group.map(|group| group.id).ok_or_else(|| SecurityGroupId::not_found(text).into())
 }
 
-fn read_rule(rule: &WrittenRule) -> Result<SecurityGroupRule, OperationError> {
-    let WrittenRule { direction, traffic, peer } = rule;
-    let is_block =
+fn parse_rule(rule: &RuleInput) -> Result<SecurityGroupRule, OperationError> {
+    let RuleInput { direction, traffic, peer } = rule;
+    let is_cidr =
         peer.split_once('/').is_some_and(|(address, _)| address.parse::<std::net::IpAddr>().is_ok());
-    let peer = if is_block { peer.parse()? } else { Peer::Group(security_group_id(peer)?) };
+    let peer = if is_cidr { peer.parse()? } else { Peer::Group(security_group_id(peer)?) };
     Ok(SecurityGroupRule { direction: *direction, traffic: *traffic, peer })
 }

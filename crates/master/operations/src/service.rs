@@ -3,7 +3,7 @@
 use crate::capacity_provider::Capacity;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
-use crate::task_definition::placement_constraints;
+use crate::task_definition::validate_constraints;
 use crate::task_set::TaskSetView;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
 use barque_model::capacity_provider::StrategyItem;
@@ -21,92 +21,93 @@ use barque_state::{Command, Rejection, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A service with what is counted in it.
+/// A service and its task counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceView {
     /// The service.
     pub service: Arc<Service>,
     /// Its ARN.
     pub arn: String,
-    /// Tasks RUNNING.
+    /// Number of RUNNING tasks.
     pub running_count: u32,
-    /// Tasks on their way to RUNNING.
+    /// Number of tasks that have not reached RUNNING yet.
     pub pending_count: u32,
-    /// Tasks RUNNING and on their way, per deployment.
+    /// Running and pending task counts per deployment.
     pub deployments: BTreeMap<DeploymentId, (u32, u32)>,
-    /// Its task sets, if somebody else steers it.
+    /// The task sets, for a service with an EXTERNAL deployment controller.
     pub task_sets: Vec<TaskSetView>,
 }
 
-/// What a caller wants to create.
+/// The input of `CreateService`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRequest {
-    /// Its name.
+    /// The service name.
     pub name: String,
-    /// Who replaces its tasks by others.
+    /// The deployment controller.
     pub controller: DeploymentController,
-    /// `family`, `family:revision` or an ARN; empty with an EXTERNAL controller, whose task sets say it.
+    /// `family`, `family:revision` or an ARN. Empty with an EXTERNAL controller, where task sets specify it.
     pub task_definition: String,
-    /// How many; REPLICA must have it unless its controller is EXTERNAL, DAEMON must not.
+    /// The desired task count. Required for REPLICA unless the controller is EXTERNAL; not allowed for
+    /// DAEMON.
     pub desired_count: Option<u32>,
-    /// How deployments go: what is left out is ECS's default for the strategy.
+    /// The deployment configuration. Omitted values use ECS's defaults for the scheduling strategy.
     pub deployment_configuration: DeploymentConfigurationChange,
-    /// How tasks are scheduled.
+    /// The scheduling strategy.
     pub scheduling_strategy: SchedulingStrategy,
-    /// Rules that bind.
+    /// Placement constraints.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Preferences, in order.
+    /// Placement strategies, in order.
     pub placement_strategy: Vec<PlacementStrategy>,
-    /// How tasks are launched.
+    /// The launch type.
     pub launch_type: LaunchType,
-    /// Whose machines they may go to.
+    /// The capacity on which tasks may be placed.
     pub capacity: Capacity,
-    /// Where the interfaces of its tasks belong, in network mode `awsvpc`.
+    /// The network configuration, for network mode `awsvpc`.
     pub network: Option<NetworkConfiguration>,
-    /// What else it is told about its tasks.
+    /// Other service settings.
     pub settings: ServiceSettingsChange,
-    /// Its tags.
+    /// The service's tags.
     pub tags: Vec<Tag>,
 }
 
-/// What a caller wants to change; `None` stays.
+/// The input of `UpdateService`. `None` leaves a value unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServiceUpdate {
     /// `family`, `family:revision` or an ARN.
     pub task_definition: Option<String>,
-    /// How many.
+    /// The desired task count.
     pub desired_count: Option<u32>,
-    /// How deployments go: what is left out stays.
+    /// The deployment configuration. Omitted values are unchanged.
     pub deployment_configuration: DeploymentConfigurationChange,
-    /// Rules that bind.
+    /// Placement constraints.
     pub placement_constraints: Option<Vec<PlacementConstraint>>,
-    /// Preferences.
+    /// Placement strategies.
     pub placement_strategy: Option<Vec<PlacementStrategy>>,
-    /// Which capacity providers get which part of the tasks.
+    /// The capacity provider strategy.
     pub capacity_provider_strategy: Option<Vec<StrategyItem>>,
-    /// Where the interfaces of its tasks belong.
+    /// The network configuration.
     pub network: Option<NetworkConfiguration>,
-    /// What else it is told about its tasks.
+    /// Other service settings.
     pub settings: ServiceSettingsChange,
-    /// Begin a deployment even if nothing else changes.
+    /// Whether to start a deployment even if nothing else changes.
     pub force_new_deployment: bool,
-    /// Go back to this revision of the service, as a whole.
+    /// A service revision to restore in full.
     pub revision: Option<DeploymentId>,
 }
 
-/// Which services to list.
+/// Filter for listing services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ServiceFilter {
-    /// Only launched so.
+    /// Only services with this launch type.
     pub launch_type: Option<LaunchType>,
-    /// Only scheduled so.
+    /// Only services with this scheduling strategy.
     pub scheduling_strategy: Option<SchedulingStrategy>,
 }
 
 impl ServiceFilter {
-    fn admits(&self, service: &Service) -> bool {
-        self.launch_type.is_none_or(|wanted| service.launch_type == wanted)
-            && self.scheduling_strategy.is_none_or(|wanted| service.scheduling_strategy == wanted)
+    fn matches(&self, service: &Service) -> bool {
+        self.launch_type.is_none_or(|expected| service.launch_type == expected)
+            && self.scheduling_strategy.is_none_or(|expected| service.scheduling_strategy == expected)
     }
 }
 
@@ -114,8 +115,9 @@ impl Operations {
     /// Creates a service.
     ///
     /// # Errors
-    /// `InvalidParameterException` for bad input or a name in use, `ClientException` for an unknown or INACTIVE revision,
-    /// `ClusterNotFoundException`.
+    ///
+    /// Returns `ClusterNotFoundException`, `InvalidParameterException` for invalid input or a name in use, or
+    /// `ClientException` for an unknown or INACTIVE revision.
     pub async fn create_service(
         &self,
         caller: &Caller,
@@ -125,17 +127,17 @@ impl Operations {
     ) -> Result<ServiceView, OperationError> {
         let name = ServiceName::new(&request.name)?;
         let strategy = request.scheduling_strategy;
-        let desired_count = count_of(&request)?;
-        // Task sets are steady as soon as their tasks run.
+        let desired_count = initial_count(&request)?;
+        // Task sets reach steady state as soon as their tasks are running.
         let healthy_after_s =
             self.healthy_after_s.filter(|_| request.controller == DeploymentController::Ecs);
-        let usual =
-            DeploymentConfiguration { healthy_after_s, ..DeploymentConfiguration::default_of(strategy) };
-        let configuration = request.deployment_configuration.clone().applied_to(usual);
+        let defaults =
+            DeploymentConfiguration { healthy_after_s, ..DeploymentConfiguration::default_for(strategy) };
+        let configuration = request.deployment_configuration.clone().applied_to(defaults);
         configuration.validate(strategy)?;
         check_placement(&request.placement_constraints, &request.placement_strategy)?;
         tag::validate(&request.tags)?;
-        let settings = settings_of(&request, configuration.maximum_percent)?;
+        let settings = initial_settings(&request, configuration.maximum_percent)?;
         let key = ServiceKey {
             cluster: self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?,
             name,
@@ -148,7 +150,7 @@ impl Operations {
             &request,
         )?;
         let (definition, providers) = match self.resolve_request(cluster, &request).await {
-            // A call that is made again has its answer even if it could not be made anew.
+            // A retry gets its original response even if the request is no longer valid.
             Err(_) if self.was_created_by(&key, token.as_ref()) => return self.service_by_key(&key),
             resolved => resolved?,
         };
@@ -169,7 +171,7 @@ impl Operations {
             created_by: caller.principal.clone(),
             token,
         });
-        self.propose(caller, command).await.map_err(|error| self.name_taken(error))?;
+        self.propose(caller, command).await.map_err(|error| self.explain_name_conflict(error))?;
         self.service_by_key(&key)
     }
 
@@ -182,8 +184,9 @@ impl Operations {
         })
     }
 
-    /// A name is taken by a service that lives, or by one that is still ending: that one will be free soon.
-    fn name_taken(&self, error: OperationError) -> OperationError {
+    /// Substitutes ECS's specific message if the name belongs to a DRAINING service, which will release it
+    /// soon.
+    fn explain_name_conflict(&self, error: OperationError) -> OperationError {
         let Some(Rejection::ServiceExists(key)) = &error.rejection else { return error };
         let status = self.replica().with_state(|state| state.service(key).map(|service| service.status));
         if status == Some(ServiceStatus::Draining) {
@@ -195,11 +198,13 @@ impl Operations {
         error
     }
 
-    /// Changes a service; a new definition, another network or `force_new_deployment` begins a deployment.
+    /// Updates a service. A new task definition, a new network configuration or `force_new_deployment` starts
+    /// a deployment.
     ///
     /// # Errors
-    /// `ServiceNotFoundException`, `ServiceNotActiveException`, `ClientException` for an unknown or INACTIVE revision,
-    /// `InvalidParameterException` for bad input.
+    ///
+    /// Returns `ServiceNotFoundException`, `ServiceNotActiveException`, `ClientException` for an unknown or
+    /// INACTIVE revision, or `InvalidParameterException` for invalid input.
     pub async fn update_service(
         &self,
         caller: &Caller,
@@ -221,8 +226,8 @@ impl Operations {
                     Some(text) => Some(resolve::task_definition(state, self.scope(), text)?),
                 };
                 let current = || state.task_definition(service.definition.as_ref()?);
-                if let Some(in_force) = definition.or_else(current) {
-                    check_update(state, service, &update, in_force)?;
+                if let Some(effective) = definition.or_else(current) {
+                    check_update(state, service, &update, effective)?;
                 }
                 check_rebalancing(service, &update)?;
                 Ok((service.key.clone(), definition.map(|definition| definition.id.clone())))
@@ -231,7 +236,7 @@ impl Operations {
         let capacity_provider_strategy = match update.capacity_provider_strategy {
             None => None,
             Some(strategy) if strategy.is_empty() => Some(strategy),
-            Some(strategy) => Some(self.strategy_in(&key.cluster, &Capacity::Strategy(strategy))?),
+            Some(strategy) => Some(self.effective_strategy(&key.cluster, &Capacity::Strategy(strategy))?),
         };
         let changes = ServiceChanges {
             definition,
@@ -251,10 +256,12 @@ impl Operations {
         self.service_by_key(&key)
     }
 
-    /// Deletes a service: DRAINING until its tasks have stopped.
+    /// Deletes a service. The service is DRAINING until its tasks have stopped.
     ///
     /// # Errors
-    /// `ServiceNotFoundException`, `ServiceNotActiveException`, `InvalidParameterException` above 0 without `force`.
+    ///
+    /// Returns `ServiceNotFoundException`, `ServiceNotActiveException`, or `InvalidParameterException` if the
+    /// desired count is above 0 and `force` is not set.
     pub async fn delete_service(
         &self,
         caller: &Caller,
@@ -272,10 +279,12 @@ impl Operations {
         self.service_by_key(&key)
     }
 
-    /// The services of these names or ARNs, INACTIVE ones too.
+    /// Describes services by name or ARN, including INACTIVE ones.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed name, none at all or more than 10.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed name, an empty list
+    /// or more than 10 names.
     pub async fn describe_services(
         &self,
         cluster: Option<&str>,
@@ -304,10 +313,11 @@ impl Operations {
         .await
     }
 
-    /// The ACTIVE services of a cluster in order of their names, as far as the filter admits them.
+    /// Lists a cluster's ACTIVE services that match the filter, ordered by name.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for an invalid token.
     pub async fn list_services(
         &self,
         cluster: Option<&str>,
@@ -321,14 +331,15 @@ impl Operations {
             let all = state.services_of(cluster);
             let rest = all.filter(|service| after.as_ref().is_none_or(|after| service.key.name > *after));
             let active =
-                rest.filter(|service| service.status == ServiceStatus::Active && filter.admits(service));
-            let paged = Paged::cut(active, page, |service| service.key.name.to_string());
+                rest.filter(|service| service.status == ServiceStatus::Active && filter.matches(service));
+            let paged = Paged::take_page(active, page, |service| service.key.name.to_string());
             Ok(paged.map(|service| self.service_view(state, service)))
         })
         .await
     }
 
-    /// The definition and the capacity provider strategy in force, if all goes together.
+    /// Resolves the task definition and effective capacity provider strategy, and checks that the request is
+    /// consistent with them.
     async fn resolve_request(
         &self,
         cluster: Option<&str>,
@@ -341,7 +352,7 @@ impl Operations {
             }
             let definition = resolve::task_definition(state, self.scope(), &request.task_definition)?;
             let (constraints, strategy) = (&request.placement_constraints, &request.placement_strategy);
-            constraints_together(constraints, definition)?;
+            check_combined_constraints(constraints, definition)?;
             let providers = request.capacity.strategy(cluster)?;
             let launch_type = fargate::launch_type(request.launch_type, &providers);
             launch_type::check(definition, launch_type, constraints, strategy)?;
@@ -352,7 +363,7 @@ impl Operations {
         .await
     }
 
-    pub(crate) fn strategy_in(
+    pub(crate) fn effective_strategy(
         &self,
         cluster: &ClusterName,
         capacity: &Capacity,
@@ -371,25 +382,28 @@ impl Operations {
     }
 
     fn service_view(&self, state: &State, service: &Arc<Service>) -> ServiceView {
-        let whole = tally(state, &service.key, None);
+        let total = tally(state, &service.key, None);
         let deployments = service.deployments.iter().map(|deployment| {
-            let part = tally(state, &service.key, Some(deployment.id));
-            (deployment.id, (part.running, part.pending))
+            let counts = tally(state, &service.key, Some(deployment.id));
+            (deployment.id, (counts.running, counts.pending))
         });
         ServiceView {
             arn: self.scope().service(&service.key),
             service: Arc::clone(service),
-            running_count: whole.running,
-            pending_count: whole.pending,
+            running_count: total.running,
+            pending_count: total.pending,
             deployments: deployments.collect(),
             task_sets: self.task_sets_of(state, service),
         }
     }
 }
 
-/// What a new service is told about its tasks. It is rebalanced unless it says otherwise or cannot be.
-fn settings_of(request: &ServiceRequest, maximum_percent: u32) -> Result<ServiceSettings, OperationError> {
-    let obstacle = rebalancing::obstacle(
+/// Returns a new service's settings. Rebalancing is enabled by default if the service is eligible.
+fn initial_settings(
+    request: &ServiceRequest,
+    maximum_percent: u32,
+) -> Result<ServiceSettings, OperationError> {
+    let obstacle = rebalancing::ineligibility_reason(
         request.controller,
         request.scheduling_strategy,
         request.launch_type,
@@ -397,21 +411,23 @@ fn settings_of(request: &ServiceRequest, maximum_percent: u32) -> Result<Service
         &request.placement_constraints,
         &request.placement_strategy,
     );
-    let usual = ServiceSettings { availability_zone_rebalancing: obstacle.is_none(), ..Default::default() };
+    let defaults =
+        ServiceSettings { availability_zone_rebalancing: obstacle.is_none(), ..Default::default() };
     match obstacle.filter(|_| request.settings.availability_zone_rebalancing == Some(true)) {
         Some(obstacle) => Err(OperationError::invalid(obstacle)),
-        None => Ok(request.settings.applied_to(usual)),
+        None => Ok(request.settings.applied_to(defaults)),
     }
 }
 
-/// Whoever asks for rebalancing hears if the service cannot have it. A later change that rules it out lets it rest.
+/// Rejects an explicit request for rebalancing if the service is ineligible. A later update that makes the
+/// service ineligible only suspends rebalancing.
 fn check_rebalancing(service: &Service, update: &ServiceUpdate) -> Result<(), OperationError> {
     if update.settings.availability_zone_rebalancing != Some(true) {
         return Ok(());
     }
     let configuration =
         update.deployment_configuration.clone().applied_to(service.deployment_configuration.clone());
-    let obstacle = rebalancing::obstacle(
+    let obstacle = rebalancing::ineligibility_reason(
         service.controller,
         service.scheduling_strategy,
         service.launch_type,
@@ -422,7 +438,7 @@ fn check_rebalancing(service: &Service, update: &ServiceUpdate) -> Result<(), Op
     obstacle.map_or(Ok(()), |obstacle| Err(OperationError::invalid(obstacle)))
 }
 
-/// Whether what changes goes together with what stays, and with the definition that will be in force.
+/// Checks that the update is consistent with the unchanged settings and the resulting task definition.
 fn check_update(
     state: &State,
     service: &Service,
@@ -433,21 +449,21 @@ fn check_update(
     let strategy = update.placement_strategy.as_ref().unwrap_or(&service.placement_strategy);
     let providers = update.capacity_provider_strategy.as_deref().unwrap_or_default();
     let launch_type = fargate::launch_type(service.launch_type, providers);
-    constraints_together(constraints, definition)?;
+    check_combined_constraints(constraints, definition)?;
     launch_type::check(definition, launch_type, constraints, strategy)?;
     launch_type::check_scheduling(launch_type, service.scheduling_strategy)?;
     network::check(state, definition, launch_type, update.network.as_ref())
 }
 
-/// The count that a new service begins with.
-fn count_of(request: &ServiceRequest) -> Result<u32, OperationError> {
+/// Validates and returns a new service's desired count.
+fn initial_count(request: &ServiceRequest) -> Result<u32, OperationError> {
     if request.controller == DeploymentController::External {
-        return count_of_external(request);
+        return initial_external_count(request);
     }
     match (request.scheduling_strategy, request.desired_count) {
         (SchedulingStrategy::Replica, Some(count)) => check_count(count).map(|()| count),
         (SchedulingStrategy::Replica, None) => {
-            Err(OperationError::invalid("desiredCount must be given for the REPLICA scheduling strategy."))
+            Err(OperationError::invalid("desiredCount is required for the REPLICA scheduling strategy."))
         }
         (SchedulingStrategy::Daemon, None) if request.placement_strategy.is_empty() => Ok(0),
         (SchedulingStrategy::Daemon, None) => Err(OperationError::invalid(
@@ -460,8 +476,8 @@ fn count_of(request: &ServiceRequest) -> Result<u32, OperationError> {
     }
 }
 
-/// Its count may come later, as its task sets do.
-fn count_of_external(request: &ServiceRequest) -> Result<u32, OperationError> {
+/// With an EXTERNAL controller the count is optional, because it can be set later, like the task sets.
+fn initial_external_count(request: &ServiceRequest) -> Result<u32, OperationError> {
     if request.scheduling_strategy == SchedulingStrategy::Daemon {
         return Err(OperationError::invalid(
             "The EXTERNAL deployment controller does not support the DAEMON scheduling strategy.",
@@ -469,8 +485,8 @@ fn count_of_external(request: &ServiceRequest) -> Result<u32, OperationError> {
     }
     if !request.task_definition.is_empty() || matches!(request.capacity, Capacity::Strategy(_)) {
         return Err(OperationError::invalid(
-            "A service with an EXTERNAL deployment controller has neither a task definition nor a capacity provider \
-             strategy. Give them to its task sets.",
+            "A service with an EXTERNAL deployment controller has neither a task definition nor a \
+             capacity provider strategy. Specify them on its task sets.",
         ));
     }
     let count = request.desired_count.unwrap_or_default();
@@ -491,18 +507,18 @@ pub(crate) fn check_placement(
     constraints: &[PlacementConstraint],
     strategy: &[PlacementStrategy],
 ) -> Result<(), OperationError> {
-    placement_constraints(constraints)?;
+    validate_constraints(constraints)?;
     if strategy.len() > limits::PLACEMENT_STRATEGIES_MAX {
         return Err(OperationError::invalid("Too many placement strategies: at most 5."));
     }
-    if strategy.iter().skip(1).any(|each| *each == PlacementStrategy::Binpack(BinpackField::Gpu)) {
+    if strategy.iter().skip(1).any(|item| *item == PlacementStrategy::Binpack(BinpackField::Gpu)) {
         return Err(OperationError::invalid("The placement strategy binpack on gpu must be the first one."));
     }
     Ok(())
 }
 
-/// The bound holds for the constraints of a call and those of its definition together.
-pub(crate) fn constraints_together(
+/// Applies the constraint limit to the call's and the task definition's constraints combined.
+pub(crate) fn check_combined_constraints(
     constraints: &[PlacementConstraint],
     definition: &TaskDefinition,
 ) -> Result<(), OperationError> {

@@ -1,4 +1,4 @@
-//! Operations on the deployments of services: what became of them, stopping one, going back.
+//! Operations on service deployments: list, describe, stop, continue and roll back.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
@@ -15,46 +15,46 @@ use barque_state::{Command, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Resource type in the ARN of a record.
+/// The resource type in a service deployment ARN.
 const DEPLOYMENT: &str = "service-deployment";
-/// Resource type in the ARN of a revision.
+/// The resource type in a service revision ARN.
 const REVISION: &str = "service-revision";
 
-/// The record of a deployment, with what is counted now.
+/// A service deployment and its current task counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceDeploymentView {
-    /// Its service.
+    /// The service.
     pub service: Arc<Service>,
-    /// The record.
+    /// The deployment record.
     pub deployment: ServiceDeployment,
-    /// Tasks of each revision that it names.
+    /// Task counts for each revision that the deployment refers to.
     pub counts: BTreeMap<DeploymentId, Tally>,
 }
 
-/// A revision with its definition.
+/// A service revision and its task definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRevisionView {
-    /// Its service.
+    /// The service.
     pub key: ServiceKey,
     /// The revision.
     pub revision: ServiceRevision,
-    /// What it runs, unless that was deleted.
+    /// The task definition, unless it has been deleted.
     pub definition: Option<Arc<TaskDefinition>>,
 }
 
-/// Which deployments to list.
+/// Filter for listing service deployments.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServiceDeploymentFilter {
-    /// Only with one of these statuses; none for all.
+    /// Only deployments with one of these statuses. Empty matches all.
     pub statuses: Vec<ServiceDeploymentStatus>,
-    /// Only those that began after this.
+    /// Only deployments created after this time.
     pub created_after: Option<Timestamp>,
-    /// Only those that began before this.
+    /// Only deployments created before this time.
     pub created_before: Option<Timestamp>,
 }
 
 impl ServiceDeploymentFilter {
-    fn admits(&self, record: &ServiceDeployment) -> bool {
+    fn matches(&self, record: &ServiceDeployment) -> bool {
         (self.statuses.is_empty() || self.statuses.contains(&record.status))
             && self.created_after.is_none_or(|at| record.created_at > at)
             && self.created_before.is_none_or(|at| record.created_at < at)
@@ -64,17 +64,19 @@ impl ServiceDeploymentFilter {
 /// How to stop a deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopType {
-    /// Where it is: nothing more is started.
+    /// Stop in place and start no more tasks.
     Abort,
-    /// The service goes back to the last completed deployment.
+    /// Roll back to the last completed deployment.
     Rollback,
 }
 
 impl Operations {
-    /// The deployments of a service, the newest first.
+    /// Lists a service's deployments, newest first.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for an
+    /// invalid token.
     pub async fn list_service_deployments(
         &self,
         cluster: Option<&str>,
@@ -87,44 +89,46 @@ impl Operations {
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let service = resolve::service(state, self.scope(), cluster, service)?;
-            // What is older than the last one given is still there, or was forgotten with it.
-            let given = after.map_or(0, |after| {
+            // If the token's record has been evicted, all older records have been too.
+            let offset = after.map_or(0, |after| {
                 let at = service.history.iter().position(|record| record.id.0 == after);
                 at.map_or(service.history.len(), |at| at + 1)
             });
-            let rest = service.history.iter().skip(given).filter(|record| filter.admits(record));
-            let paged = Paged::cut(rest, page, |record| record.id.0.to_string());
+            let rest = service.history.iter().skip(offset).filter(|record| filter.matches(record));
+            let paged = Paged::take_page(rest, page, |record| record.id.0.to_string());
             Ok(paged.map(|record| view(state, service, record)))
         })
         .await
     }
 
-    /// The deployments of these ARNs.
+    /// Describes service deployments by ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed ARN, none at all or more than 20.
+    ///
+    /// Returns `InvalidParameterException` for a malformed ARN, an empty list or more than 20 ARNs.
     pub async fn describe_service_deployments(
         &self,
         arns: &[String],
         consistency: Consistency,
     ) -> Result<Described<ServiceDeploymentView>, OperationError> {
-        self.describe_parts(DEPLOYMENT, arns, consistency, |state, service, id| {
+        self.describe_by_arn(DEPLOYMENT, arns, consistency, |state, service, id| {
             let record = service.history.iter().find(|record| record.id == id)?;
             Some(view(state, service, record))
         })
         .await
     }
 
-    /// The revisions of these ARNs.
+    /// Describes service revisions by ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a malformed ARN, none at all or more than 20.
+    ///
+    /// Returns `InvalidParameterException` for a malformed ARN, an empty list or more than 20 ARNs.
     pub async fn describe_service_revisions(
         &self,
         arns: &[String],
         consistency: Consistency,
     ) -> Result<Described<ServiceRevisionView>, OperationError> {
-        self.describe_parts(REVISION, arns, consistency, |state, service, id| {
+        self.describe_by_arn(REVISION, arns, consistency, |state, service, id| {
             let revision = service.revision(id)?.clone();
             let definition = state.task_definition(&revision.definition).cloned();
             Some(ServiceRevisionView { key: service.key.clone(), revision, definition })
@@ -132,7 +136,7 @@ impl Operations {
         .await
     }
 
-    async fn describe_parts<T>(
+    async fn describe_by_arn<T>(
         &self,
         kind: &str,
         arns: &[String],
@@ -145,7 +149,7 @@ impl Operations {
         self.read(consistency, |state| {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for arn in arns {
-                let (key, id) = self.scope().parse_part(kind, arn)?;
+                let (key, id) = self.scope().parse_service_child(kind, arn)?;
                 match state.service(&key).and_then(|service| find(state, service, id)) {
                     Some(found) => described.found.push(found),
                     None => described.failures.push(Failure::missing(arn.clone())),
@@ -156,18 +160,19 @@ impl Operations {
         .await
     }
 
-    /// Stops a deployment that is under way. Answers its ARN.
+    /// Stops a deployment in progress and returns its ARN.
     ///
     /// # Errors
-    /// `ServiceDeploymentNotFoundException`, `ConflictException` if it is over, `ClientException` if there is nothing to go
-    /// back to.
+    ///
+    /// Returns `ServiceDeploymentNotFoundException`, `ConflictException` if the deployment has finished, or
+    /// `ClientException` if there is no revision to roll back to.
     pub async fn stop_service_deployment(
         &self,
         caller: &Caller,
         arn: &str,
-        how: StopType,
+        stop_type: StopType,
     ) -> Result<String, OperationError> {
-        let (key, id) = self.scope().parse_part(DEPLOYMENT, arn)?;
+        let (key, id) = self.scope().parse_service_child(DEPLOYMENT, arn)?;
         let stop = self
             .read(Consistency::Linearizable, |state| {
                 let service = state.service(&key);
@@ -179,15 +184,15 @@ impl Operations {
                         "Service deployment not found.",
                     ));
                 };
-                if !record.is_under_way() {
+                if !record.is_in_progress() {
                     let message =
                         format!("The service deployment is {} and cannot be stopped.", record.status);
                     return Err(OperationError::new(ErrorKind::Conflict, message));
                 }
-                let deployment = record.heads_for();
-                let rollback_to = match how {
+                let deployment = record.effective_target();
+                let rollback_to = match stop_type {
                     StopType::Abort => None,
-                    StopType::Rollback => Some(service.way_back(deployment).ok_or_else(|| {
+                    StopType::Rollback => Some(service.rollback_target(deployment).ok_or_else(|| {
                         OperationError::client("The service has no completed deployment to roll back to.")
                     })?),
                 };
@@ -199,11 +204,13 @@ impl Operations {
         Ok(self.scope().service_deployment(&key, id))
     }
 
-    /// Takes a service back: to the revision named, or to the last completed one before what it runs. A deployment under
-    /// way is rolled back; otherwise the old definition is deployed again.
+    /// Rolls a service back to the revision `to`, or by default to the last completed revision before the
+    /// current one. Without `to`, a deployment in progress is rolled back; otherwise the revision is deployed
+    /// again.
     ///
     /// # Errors
-    /// `ServiceNotFoundException`, `ClientException` if there is nothing to go back to.
+    ///
+    /// Returns `ServiceNotFoundException`, or `ClientException` if there is no revision to roll back to.
     pub async fn roll_back_service(
         &self,
         caller: &Caller,
@@ -212,7 +219,7 @@ impl Operations {
         to: Option<&str>,
     ) -> Result<ServiceView, OperationError> {
         let to = to.map(str::parse::<DeploymentId>).transpose()?;
-        let (key, under_way, update) = self
+        let (key, in_progress, update) = self
             .read(Consistency::Linearizable, |state| {
                 let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
                 let service = resolve::service(state, self.scope(), cluster, service)?;
@@ -221,12 +228,13 @@ impl Operations {
                 let revision = target.and_then(|id| service.revision(id)).ok_or_else(|| {
                     OperationError::client("The service has no such revision to roll back to.")
                 })?;
-                let under_way = service.under_way().filter(|_| to.is_none()).map(|record| record.id);
+                let in_progress =
+                    service.active_deployment().filter(|_| to.is_none()).map(|record| record.id);
                 let update = ServiceUpdate { revision: Some(revision.id), ..ServiceUpdate::default() };
-                Ok((service.key.clone(), under_way, update))
+                Ok((service.key.clone(), in_progress, update))
             })
             .await?;
-        if let Some(id) = under_way {
+        if let Some(id) = in_progress {
             let arn = self.scope().service_deployment(&key, id);
             self.stop_service_deployment(caller, &arn, StopType::Rollback).await?;
             return self.service_by_key(&key);
@@ -234,10 +242,12 @@ impl Operations {
         self.update_service(caller, Some(key.cluster.as_str()), key.name.as_str(), update).await
     }
 
-    /// Ends the pause of a deployment at a lifecycle hook: it goes on, or back. Answers its ARN.
+    /// Continues or rolls back a deployment that is paused at a lifecycle hook, and returns its ARN.
     ///
     /// # Errors
-    /// `ServiceDeploymentNotFoundException`, or `InvalidParameterException` if it is not paused at this hook.
+    ///
+    /// Returns `ServiceDeploymentNotFoundException`, or `InvalidParameterException` if the deployment is not
+    /// paused at this hook.
     pub async fn continue_service_deployment(
         &self,
         caller: &Caller,
@@ -245,7 +255,7 @@ impl Operations {
         hook: &str,
         action: HookAction,
     ) -> Result<String, OperationError> {
-        let (key, id) = self.scope().parse_part(DEPLOYMENT, arn)?;
+        let (key, id) = self.scope().parse_service_child(DEPLOYMENT, arn)?;
         let step = self
             .read(Consistency::Linearizable, |state| {
                 let service = state.service(&key);
@@ -255,17 +265,17 @@ impl Operations {
                     let message = "Service deployment not found.";
                     return Err(OperationError::new(ErrorKind::ServiceDeploymentNotFound, message));
                 };
-                let open = record.progress.as_ref().filter(|_| record.is_under_way());
+                let open = record.progress.as_ref().filter(|_| record.is_in_progress());
                 let open = open.and_then(|progress| progress.open_pause());
                 let Some(pause) = open.filter(|pause| pause.id.to_string() == hook) else {
                     let message = format!("The service deployment is not paused at a hook '{hook}'.");
                     return Err(OperationError::invalid(message));
                 };
-                let deployment = record.heads_for();
+                let deployment = record.effective_target();
                 let step = match action {
                     HookAction::Continue => DeploymentStep::Resume { pause: pause.id, is_timeout: false },
                     HookAction::Rollback => {
-                        let rollback_to = service.way_back(deployment);
+                        let rollback_to = service.rollback_target(deployment);
                         DeploymentStep::Fail { cause: FailureCause::Hook, rollback_to }
                     }
                 };
@@ -278,7 +288,7 @@ impl Operations {
 }
 
 fn view(state: &State, service: &Arc<Service>, record: &ServiceDeployment) -> ServiceDeploymentView {
-    let named = record.sources.iter().copied().chain([record.target, record.heads_for()]);
-    let counts = named.map(|id| (id, tally(state, &service.key, Some(id)))).collect();
+    let revisions = record.sources.iter().copied().chain([record.target, record.effective_target()]);
+    let counts = revisions.map(|id| (id, tally(state, &service.key, Some(id)))).collect();
     ServiceDeploymentView { service: Arc::clone(service), deployment: record.clone(), counts }
 }

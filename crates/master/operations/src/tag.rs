@@ -6,21 +6,23 @@ use barque_state::command::ChangeTags;
 use barque_state::{CapacityRejection, Command, Rejection};
 
 impl Operations {
-    /// The tags of whatever has this ARN.
+    /// Returns the tags of the resource with this ARN.
     ///
     /// # Errors
-    /// `InvalidParameterException` for an ARN of nothing that has tags, `ClusterNotFoundException`,
-    /// `ResourceNotFoundException`.
+    ///
+    /// Returns `InvalidParameterException` if the ARN is not that of a taggable resource,
+    /// `ClusterNotFoundException`, or `ResourceNotFoundException`.
     pub async fn list_tags(&self, arn: &str, consistency: Consistency) -> Result<Vec<Tag>, OperationError> {
         let resource = self.scope().parse_tagged(arn)?;
         let tags = self.read(consistency, |state| Ok(state.tags(&resource)?.to_vec())).await;
         tags.map_err(not_found)
     }
 
-    /// Adds, replaces and takes away tags; answers with all there are then.
+    /// Adds, replaces and removes tags, and returns the resulting set.
     ///
     /// # Errors
-    /// As [`Operations::list_tags`], and `InvalidParameterException` for malformed or too many tags.
+    ///
+    /// Same as [`Operations::list_tags`], or `InvalidParameterException` for malformed or too many tags.
     pub async fn change_tags(
         &self,
         caller: &Caller,
@@ -40,7 +42,8 @@ impl Operations {
     }
 }
 
-/// These operations have one error for everything but clusters that is not there.
+/// Maps every missing resource except a cluster to `ResourceNotFoundException`, as the tagging operations
+/// require.
 fn not_found(error: OperationError) -> OperationError {
     match error.rejection {
         Some(

@@ -1,4 +1,4 @@
-//! Operations on tasks but for starting them.
+//! Operations that describe, list and stop tasks.
 
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
@@ -9,40 +9,40 @@ use barque_state::command::StopTasks;
 use barque_state::{Command, State};
 use std::sync::Arc;
 
-/// A task with what a reader wants to know of its machine.
+/// A task and details of its instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskView {
     /// The task.
     pub task: Arc<Task>,
     /// Its ARN.
     pub arn: String,
-    /// Name of the machine; empty once that is deregistered.
+    /// The instance's host name. Empty once the instance is deregistered.
     pub instance_name: String,
-    /// Zone of the machine.
+    /// The instance's availability zone.
     pub zone: String,
-    /// Whether the agent of the machine is connected.
+    /// Whether the instance's agent is connected.
     pub connected: bool,
 }
 
-/// Which tasks to list.
+/// Filter for listing tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskFilter {
-    /// Only of this service: name or ARN.
+    /// Only tasks of this service, by name or ARN.
     pub service: Option<String>,
-    /// Only of this family.
+    /// Only tasks of this family.
     pub family: Option<String>,
-    /// Only on this instance: id, ARN or name of the machine.
+    /// Only tasks on this instance, by ID, ARN or host name.
     pub instance: Option<String>,
-    /// Only with this desired status; `None` means all.
+    /// Only tasks with this desired status. `None` matches all.
     pub desired_status: Option<DesiredStatus>,
-    /// Only started by this.
+    /// Only tasks with this `startedBy` value.
     pub started_by: Option<String>,
-    /// Only launched so.
+    /// Only tasks with this launch type.
     pub launch_type: Option<LaunchType>,
 }
 
 impl Default for TaskFilter {
-    /// ECS's default: tasks that should run.
+    /// Matches tasks with desired status RUNNING, as ECS does by default.
     fn default() -> Self {
         Self {
             service: None,
@@ -56,10 +56,12 @@ impl Default for TaskFilter {
 }
 
 impl Operations {
-    /// The tasks of these ids or ARNs.
+    /// Describes tasks by ID or ARN.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed id, none at all or more than 100.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ID, an empty list
+    /// or more than 100 IDs.
     pub async fn describe_tasks(
         &self,
         cluster: Option<&str>,
@@ -87,10 +89,11 @@ impl Operations {
         .await
     }
 
-    /// One task by id, ARN or a unique beginning of its id.
+    /// Returns a task by ID, ARN or unique ID prefix.
     ///
     /// # Errors
-    /// `InvalidParameterException` if none or more than one matches.
+    ///
+    /// Returns `InvalidParameterException` unless exactly one task matches.
     pub async fn get_task(
         &self,
         cluster: Option<&str>,
@@ -104,11 +107,12 @@ impl Operations {
         .await
     }
 
-    /// The tasks of a cluster in order of their ids.
+    /// Lists a cluster's tasks, ordered by ID.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for filters that do not go
-    /// together or a bad token.
+    ///
+    /// Returns `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for
+    /// incompatible filters or an invalid token.
     pub async fn list_tasks(
         &self,
         cluster: Option<&str>,
@@ -120,10 +124,11 @@ impl Operations {
             .await
     }
 
-    /// The ARNs of the same tasks.
+    /// Lists the ARNs of a cluster's tasks, ordered by ID.
     ///
     /// # Errors
-    /// As [`Operations::list_tasks`].
+    ///
+    /// Same as [`Operations::list_tasks`].
     pub async fn list_task_arns(
         &self,
         cluster: Option<&str>,
@@ -143,7 +148,7 @@ impl Operations {
         filter: &TaskFilter,
         page: &Page,
         consistency: Consistency,
-        show: impl Fn(&State, &Arc<Task>) -> T,
+        project: impl Fn(&State, &Arc<Task>) -> T,
     ) -> Result<Paged<T>, OperationError> {
         let others = [&filter.service, &filter.family, &filter.instance];
         let is_filtered = others.iter().any(|other| other.is_some()) || filter.launch_type.is_some();
@@ -162,24 +167,25 @@ impl Operations {
                 None => None,
                 Some(text) => Some(resolve::service(state, self.scope(), cluster, text)?.key.clone()),
             };
-            let wanted = candidates(state, cluster, service.as_ref(), instance, after).filter(|task| {
+            let matching = candidates(state, cluster, service.as_ref(), instance, after).filter(|task| {
                 task.cluster == *cluster
                     && instance.is_none_or(|instance| task.instance == Some(instance))
                     && family.as_ref().is_none_or(|family| task.definition.family == *family)
                     && filter.desired_status.is_none_or(|status| task.desired_status == status)
-                    && filter.started_by.as_ref().is_none_or(|who| task.started_by == *who)
+                    && filter.started_by.as_ref().is_none_or(|started_by| task.started_by == *started_by)
                     && filter.launch_type.is_none_or(|launch_type| task.launch_type == launch_type)
             });
-            let paged = Paged::cut(wanted, page, |task| task.id.to_string());
-            Ok(paged.map(|task| show(state, task)))
+            let paged = Paged::take_page(matching, page, |task| task.id.to_string());
+            Ok(paged.map(|task| project(state, task)))
         })
         .await
     }
 
-    /// Asks a task to stop: by id, ARN or a unique beginning of its id.
+    /// Requests that a task stop. The task is identified by ID, ARN or unique ID prefix.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` if there is no such task.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` if the task does not exist.
     pub async fn stop_task(
         &self,
         caller: &Caller,
@@ -218,7 +224,7 @@ impl Operations {
     }
 }
 
-/// The smallest set of tasks that an index gives, in order of their ids, after `after`.
+/// Iterates over the tasks after `after` in ID order, using the most selective index.
 fn candidates<'s>(
     state: &'s State,
     cluster: &'s ClusterName,
@@ -226,10 +232,10 @@ fn candidates<'s>(
     instance: Option<InstanceId>,
     after: Option<TaskId>,
 ) -> Box<dyn Iterator<Item = &'s Arc<Task>> + 's> {
-    let is_later = move |task: &&Arc<Task>| after.is_none_or(|after| task.id > after);
+    let is_after_token = move |task: &&Arc<Task>| after.is_none_or(|after| task.id > after);
     match (service, instance) {
         (Some(key), _) => Box::new(state.tasks_of_service_after(key, after)),
-        (None, Some(instance)) => Box::new(state.tasks_on(instance).filter(is_later)),
+        (None, Some(instance)) => Box::new(state.tasks_on(instance).filter(is_after_token)),
         (None, None) => Box::new(state.tasks_of_after(cluster, after)),
     }
 }

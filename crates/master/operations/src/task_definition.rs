@@ -13,31 +13,31 @@ use barque_state::{Command, Output, Rejection};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Which revisions to list.
+/// Filter for listing task definition revisions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TaskDefinitionFilter {
-    /// Only this family (a full name).
+    /// Only revisions of this family (exact match).
     pub family: Option<String>,
-    /// Only this status; `None` means ACTIVE.
+    /// Only revisions with this status. Defaults to ACTIVE.
     pub status: Option<TaskDefinitionStatus>,
-    /// Newest first.
+    /// Whether to list in descending order.
     pub descending: bool,
 }
 
-/// Which families to list.
+/// Filter for listing task definition families.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FamilyFilter {
-    /// Only names that begin so; empty means all.
+    /// Only families with this name prefix. Empty matches all.
     pub prefix: String,
     /// `Some(true)`: only families with an ACTIVE revision; `Some(false)`: only those without.
     pub active: Option<bool>,
 }
 
 impl FamilyFilter {
-    /// Reads `ACTIVE`, `INACTIVE` or `ALL`. `None` for another word.
+    /// Parses `ACTIVE`, `INACTIVE` or `ALL`. Returns `None` for any other value.
     #[must_use]
-    pub fn parse_status(word: &str) -> Option<Option<bool>> {
-        match word {
+    pub fn parse_status(status: &str) -> Option<Option<bool>> {
+        match status {
             "ACTIVE" => Some(Some(true)),
             "INACTIVE" => Some(Some(false)),
             "ALL" => Some(None),
@@ -50,23 +50,26 @@ impl Operations {
     /// Registers the next revision of a family.
     ///
     /// # Errors
-    /// `ClientException` or `InvalidParameterException` for the first rule that the definition breaks.
+    ///
+    /// Returns `ClientException` or `InvalidParameterException` for the first validation rule that the
+    /// definition violates.
     pub async fn register_task_definition(
         &self,
         caller: &Caller,
         spec: TaskDefinitionSpec,
     ) -> Result<Arc<TaskDefinition>, OperationError> {
         task_definition::validate(&spec)?;
-        placement_constraints(&spec.placement_constraints)?;
+        validate_constraints(&spec.placement_constraints)?;
         let registered_by = caller.principal.clone();
         let command = Command::RegisterTaskDefinition(RegisterTaskDefinition::new(spec, registered_by));
-        self.propose(caller, command).await.and_then(definition_of)
+        self.propose(caller, command).await.and_then(expect_definition)
     }
 
-    /// Makes a revision INACTIVE.
+    /// Marks a revision INACTIVE.
     ///
     /// # Errors
-    /// `ClientException` if it is not named with its revision or does not exist.
+    ///
+    /// Returns `ClientException` if the revision number is omitted or the revision does not exist.
     pub async fn deregister_task_definition(
         &self,
         caller: &Caller,
@@ -74,14 +77,15 @@ impl Operations {
     ) -> Result<Arc<TaskDefinition>, OperationError> {
         let id = self.revision(text)?;
         let command = Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id });
-        self.propose(caller, command).await.and_then(definition_of)
+        self.propose(caller, command).await.and_then(expect_definition)
     }
 
-    /// Asks for the end of INACTIVE revisions. What uses them goes on; when nothing does, they are gone.
+    /// Marks INACTIVE revisions for deletion. Each is removed once no task or service uses it.
     ///
     /// # Errors
-    /// `InvalidParameterException` for none or more than 10, `ClientException` for one without its revision. Revisions that
-    /// are ACTIVE or unknown are failures, not errors.
+    ///
+    /// Returns `InvalidParameterException` for an empty list or more than 10 revisions, or `ClientException`
+    /// if a revision number is omitted. ACTIVE and unknown revisions are reported as failures, not errors.
     pub async fn delete_task_definitions(
         &self,
         caller: &Caller,
@@ -98,7 +102,7 @@ impl Operations {
         for id in ids {
             let arn = self.scope().task_definition(&id);
             let command = Command::DeleteTaskDefinition(DeleteTaskDefinition { id });
-            let reason = match self.propose(caller, command).await.and_then(definition_of) {
+            let reason = match self.propose(caller, command).await.and_then(expect_definition) {
                 Ok(definition) => {
                     deleted.found.push(definition);
                     continue;
@@ -114,10 +118,11 @@ impl Operations {
         Ok(deleted)
     }
 
-    /// One revision: the latest ACTIVE one of a family if only that is named.
+    /// Returns a revision, or the latest ACTIVE one if only the family is specified.
     ///
     /// # Errors
-    /// `ClientException` if there is none.
+    ///
+    /// Returns `ClientException` if the revision does not exist.
     pub async fn describe_task_definition(
         &self,
         text: &str,
@@ -126,10 +131,11 @@ impl Operations {
         self.read(consistency, |state| resolve::task_definition(state, self.scope(), text).cloned()).await
     }
 
-    /// Revisions in order of family and revision.
+    /// Lists revisions, ordered by family and revision number.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `InvalidParameterException` for an invalid token.
     pub async fn list_task_definitions(
         &self,
         filter: &TaskDefinitionFilter,
@@ -138,27 +144,28 @@ impl Operations {
     ) -> Result<Paged<Arc<TaskDefinition>>, OperationError> {
         let family = filter.family.as_deref().map(Family::new).transpose()?;
         let status = filter.status.unwrap_or(TaskDefinitionStatus::Active);
-        let after = page.after(read_key)?;
+        let after = page.after(parse_key)?;
         self.read(consistency, |state| {
             let after = after.as_ref().map(|(family, revision)| (family.as_str(), *revision));
             let all = state.task_definitions(family.as_ref());
-            let wanted = all.filter(|definition| definition.status == status).cloned();
+            let matching = all.filter(|definition| definition.status == status).cloned();
             Ok(if filter.descending {
                 let rest =
-                    wanted.rev().filter(|definition| after.is_none_or(|after| key(definition) < after));
-                Paged::cut(rest, page, write_key)
+                    matching.rev().filter(|definition| after.is_none_or(|after| key(definition) < after));
+                Paged::take_page(rest, page, format_key)
             } else {
-                let rest = wanted.filter(|definition| after.is_none_or(|after| key(definition) > after));
-                Paged::cut(rest, page, write_key)
+                let rest = matching.filter(|definition| after.is_none_or(|after| key(definition) > after));
+                Paged::take_page(rest, page, format_key)
             })
         })
         .await
     }
 
-    /// Families in order of their names.
+    /// Lists families, ordered by name.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `InvalidParameterException` for an invalid token.
     pub async fn list_task_definition_families(
         &self,
         filter: &FamilyFilter,
@@ -172,17 +179,17 @@ impl Operations {
                 let is_active = families.entry(definition.id.family.as_str()).or_default();
                 *is_active |= definition.status == TaskDefinitionStatus::Active;
             }
-            let wanted = families
+            let matching = families
                 .into_iter()
                 .filter(|(name, _)| name.starts_with(&filter.prefix))
-                .filter(|(_, is_active)| filter.active.is_none_or(|wanted| wanted == *is_active))
+                .filter(|(_, is_active)| filter.active.is_none_or(|matching| matching == *is_active))
                 .filter(|(name, _)| after.as_deref().is_none_or(|after| *name > after));
-            Ok(Paged::cut(wanted.map(|(name, _)| name.to_owned()), page, Clone::clone))
+            Ok(Paged::take_page(matching.map(|(name, _)| name.to_owned()), page, Clone::clone))
         })
         .await
     }
 
-    /// A revision that is named as such.
+    /// Parses a task definition reference that must include a revision number.
     fn revision(&self, text: &str) -> Result<TaskDefinitionId, OperationError> {
         match self.scope().parse_task_definition(text)? {
             (family, Some(revision)) => Ok(TaskDefinitionId { family, revision }),
@@ -193,22 +200,22 @@ impl Operations {
     }
 }
 
-/// What revisions are listed by.
+/// Returns the sort key for listing revisions.
 fn key(definition: &TaskDefinition) -> (&str, u32) {
     (definition.id.family.as_str(), definition.id.revision)
 }
 
-fn write_key(definition: &Arc<TaskDefinition>) -> String {
+fn format_key(definition: &Arc<TaskDefinition>) -> String {
     definition.id.to_string()
 }
 
-fn read_key(text: &str) -> Option<(String, u32)> {
+fn parse_key(text: &str) -> Option<(String, u32)> {
     let (family, revision) = text.rsplit_once(':')?;
     Some((family.to_owned(), revision.parse().ok()?))
 }
 
-/// Checks constraints as far as they can be checked alone: how many, and that expressions can be read.
-pub(crate) fn placement_constraints(constraints: &[PlacementConstraint]) -> Result<(), OperationError> {
+/// Checks the number of constraints and the syntax of their expressions.
+pub(crate) fn validate_constraints(constraints: &[PlacementConstraint]) -> Result<(), OperationError> {
     if constraints.len() > limits::PLACEMENT_CONSTRAINTS_MAX {
         return Err(OperationError::invalid("Too many placement constraints: at most 10."));
     }
@@ -222,15 +229,16 @@ pub(crate) fn placement_constraints(constraints: &[PlacementConstraint]) -> Resu
     Ok(())
 }
 
-fn definition_of(output: Output) -> Result<Arc<TaskDefinition>, OperationError> {
+fn expect_definition(output: Output) -> Result<Arc<TaskDefinition>, OperationError> {
     match output {
         Output::TaskDefinition(definition) => Ok(definition),
         Output::Done
         | Output::Cluster(_)
         | Output::Instance(_)
         | Output::Service(_)
-        | Output::Tasks { .. } => {
-            Err(OperationError::new(crate::ErrorKind::Server, "The state answered with something else."))
-        }
+        | Output::Tasks { .. } => Err(OperationError::new(
+            crate::ErrorKind::Server,
+            "The state machine returned an unexpected output.",
+        )),
     }
 }

@@ -1,4 +1,4 @@
-//! Protecting tasks of services from scaling in and from deployments.
+//! Task protection, which exempts service tasks from scale-in and deployments.
 
 use crate::task::TaskView;
 use crate::{Caller, Consistency, Described, Failure, OperationError, Operations, resolve};
@@ -7,21 +7,22 @@ use barque_model::{Invalid, Task, Timestamp, limits};
 use barque_state::command::ProtectTasks;
 use barque_state::{Command, Output, Rejection};
 
-/// A minute, in which callers count protection.
+/// Milliseconds per minute, the unit in which callers specify protection.
 const MINUTE_MS: u64 = 60_000;
 
-/// Until when a task is protected; `None` if it is not, or not any more.
+/// Returns when a task's protection expires, or `None` if the task is not currently protected.
 #[must_use]
 pub fn protected_until(task: &Task) -> Option<Timestamp> {
     task.protected_until.filter(|_| task.is_protected(barque_replica::wall_clock()))
 }
 
 impl Operations {
-    /// Protects up to ten tasks for 1 to 2880 minutes from now on; `None` ends their protection.
+    /// Protects up to 10 tasks for 1 to 2880 minutes from now. `None` removes the protection.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed id, the number of tasks or of minutes. Tasks
-    /// that are missing or cannot be protected are failures.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ID or an invalid
+    /// number of tasks or minutes. Tasks that are missing or cannot be protected are reported as failures.
     pub async fn protect_tasks(
         &self,
         caller: &Caller,
@@ -35,34 +36,37 @@ impl Operations {
                 limits::PROTECTION_MINUTES_MAX
             )));
         }
-        let (cluster, tasks) = self.named_tasks(cluster, tasks, limits::PROTECT_TASKS_MAX).await?;
+        let (cluster, tasks) = self.resolve_task_ids(cluster, tasks, limits::PROTECT_TASKS_MAX).await?;
         let duration_ms = minutes.map(|minutes| u64::from(minutes) * MINUTE_MS);
         let command = ProtectTasks { cluster: cluster.clone(), tasks, duration_ms };
-        let Output::Tasks { accepted, refused } =
+        let Output::Tasks { accepted, rejected: refused } =
             self.propose(caller, Command::ProtectTasks(command)).await?
         else {
             return Err(OperationError::new(
                 crate::ErrorKind::Server,
-                "The state answered with something else.",
+                "The state machine returned an unexpected output.",
             ));
         };
         let found = self.replica().with_state(|state| {
             accepted.iter().map(|task| self.task_view(state, task)).collect::<Vec<TaskView>>()
         });
-        let failures = refused.iter().map(|(id, rejection)| self.not_protected(&cluster, *id, rejection));
+        let failures =
+            refused.iter().map(|(id, rejection)| self.protection_failure(&cluster, *id, rejection));
         Ok(Described { found, failures: failures.collect() })
     }
 
-    /// Up to 100 tasks, for [`protected_until`].
+    /// Describes up to 100 tasks for use with [`protected_until`].
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, or `InvalidParameterException` for a malformed id or the number of tasks.
+    ///
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ID or an invalid
+    /// number of tasks.
     pub async fn describe_protection(
         &self,
         cluster: Option<&str>,
         tasks: &[String],
     ) -> Result<Described<TaskView>, OperationError> {
-        let (cluster, tasks) = self.named_tasks(cluster, tasks, limits::DESCRIBE_MAX).await?;
+        let (cluster, tasks) = self.resolve_task_ids(cluster, tasks, limits::DESCRIBE_MAX).await?;
         Ok(self.replica().with_state(|state| {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for id in tasks {
@@ -70,7 +74,7 @@ impl Operations {
                     Some(task) if task.service.is_some() => described.found.push(self.task_view(state, task)),
                     Some(_) => {
                         let rejection = Invalid::parameter("The task does not belong to a service.").into();
-                        described.failures.push(self.not_protected(&cluster, id, &rejection));
+                        described.failures.push(self.protection_failure(&cluster, id, &rejection));
                     }
                     None => described.failures.push(Failure::missing(self.scope().task(&cluster, id))),
                 }
@@ -79,7 +83,7 @@ impl Operations {
         }))
     }
 
-    async fn named_tasks(
+    async fn resolve_task_ids(
         &self,
         cluster: Option<&str>,
         tasks: &[String],
@@ -101,7 +105,7 @@ impl Operations {
         .await
     }
 
-    fn not_protected(&self, cluster: &ClusterName, id: TaskId, rejection: &Rejection) -> Failure {
+    fn protection_failure(&self, cluster: &ClusterName, id: TaskId, rejection: &Rejection) -> Failure {
         let arn = self.scope().task(cluster, id);
         if matches!(rejection, Rejection::TaskNotFound(_)) {
             return Failure::missing(arn);

@@ -1,8 +1,8 @@
-//! Operations on task sets: deployments of services that somebody else steers.
+//! Operations on task sets, the deployments of services with an EXTERNAL deployment controller.
 
 use crate::capacity_provider::Capacity;
 use crate::error::{ErrorKind, OperationError};
-use crate::service::constraints_together;
+use crate::service::check_combined_constraints;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{
@@ -15,48 +15,50 @@ use barque_state::command::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleT
 use barque_state::{Command, Rejection, State};
 use std::sync::Arc;
 
-/// A task set with what is counted in it.
+/// A task set and its task counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskSetView {
-    /// Its service.
+    /// The service.
     pub key: ServiceKey,
     /// Its ARN.
     pub arn: String,
     /// The task set.
     pub deployment: Deployment,
-    /// Its tasks.
+    /// The task counts.
     pub tally: Tally,
-    /// Whether it has come to rest.
+    /// Whether the task set has reached steady state.
     pub stability: StabilityStatus,
-    /// When that was looked at.
+    /// When the stability status was evaluated.
     pub read_at: Timestamp,
 }
 
-/// What a caller wants to create.
+/// The input of `CreateTaskSet`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskSetRequest {
     /// `family`, `family:revision` or an ARN.
     pub task_definition: String,
-    /// What the caller calls it; may be empty.
+    /// The caller's own identifier. May be empty.
     pub external_id: String,
-    /// Which part of the service's count it has.
+    /// The task set's share of the service's desired count.
     pub scale: Share,
-    /// How tasks are launched.
+    /// The launch type.
     pub launch_type: LaunchType,
-    /// Whose machines they may go to.
+    /// The capacity on which tasks may be placed.
     pub capacity: Capacity,
-    /// Where the interfaces of its tasks belong; `None` is as the service has it.
+    /// The network configuration. Defaults to that of the service.
     pub network: Option<NetworkConfiguration>,
-    /// Its tags.
+    /// The task set's tags.
     pub tags: Vec<Tag>,
 }
 
 impl Operations {
-    /// Creates a task set, ACTIVE.
+    /// Creates an ACTIVE task set.
     ///
     /// # Errors
-    /// `ServiceNotFoundException`, `ServiceNotActiveException`, `InvalidParameterException` if the service's controller is not
-    /// EXTERNAL, `ClientException` for an unknown or INACTIVE revision, `LimitExceededException` above 5 task sets.
+    ///
+    /// Returns `ServiceNotFoundException`, `ServiceNotActiveException`, `InvalidParameterException` if the
+    /// service's controller is not EXTERNAL, `ClientException` for an unknown or INACTIVE revision, or
+    /// `LimitExceededException` for more than 5 task sets.
     pub async fn create_task_set(
         &self,
         caller: &Caller,
@@ -76,7 +78,7 @@ impl Operations {
                 let definition = resolve::task_definition(state, self.scope(), &request.task_definition)?;
                 let (constraints, preferences) =
                     (&service.placement_constraints, &service.placement_strategy);
-                constraints_together(constraints, definition)?;
+                check_combined_constraints(constraints, definition)?;
                 let strategy = request.capacity.strategy(cluster)?;
                 let launch_type = fargate::launch_type(request.launch_type, &strategy);
                 launch_type::check(definition, launch_type, constraints, preferences)?;
@@ -92,7 +94,7 @@ impl Operations {
             limits::CREATE_SERVICE_TOKEN_LENGTH_MAX,
             &request,
         )?;
-        // The same call again must find what it made the first time.
+        // Derive the ID from the token, so that a retry finds the task set that the first call created.
         let entropy = token.as_ref().map_or_else(rand::random, token::entropy);
         let id = DeploymentId::from_entropy(entropy);
         let task_set = TaskSet {
@@ -100,7 +102,7 @@ impl Operations {
             scale: request.scale,
             launch_type,
             capacity_provider_strategy: strategy,
-            network: request.network.filter(|network| !network.says_nothing()),
+            network: request.network.filter(|network| !network.is_unspecified()),
             tags: request.tags,
         };
         let command = CreateTaskSet { key: key.clone(), id, definition, task_set, token };
@@ -108,10 +110,11 @@ impl Operations {
         self.task_set_by_id(&key, id)
     }
 
-    /// Gives a task set another part of its service's count.
+    /// Changes a task set's share of its service's desired count.
     ///
     /// # Errors
-    /// `TaskSetNotFoundException`, `ServiceNotFoundException`, `ServiceNotActiveException`.
+    ///
+    /// Returns `TaskSetNotFoundException`, `ServiceNotFoundException` or `ServiceNotActiveException`.
     pub async fn scale_task_set(
         &self,
         caller: &Caller,
@@ -120,16 +123,17 @@ impl Operations {
         task_set: &str,
         scale: Share,
     ) -> Result<TaskSetView, OperationError> {
-        let (key, id) = self.named_task_set(cluster, service, task_set).await?;
+        let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         let command = ScaleTaskSet { key: key.clone(), id, scale };
         self.propose(caller, Command::ScaleTaskSet(command)).await?;
         self.task_set_by_id(&key, id)
     }
 
-    /// Makes a task set the PRIMARY one of its service.
+    /// Makes a task set the PRIMARY task set of its service.
     ///
     /// # Errors
-    /// `TaskSetNotFoundException`, `ServiceNotFoundException`, `ServiceNotActiveException`.
+    ///
+    /// Returns `TaskSetNotFoundException`, `ServiceNotFoundException` or `ServiceNotActiveException`.
     pub async fn promote_task_set(
         &self,
         caller: &Caller,
@@ -137,15 +141,17 @@ impl Operations {
         service: &str,
         task_set: &str,
     ) -> Result<TaskSetView, OperationError> {
-        let (key, id) = self.named_task_set(cluster, service, task_set).await?;
+        let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         self.propose(caller, Command::PromoteTaskSet(PromoteTaskSet { key: key.clone(), id })).await?;
         self.task_set_by_id(&key, id)
     }
 
-    /// Deletes a task set: DRAINING until its tasks have stopped.
+    /// Deletes a task set. It is DRAINING until its tasks have stopped.
     ///
     /// # Errors
-    /// `TaskSetNotFoundException`, `ServiceNotFoundException`, `InvalidParameterException` above 0 without `force`.
+    ///
+    /// Returns `TaskSetNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` if its
+    /// scale is above 0 and `force` is not set.
     pub async fn delete_task_set(
         &self,
         caller: &Caller,
@@ -154,17 +160,19 @@ impl Operations {
         task_set: &str,
         force: bool,
     ) -> Result<TaskSetView, OperationError> {
-        let (key, id) = self.named_task_set(cluster, service, task_set).await?;
+        let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         let before = self.task_set_by_id(&key, id)?;
         self.propose(caller, Command::DeleteTaskSet(DeleteTaskSet { key: key.clone(), id, force })).await?;
-        // One without tasks may be gone already.
+        // A task set without tasks may already have been removed.
         Ok(self.task_set_by_id(&key, id).unwrap_or(before))
     }
 
-    /// The task sets of these ids or ARNs; all of the service if none is named.
+    /// Describes task sets by ID or ARN. An empty list means all task sets of the service.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for a malformed id.
+    ///
+    /// Returns `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for a
+    /// malformed ID.
     pub async fn describe_task_sets(
         &self,
         cluster: Option<&str>,
@@ -194,7 +202,7 @@ impl Operations {
         .await
     }
 
-    async fn named_task_set(
+    async fn resolve_task_set(
         &self,
         cluster: Option<&str>,
         service: &str,
@@ -204,8 +212,11 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let service = resolve::service(state, self.scope(), cluster, service)?;
             let id = self.scope().parse_task_set(&service.key, task_set)?;
-            let is_known = service.deployments.iter().any(|known| known.id == id && known.task_set.is_some());
-            if is_known { Ok((service.key.clone(), id)) } else { Err(not_found()) }
+            let exists = service
+                .deployments
+                .iter()
+                .any(|deployment| deployment.id == id && deployment.task_set.is_some());
+            if exists { Ok((service.key.clone(), id)) } else { Err(not_found()) }
         })
         .await
     }
@@ -213,28 +224,29 @@ impl Operations {
     fn task_set_by_id(&self, key: &ServiceKey, id: DeploymentId) -> Result<TaskSetView, OperationError> {
         self.replica().with_state(|state| {
             let service = state.service(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
-            let known = service.deployments.iter().find(|known| known.id == id).ok_or_else(not_found)?;
-            Ok(self.task_set_view(state, service, known))
+            let deployment =
+                service.deployments.iter().find(|deployment| deployment.id == id).ok_or_else(not_found)?;
+            Ok(self.task_set_view(state, service, deployment))
         })
     }
 
-    /// The task sets of a service; none if we replace its tasks ourselves.
+    /// Returns a service's task sets. Empty unless its controller is EXTERNAL.
     pub(crate) fn task_sets_of(&self, state: &State, service: &Arc<Service>) -> Vec<TaskSetView> {
         if service.controller != DeploymentController::External {
             return Vec::new();
         }
-        service.deployments.iter().map(|known| self.task_set_view(state, service, known)).collect()
+        service.deployments.iter().map(|deployment| self.task_set_view(state, service, deployment)).collect()
     }
 
-    fn task_set_view(&self, state: &State, service: &Service, known: &Deployment) -> TaskSetView {
-        // The state's clock stands still while nothing is proposed.
+    fn task_set_view(&self, state: &State, service: &Service, deployment: &Deployment) -> TaskSetView {
+        // The state's clock advances only when commands are applied.
         let now = wall_clock().max(state.now());
         TaskSetView {
             key: service.key.clone(),
-            arn: self.scope().task_set(&service.key, known.id),
-            deployment: known.clone(),
-            tally: tally(state, &service.key, Some(known.id)),
-            stability: stability(state, service, known, now),
+            arn: self.scope().task_set(&service.key, deployment.id),
+            deployment: deployment.clone(),
+            tally: tally(state, &service.key, Some(deployment.id)),
+            stability: stability(state, service, deployment, now),
             read_at: now,
         }
     }

@@ -1,12 +1,14 @@
-//! Client tokens: calls with the same token are one call.
+//! Client tokens, which make retried calls idempotent.
 
 use crate::error::OperationError;
 use barque_state::command::ClientToken;
 use sha2::{Digest, Sha256};
 use std::fmt::Debug;
 
-/// A token for `operation` in `cluster`, with a digest of all parameters. The digest is of their `Debug` form: it only has to
-/// be the same while a token is remembered, and a release that prints otherwise makes a retry a conflict, never a second call.
+/// Builds the token for `operation` in `cluster`, with a digest of all parameters.
+///
+/// The digest covers their `Debug` output, which only has to be stable while the token is stored. If a
+/// release changes that output, a retry fails with a conflict and is never executed twice.
 pub(crate) fn client_token(
     operation: &str,
     cluster: &str,
@@ -27,7 +29,7 @@ pub(crate) fn client_token(
     Ok(Some(ClientToken { token: format!("{operation}/{cluster}/{token}"), parameters_digest }))
 }
 
-/// A number that is the same for the same token and parameters: for ids that a repeated call must find again.
+/// Derives a number from the token and its parameters, for IDs that must be the same on a retry.
 pub(crate) fn entropy(token: &ClientToken) -> u64 {
     let digest = Sha256::digest(format!("{}/{}", token.token, token.parameters_digest));
     let mut head = [0_u8; 8];

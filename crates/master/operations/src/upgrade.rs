@@ -1,9 +1,11 @@
-//! Another program for the masters, one after the other, and the feature level once all have it.
+//! Replaces a master's binary during a rolling upgrade, and raises the feature level afterwards.
 //!
 //! ```text
-//! a program comes in -> is it what was announced? may masters go over to it now? does it run here? -> this master changes to it
+//! receive the binary -> verify its checksum -> check the feature level -> check that it runs here -> restart with it
 //! ```
-//! Whoever asks sees to it that the others are there ([`barque upgrade`](../barque_cli)); here is looked at what one master can judge.
+//!
+//! This module performs the checks that one master can make. The client ([`barque upgrade`](../barque_cli))
+//! ensures that the other masters are available.
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Caller, Consistency, Operations};
@@ -19,79 +21,87 @@ use std::sync::Arc;
 use tempfile::TempPath;
 use tokio::io::AsyncWriteExt;
 
-/// The program that a master is, where its owner lets operators replace it.
+/// A master's binary, which operators can replace remotely.
 #[async_trait::async_trait]
-pub trait Program: Debug + Send + Sync + 'static {
-    /// Where another program is written that is to come in its place.
+pub trait MasterBinary: Debug + Send + Sync + 'static {
+    /// Returns the directory in which a new binary is staged.
     ///
     /// # Errors
-    /// Why this master cannot be replaced from afar, and what to do, for people.
+    ///
+    /// Returns a human-readable reason and remedy if this master cannot be updated remotely.
     fn directory(&self) -> Result<&Path, OperationError>;
 
-    /// Whether the program that was written there runs on this machine.
+    /// Checks that the staged binary runs on this host.
     ///
     /// # Errors
-    /// Why not, for people.
-    async fn examine(&self, file: &Path) -> Result<(), OperationError>;
+    ///
+    /// Returns a human-readable reason if it does not.
+    async fn verify(&self, file: &Path) -> Result<(), OperationError>;
 
-    /// Ends this master, and begins again with the program in `file`; with the old one if that does not reach the other masters.
+    /// Restarts this master with the binary in `file`. Reverts to the old binary if the new one cannot reach
+    /// the other masters.
     fn replace(&self, file: TempPath, update: String);
 }
 
-/// A master that changes to another program.
+/// A master update that has been started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MasterUpdate {
-    /// Version of that program.
+    /// The version of the new binary.
     pub version: String,
-    /// By this the master tells how it went ([`MasterRelease::last_update`]).
+    /// The ID under which the master reports the result ([`MasterRelease::last_update`]).
     pub id: String,
 }
 
 impl Operations {
-    /// The same for a master that can become another program.
+    /// Enables remote updates of this master's binary.
     #[must_use]
-    pub fn with_program(self, program: Arc<dyn Program>) -> Self {
-        Self { program: Some(program), ..self }
+    pub fn with_binary(self, binary: Arc<dyn MasterBinary>) -> Self {
+        Self { binary: Some(binary), ..self }
     }
 
-    /// Gives this master another program to be. It has looked at that program when this answers, and then changes to it by itself.
+    /// Receives a new binary for this master. Returns once the binary has been verified; the master then
+    /// restarts with it on its own.
     ///
     /// # Errors
-    /// `ClientException` if this master or the feature level does not allow it, unavailable if the other masters do not answer, and what
-    /// `program` fails with.
+    ///
+    /// Returns `ClientException` if this master or the feature level does not allow the update, an
+    /// unavailable error if the other masters are unreachable, or the error that `binary` yields.
     pub async fn update_master(
         &self,
-        who: &str,
+        caller: &str,
         sha256: &str,
-        program: impl Stream<Item = Result<Bytes, OperationError>>,
+        binary: impl Stream<Item = Result<Bytes, OperationError>>,
     ) -> Result<MasterUpdate, OperationError> {
-        let own = self.program.as_ref().ok_or_else(|| {
+        let current = self.binary.as_ref().ok_or_else(|| {
             OperationError::client(
-                "This master shares its process with others: its program cannot be replaced from afar.",
+                "This master shares its process with other components, so its binary cannot be \
+                 replaced remotely.",
             )
         })?;
-        let directory = own.directory()?;
-        let Ok(alone) = self.updating.try_acquire() else {
-            let message = "Another program for this master is on its way already: wait until it is back.";
+        let directory = current.directory()?;
+        let Ok(permit) = self.update_permit.try_acquire() else {
+            let message =
+                "Another update of this master is in progress. Wait until the master has restarted.";
             return Err(OperationError::new(ErrorKind::UpdateInProgress, message));
         };
-        tracing::info!(who, sha256, "a master is given another program to be");
-        let file = receive(directory, sha256, program).await?;
-        // A master that cannot reach the others now would not know whether the new program can.
+        tracing::info!(caller, sha256, "receiving a new master binary");
+        let file = receive(directory, sha256, binary).await?;
+        // If the other masters are unreachable now, the check after the restart would be meaningless.
         self.ready(Consistency::Linearizable).await?;
-        let release = release_of(&file).await?;
+        let release = read_release(&file).await?;
         let level = self.replica().with_state(State::feature_level);
         release.check_upgrade(level).map_err(|error| OperationError::client(error.to_string()))?;
-        own.examine(&file).await?;
-        self.write_down_now().await;
+        current.verify(&file).await?;
+        self.flush_current_call().await;
         let id = format!("{:016x}", rand::random::<u64>());
-        own.replace(file, id.clone());
-        // It ends now: there will be no other.
-        alone.forget();
+        current.replace(file, id.clone());
+        // The process is about to restart, so block all further updates.
+        permit.forget();
         Ok(MasterUpdate { version: release.version, id })
     }
 
-    /// Which program each master is, by their names, if asked for with the digest of it. Those that do not answer are left out.
+    /// Returns the name and release of each master, optionally with the digest of its binary. Unreachable
+    /// masters are omitted.
     pub async fn releases(&self, with_digests: bool) -> Vec<(String, MasterRelease)> {
         let members = self.replica().consensus().status().members;
         let releases = self.streams().releases(with_digests).await;
@@ -102,30 +112,34 @@ impl Operations {
         named.collect()
     }
 
-    /// Raises the feature level to the highest that all masters know, and answers with it.
+    /// Raises the feature level to the highest that all masters support, and returns it.
     ///
     /// # Errors
-    /// `ClientException` if a master knows less than another, unavailable if one does not answer.
+    ///
+    /// Returns `ClientException` if the masters support different maximum levels, or an unavailable error if
+    /// a master is unreachable.
     pub async fn raise_feature_level(&self, caller: &Caller) -> Result<u32, OperationError> {
         self.ready(Consistency::Linearizable).await?;
         let releases = self.releases(false).await;
         let members = self.replica().consensus().status().members;
-        if let Some(silent) =
+        if let Some(unreachable) =
             members.iter().find(|(id, _)| releases.iter().all(|(_, release)| release.node_id != **id))
         {
             let message = format!(
-                "Master {} does not say what it knows: start it, or take it out with `barque master rm`.",
-                silent.1.name
+                "Master {} did not report its feature levels. Start it, or remove it with `barque \
+                 master rm`.",
+                unreachable.1.name
             );
             return Err(OperationError::new(ErrorKind::Unavailable, message));
         }
-        let known = |release: &MasterRelease| *release.levels.end();
-        let highest = releases.iter().map(|(_, release)| known(release)).max().unwrap_or_default();
-        if let Some((name, old)) = releases.iter().find(|(_, release)| known(release) < highest) {
+        let max_level = |release: &MasterRelease| *release.levels.end();
+        let highest = releases.iter().map(|(_, release)| max_level(release)).max().unwrap_or_default();
+        if let Some((name, old)) = releases.iter().find(|(_, release)| max_level(release) < highest) {
             return Err(OperationError::client(format!(
-                "Master {name} is of release {}, which knows no feature level above {}: upgrade it first.",
+                "Master {name} runs release {}, which supports no feature level above {}: upgrade it \
+                 first.",
                 old.version,
-                known(old)
+                max_level(old)
             )));
         }
         let level = self.replica().with_state(State::feature_level);
@@ -136,44 +150,45 @@ impl Operations {
     }
 }
 
-/// Writes a program into a new file of a directory, which is removed when it is dropped.
+/// Writes a binary to a temporary file in `directory` and verifies its checksum. The file is removed on drop.
 async fn receive(
     directory: &Path,
     sha256: &str,
-    program: impl Stream<Item = Result<Bytes, OperationError>>,
+    binary: impl Stream<Item = Result<Bytes, OperationError>>,
 ) -> Result<TempPath, OperationError> {
-    let cannot_keep = |error: std::io::Error| {
+    let write_error = |error: std::io::Error| {
         OperationError::client(format!(
-            "The program cannot be written to {}, where this master's own is: {error}. Replace it by hand: `barque upgrade --by-hand`.",
+            "Failed to write the new binary to {}, the directory of this master's binary: {error}. \
+             Replace it manually with `barque upgrade --by-hand`.",
             directory.display()
         ))
     };
     let path = tempfile::Builder::new().prefix(".barque-").tempfile_in(directory);
-    let path = path.map_err(cannot_keep)?.into_temp_path();
-    let mut file = tokio::fs::File::create(&path).await.map_err(cannot_keep)?;
-    let (mut digest, mut program) = (Sha256::new(), std::pin::pin!(program));
-    while let Some(piece) = program.next().await {
-        let piece = piece?;
-        digest.update(&piece);
-        file.write_all(&piece).await.map_err(cannot_keep)?;
+    let path = path.map_err(write_error)?.into_temp_path();
+    let mut file = tokio::fs::File::create(&path).await.map_err(write_error)?;
+    let (mut digest, mut binary) = (Sha256::new(), std::pin::pin!(binary));
+    while let Some(chunk) = binary.next().await {
+        let chunk = chunk?;
+        digest.update(&chunk);
+        file.write_all(&chunk).await.map_err(write_error)?;
     }
-    file.sync_all().await.map_err(cannot_keep)?;
-    let found = hex::encode(digest.finalize());
-    if found == sha256 {
+    file.sync_all().await.map_err(write_error)?;
+    let actual = hex::encode(digest.finalize());
+    if actual == sha256 {
         return Ok(path);
     }
     Err(OperationError::invalid(format!(
-        "The program that came has the SHA-256 {found}, not {sha256}: send it again."
+        "The received binary has SHA-256 {actual}, expected {sha256}. Send it again."
     )))
 }
 
-async fn release_of(file: &Path) -> Result<Release, OperationError> {
+async fn read_release(file: &Path) -> Result<Release, OperationError> {
     let file = file.to_owned();
     let read =
-        tokio::task::spawn_blocking(move || std::fs::read(file).map(|bytes| Release::of_program(&bytes)));
-    let unusable = |why: &dyn std::fmt::Display| {
-        OperationError::client(format!("This is no program that could be a master: {why}"))
+        tokio::task::spawn_blocking(move || std::fs::read(file).map(|bytes| Release::from_binary(&bytes)));
+    let unusable = |cause: &dyn std::fmt::Display| {
+        OperationError::client(format!("The file is not a valid master binary: {cause}"))
     };
     let release = read.await.map_err(|error| unusable(&error))?.map_err(|error| unusable(&error))?;
-    release.ok_or_else(|| unusable(&"it does not say of which release it is"))
+    release.ok_or_else(|| unusable(&"it has no release stamp"))
 }

@@ -1,4 +1,5 @@
-//! What tasks reserve and what they use: the figures that ECS gives to CloudWatch in the namespace `AWS/ECS`, as they are now.
+//! Current resource reservation and utilization: the metrics that ECS publishes to CloudWatch in the
+//! `AWS/ECS` namespace.
 
 use crate::error::OperationError;
 use crate::task::TaskView;
@@ -9,26 +10,26 @@ use barque_reconcile::{Reservation, reservation};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Units of one processor.
+/// CPU units per vCPU.
 const UNITS_PER_CPU: u64 = 1024;
 /// Bytes in a MiB.
 const MIB: u64 = 1 << 20;
 
-/// What the tasks of a cluster reserve and use.
+/// The resource reservation and usage of a cluster's tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterUsage {
     /// `CPUReservation` and `MemoryReservation`.
     pub reservation: Reservation,
-    /// By service.
+    /// Utilization by service name.
     pub services: BTreeMap<String, ServiceUsage>,
-    /// Tasks of which something is known.
+    /// The tasks that have a recent usage report.
     pub tasks: Vec<TaskUsage>,
 }
 
-/// What the tasks of a service use of what they reserve, in thousandths.
+/// A service's usage relative to its reservation, in thousandths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ServiceUsage {
-    /// How many tasks of which something is known.
+    /// Number of tasks that have a recent usage report.
     pub tasks: u32,
     /// `CPUUtilization`.
     pub cpu_used: u32,
@@ -36,36 +37,36 @@ pub struct ServiceUsage {
     pub memory_used: u32,
 }
 
-/// What a task uses.
+/// The resource usage of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskUsage {
     /// The task.
     pub task: TaskView,
-    /// What its containers use together.
-    pub used: Used,
+    /// The total usage of its containers.
+    pub used: ResourceUsage,
 }
 
-/// Amounts that are used; what flows, in bytes a second.
+/// Resource usage. Network and disk I/O are rates in bytes per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Used {
-    /// CPU units: 1024 are one processor.
+pub struct ResourceUsage {
+    /// CPU units; 1024 is one vCPU.
     pub cpu_units: u64,
-    /// Memory.
+    /// Memory in use.
     pub memory_bytes: u64,
-    /// Received.
+    /// Bytes received per second.
     pub received_bytes: u64,
-    /// Sent.
+    /// Bytes sent per second.
     pub sent_bytes: u64,
-    /// Read from disks.
+    /// Bytes read from disk per second.
     pub read_bytes: u64,
-    /// Written to disks.
+    /// Bytes written to disk per second.
     pub written_bytes: u64,
 }
 
-impl Used {
-    fn of(told: &Told) -> Self {
+impl ResourceUsage {
+    fn from_report(report: &Told) -> Self {
         let mut used = Self::default();
-        for container in &told.containers {
+        for container in &report.containers {
             used.cpu_units += u64::from(container.cpu_thousandths) * UNITS_PER_CPU / 1000;
             used.memory_bytes += container.memory_bytes;
             used.received_bytes += container.received_bytes;
@@ -76,43 +77,46 @@ impl Used {
         used
     }
 
-    /// The part of the CPU units and of the memory that is reserved, in thousandths.
+    /// Returns the CPU and memory usage relative to `reserved`, in thousandths.
     #[must_use]
-    pub fn of_reserved(&self, reserved: Resources) -> (u32, u32) {
+    pub fn utilization(&self, reserved: Resources) -> (u32, u32) {
         let memory_bytes = u64::from(reserved.memory_mib) * MIB;
-        (part(self.cpu_units, reserved.cpu_units.into()), part(self.memory_bytes, memory_bytes))
+        (per_mille(self.cpu_units, reserved.cpu_units.into()), per_mille(self.memory_bytes, memory_bytes))
     }
 }
 
 impl Operations {
-    /// What the tasks of a cluster, or of one service, reserve and use. Agents tell it every few seconds; tasks that none has told
-    /// of lately are left out.
+    /// Returns the reservation and usage of a cluster's tasks, or of one service's. Agents report usage every
+    /// few seconds; tasks without a recent report are omitted.
     ///
     /// # Errors
-    /// `ClusterNotFoundException`, `ServiceNotFoundException`.
+    ///
+    /// Returns `ClusterNotFoundException` or `ServiceNotFoundException`.
     pub async fn usage(
         &self,
         cluster: Option<&str>,
         service: Option<&str>,
     ) -> Result<ClusterUsage, OperationError> {
-        let told = self.streams().usage().await;
+        let reports = self.streams().usage().await;
         self.read(Consistency::Stale, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let service =
                 service.map(|text| resolve::service(state, self.scope(), cluster, text)).transpose()?;
             let service = service.map(|service| service.key.name.clone());
             let mut tasks = Vec::new();
-            for one in &told {
-                let id = one.task[..].try_into().map(|bytes| TaskId(u128::from_be_bytes(bytes)));
+            for report in &reports {
+                let id = report.task[..].try_into().map(|bytes| TaskId(u128::from_be_bytes(bytes)));
                 let task = id.ok().and_then(|id| state.task(id)).filter(|task| task.cluster == *cluster);
-                let is_wanted = |name: &ServiceName| service.as_ref().is_none_or(|wanted| wanted == name);
+                let matches_service =
+                    |name: &ServiceName| service.as_ref().is_none_or(|selected| selected == name);
                 let task = task.filter(|task| match &task.service {
-                    Some((name, _)) => is_wanted(name),
+                    Some((name, _)) => matches_service(name),
                     None => service.is_none(),
                 });
-                tasks.extend(
-                    task.map(|task| TaskUsage { task: self.task_view(state, task), used: Used::of(one) }),
-                );
+                tasks.extend(task.map(|task| TaskUsage {
+                    task: self.task_view(state, task),
+                    used: ResourceUsage::from_report(report),
+                }));
             }
             tasks.sort_by_key(|usage| (Reverse(usage.used.cpu_units), usage.task.task.id));
             Ok(ClusterUsage { reservation: reservation(state, cluster), services: by_service(&tasks), tasks })
@@ -121,7 +125,7 @@ impl Operations {
     }
 }
 
-/// Resources of many.
+/// A sum of resources.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sum {
     cpu_units: u64,
@@ -136,7 +140,7 @@ impl Sum {
 }
 
 fn by_service(tasks: &[TaskUsage]) -> BTreeMap<String, ServiceUsage> {
-    let mut sums: BTreeMap<String, (u32, Sum, Used)> = BTreeMap::new();
+    let mut sums: BTreeMap<String, (u32, Sum, ResourceUsage)> = BTreeMap::new();
     for usage in tasks {
         let Some((name, _)) = &usage.task.task.service else { continue };
         let (count, reserved, used) = sums.entry(name.to_string()).or_default();
@@ -145,29 +149,30 @@ fn by_service(tasks: &[TaskUsage]) -> BTreeMap<String, ServiceUsage> {
         used.cpu_units += usage.used.cpu_units;
         used.memory_bytes += usage.used.memory_bytes;
     }
-    let service = |(tasks, reserved, used): (u32, Sum, Used)| ServiceUsage {
+    let service = |(tasks, reserved, used): (u32, Sum, ResourceUsage)| ServiceUsage {
         tasks,
-        cpu_used: part(used.cpu_units, reserved.cpu_units),
-        memory_used: part(used.memory_bytes, reserved.memory_mib * MIB),
+        cpu_used: per_mille(used.cpu_units, reserved.cpu_units),
+        memory_used: per_mille(used.memory_bytes, reserved.memory_mib * MIB),
     };
     sums.into_iter().map(|(name, sum)| (name, service(sum))).collect()
 }
 
-/// How much of the whole, in thousandths; nothing of nothing.
-fn part(of: u64, whole: u64) -> u32 {
-    u32::try_from(of.saturating_mul(1000).checked_div(whole).unwrap_or_default()).unwrap_or(u32::MAX)
+/// Returns the ratio in thousandths, or 0 if `whole` is 0.
+fn per_mille(amount: u64, whole: u64) -> u32 {
+    u32::try_from(amount.saturating_mul(1000).checked_div(whole).unwrap_or_default()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// AWS's documentation of the metrics gives these figures.
+    /// The figures are from AWS's documentation of these metrics.
     #[test]
-    fn the_examples_of_the_documentation_come_out() {
-        let wanted = Resources { cpu_units: 512, memory_mib: 1024 };
-        let uses = |cpu_units, mib| Used { cpu_units, memory_bytes: mib * MIB, ..Used::default() };
-        assert_eq!(uses(2048, 512).of_reserved(wanted), (4000, 500), "400 % and 50 %");
-        assert_eq!(uses(128, 128).of_reserved(wanted), (250, 125), "25 % and 12.5 %");
+    fn matches_aws_documentation_examples() {
+        let reserved = Resources { cpu_units: 512, memory_mib: 1024 };
+        let uses =
+            |cpu_units, mib| ResourceUsage { cpu_units, memory_bytes: mib * MIB, ..ResourceUsage::default() };
+        assert_eq!(uses(2048, 512).utilization(reserved), (4000, 500), "400 % and 50 %");
+        assert_eq!(uses(128, 128).utilization(reserved), (250, 125), "25 % and 12.5 %");
     }
 }

@@ -12,28 +12,28 @@ use barque_state::{AccessRejection, Command, Rejection};
 use rand::Rng;
 use std::sync::Arc;
 
-/// What ids are made of, as AWS's are.
-pub(crate) const ID_LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+/// The alphabet of AWS access key and user IDs.
+pub(crate) const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 pub(crate) const ID_LENGTH: usize = 16;
-pub(crate) const SECRET_LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+pub(crate) const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /// The length of every AWS secret access key.
 pub(crate) const SECRET_LENGTH: usize = 40;
 
-/// The first user of an installation without a configured key.
+/// The name of the first user in an installation without a configured access key.
 pub const ADMINISTRATOR: &str = "admin";
-/// His policy, named as AWS's own.
+/// The administrator's policy, named after the AWS managed policy.
 const ADMINISTRATOR_ACCESS: &str = "AdministratorAccess";
-const EVERYTHING: &str =
+const ALLOW_ALL_DOCUMENT: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
 
-/// An access key that was just made. Nobody is told its secret again.
+/// A newly created access key. The secret cannot be retrieved again.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAccessKey {
-    /// Whose it is.
+    /// The user that owns the key.
     pub user: UserName,
-    /// Its id.
+    /// The access key ID.
     pub id: String,
-    /// Its secret.
+    /// The secret access key.
     pub secret: String,
 }
 
@@ -44,10 +44,12 @@ impl std::fmt::Debug for NewAccessKey {
 }
 
 impl Operations {
-    /// Creates a user. He may do nothing until he has a policy.
+    /// Creates a user, initially without permissions.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad name or bad tags, `ConflictException` if there is one of this name.
+    ///
+    /// Returns `InvalidParameterException` for an invalid name or tags, or `ConflictException` if the user
+    /// already exists.
     pub async fn create_user(
         &self,
         caller: &Caller,
@@ -56,15 +58,17 @@ impl Operations {
     ) -> Result<Arc<User>, OperationError> {
         let name = UserName::new(name)?;
         validate_tags(&tags)?;
-        let id = format!("AIDA{}", draw(ID_LETTERS, ID_LENGTH));
+        let id = format!("AIDA{}", random_string(ID_ALPHABET, ID_LENGTH));
         self.propose(caller, Command::CreateUser(CreateUser { name: name.clone(), id, tags })).await?;
-        self.user_now(&name)
+        self.local_user(&name)
     }
 
-    /// Creates a user who may do everything, with a key, if nobody has done anything in this installation yet.
+    /// Creates an administrator with an access key if the installation has no users, policies or clusters.
+    /// Otherwise returns `None`.
     ///
     /// # Errors
-    /// If the masters cannot answer now, or somebody else is at it.
+    ///
+    /// Returns an error if the masters are unavailable or another master creates the user concurrently.
     pub async fn create_administrator(
         &self,
         caller: &Caller,
@@ -77,36 +81,39 @@ impl Operations {
             return Ok(None);
         }
         self.create_user(caller, ADMINISTRATOR, Vec::new()).await?;
-        self.put_policy(caller, ADMINISTRATOR_ACCESS, EVERYTHING).await?;
+        self.put_policy(caller, ADMINISTRATOR_ACCESS, ALLOW_ALL_DOCUMENT).await?;
         let policies = [ADMINISTRATOR_ACCESS.to_owned()];
         self.change_user_policies(caller, ADMINISTRATOR, &policies, &[]).await?;
         self.create_access_key(caller, ADMINISTRATOR).await.map(Some)
     }
 
-    /// Deletes a user with his access keys.
+    /// Deletes a user and its access keys.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is none of this name.
+    ///
+    /// Returns `ResourceNotFoundException` if the user does not exist.
     pub async fn delete_user(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = UserName::new(name)?;
         self.propose(caller, Command::DeleteUser(DeleteUser { name })).await?;
         Ok(())
     }
 
-    /// One user.
+    /// Returns a user by name.
     ///
     /// # Errors
-    /// As [`Operations::delete_user`].
+    ///
+    /// Same as [`Operations::delete_user`].
     pub async fn get_user(&self, name: &str, consistency: Consistency) -> Result<Arc<User>, OperationError> {
         let name = UserName::new(name)?;
         self.ready(consistency).await?;
-        self.user_now(&name)
+        self.local_user(&name)
     }
 
-    /// All users in the order of their names.
+    /// Lists all users, ordered by name.
     ///
     /// # Errors
-    /// `InvalidParameterException` for a bad token.
+    ///
+    /// Returns `InvalidParameterException` for an invalid token.
     pub async fn list_users(
         &self,
         page: &Page,
@@ -115,15 +122,17 @@ impl Operations {
         let after = page.after(|name| UserName::new(name).ok())?;
         self.read(consistency, |state| {
             let rest = state.users().filter(|user| after.as_ref().is_none_or(|after| user.name > *after));
-            Ok(Paged::cut(rest.cloned(), page, |user| user.name.to_string()))
+            Ok(Paged::take_page(rest.cloned(), page, |user| user.name.to_string()))
         })
         .await
     }
 
-    /// Gives a user policies and takes some.
+    /// Attaches and detaches policies of a user.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is no such user or policy, `LimitExceededException` for too many.
+    ///
+    /// Returns `ResourceNotFoundException` if the user or a policy does not exist, or
+    /// `LimitExceededException` for too many policies.
     pub async fn change_user_policies(
         &self,
         caller: &Caller,
@@ -137,21 +146,23 @@ impl Operations {
         let command =
             ChangeUserPolicies { user: user.clone(), attached: names(attached)?, detached: names(detached)? };
         self.propose(caller, Command::ChangeUserPolicies(command)).await?;
-        self.user_now(&user)
+        self.local_user(&user)
     }
 
-    /// Makes one more access key for a user.
+    /// Creates an access key for a user.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is no such user, `LimitExceededException` if he has two.
+    ///
+    /// Returns `ResourceNotFoundException` if the user does not exist, or `LimitExceededException` if it
+    /// already has two keys.
     pub async fn create_access_key(
         &self,
         caller: &Caller,
         user: &str,
     ) -> Result<NewAccessKey, OperationError> {
         let user = UserName::new(user)?;
-        let id = format!("AKIA{}", draw(ID_LETTERS, ID_LENGTH));
-        let secret = draw(SECRET_LETTERS, SECRET_LENGTH);
+        let id = format!("AKIA{}", random_string(ID_ALPHABET, ID_LENGTH));
+        let secret = random_string(SECRET_ALPHABET, SECRET_LENGTH);
         let sealed_secret = self.sealer()?.seal(&id, secret.as_bytes());
         let sealed_secret =
             sealed_secret.map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?;
@@ -160,10 +171,11 @@ impl Operations {
         Ok(NewAccessKey { user, id, secret })
     }
 
-    /// Lets an access key be used, or not.
+    /// Activates or deactivates an access key.
     ///
     /// # Errors
-    /// `ResourceNotFoundException` if there is no such key.
+    ///
+    /// Returns `ResourceNotFoundException` if the key does not exist.
     pub async fn set_access_key_status(
         &self,
         caller: &Caller,
@@ -178,13 +190,14 @@ impl Operations {
     /// Deletes an access key.
     ///
     /// # Errors
-    /// As [`Operations::set_access_key_status`].
+    ///
+    /// Same as [`Operations::set_access_key_status`].
     pub async fn delete_access_key(&self, caller: &Caller, id: &str) -> Result<(), OperationError> {
         self.propose(caller, Command::DeleteAccessKey(DeleteAccessKey { id: id.to_owned() })).await?;
         Ok(())
     }
 
-    /// The user and the secret of an access key that may be used now, as this master knows.
+    /// Returns the user and secret of an active access key, from the local state.
     #[must_use]
     pub fn access_key_secret(&self, id: &str) -> Option<(Arc<User>, String)> {
         let (user, sealed) = self.replica().with_state(|state| {
@@ -193,19 +206,19 @@ impl Operations {
         })?;
         let secret = self.sealer().ok()?.open(id, &sealed);
         if secret.is_none() {
-            tracing::warn!(id, user = %user.name, "an access key was made under another authority: make a new one");
+            tracing::warn!(id, user = %user.name, "failed to decrypt an access key that was created under a different CA; create a new key");
         }
         Some((user, String::from_utf8(secret?).ok()?))
     }
 
-    fn user_now(&self, name: &UserName) -> Result<Arc<User>, OperationError> {
+    fn local_user(&self, name: &UserName) -> Result<Arc<User>, OperationError> {
         let user = self.replica().with_state(|state| state.user(name).cloned());
         user.ok_or_else(|| Rejection::from(AccessRejection::UserNotFound(name.clone())).into())
     }
 }
 
-pub(crate) fn draw(letters: &[u8], length: usize) -> String {
-    // The thread's generator is seeded by the machine and made for secrets.
-    let mut random = rand::rng();
-    (0..length).map(|_| char::from(letters[random.random_range(0..letters.len())])).collect()
+pub(crate) fn random_string(alphabet: &[u8], length: usize) -> String {
+    // The thread-local RNG is cryptographically secure and seeded by the OS.
+    let mut rng = rand::rng();
+    (0..length).map(|_| char::from(alphabet[rng.random_range(0..alphabet.len())])).collect()
 }

@@ -1,13 +1,13 @@
-//! Changes, as watchers get them.
+//! Streams state changes to watchers.
 
 use crate::Operations;
 use barque_replica::{Change, CursorExpired};
 use tokio::sync::watch;
 
-/// Changes handed over at once at most.
-const BATCH: usize = 256;
+/// Maximum number of changes returned at once.
+const BATCH_MAX: usize = 256;
 
-/// A cursor over the changes of the state, in the order of the log, without gaps.
+/// A cursor over state changes, in log order and without gaps.
 #[derive(Debug)]
 pub struct Watch {
     operations: Operations,
@@ -16,7 +16,7 @@ pub struct Watch {
 }
 
 impl Operations {
-    /// Changes after a log index; `None` means from now on.
+    /// Watches the changes after a log index. `None` starts at the current index.
     #[must_use]
     pub fn watch(&self, after: Option<u64>) -> Watch {
         let applied = self.replica().applied();
@@ -26,25 +26,26 @@ impl Operations {
 }
 
 impl Watch {
-    /// Index up to which everything was handed over.
+    /// Returns the log index up to which all changes have been delivered.
     #[must_use]
     pub fn cursor(&self) -> u64 {
         self.after
     }
 
-    /// The next changes: at least one entry's, as soon as there are any. `None` when this master stops.
+    /// Waits for the changes of at least one log entry. Returns `None` when this master stops.
     ///
     /// # Errors
-    /// [`CursorExpired`] when the history after the cursor is gone.
+    ///
+    /// Returns [`CursorExpired`] if the changes after the cursor are no longer retained.
     pub async fn next(&mut self) -> Result<Option<Vec<Change>>, CursorExpired> {
         loop {
             let applied = *self.applied.borrow_and_update();
-            let changes = self.operations.replica().changes_after(self.after, BATCH)?;
+            let changes = self.operations.replica().changes_after(self.after, BATCH_MAX)?;
             if let Some(last) = changes.last() {
                 self.after = last.index;
                 return Ok(Some(changes));
             }
-            // Entries without events leave no change; the cursor may still pass them.
+            // Entries without events produce no change, but the cursor can still advance past them.
             self.after = self.after.max(applied);
             tokio::select! {
                 changed = self.applied.changed() => if changed.is_err() { return Ok(None) },

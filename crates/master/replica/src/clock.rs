@@ -1,4 +1,4 @@
-//! The one place where the control plane reads the wall clock.
+//! The only place where the control plane reads the wall clock.
 
 use barque_model::Timestamp;
 use barque_state::clock::{MasterClock, WallClock};
@@ -6,20 +6,21 @@ use nix::time::{ClockId, clock_gettime};
 use parking_lot::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The wall clock. A clock before 1970 counts as 1970: the state's clock never goes back anyway.
+/// Returns the wall clock time. A time before 1970 is clamped to 1970; the state's clock never goes backwards
+/// anyway.
 #[must_use]
 pub fn wall_clock() -> Timestamp {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// A clock that never leaps, and runs while the machine sleeps.
+/// Returns a monotonic time that includes host suspension.
 fn steady_ms() -> u64 {
     let since_boot = clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default();
     u64::try_from(since_boot.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The time by which this master proposes and plans: see [`barque_state::clock`].
+/// The clock that this master uses for proposals and planning; see [`barque_state::clock`].
 #[derive(Debug)]
 pub(crate) struct Clock(Mutex<(WallClock, MasterClock)>);
 
@@ -34,35 +35,35 @@ impl Clock {
         master.now(wall.now(wall_clock(), steady_ms), steady_ms)
     }
 
-    /// The state's clock has come to this.
+    /// Records the current time of the state's clock.
     pub(crate) fn follow(&self, state: Timestamp) {
         let steady_ms = steady_ms();
         let (wall, master) = &mut *self.0.lock();
-        master.follow(state, wall.now(wall_clock(), steady_ms), steady_ms);
+        master.observe(state, wall.now(wall_clock(), steady_ms), steady_ms);
     }
 }
 
-/// The time by which records have become old. A clock that leaps ahead costs nobody his history: no more time has passed than this process
-/// has seen pass.
+/// The clock used to expire records. It never advances faster than monotonic time, so a forward jump of the
+/// wall clock does not delete history.
 #[derive(Debug)]
-pub(crate) struct Ageing {
-    from: Timestamp,
-    from_steady_ms: u64,
+pub(crate) struct RetentionClock {
+    started_at: Timestamp,
+    started_steady_ms: u64,
 }
 
-impl Default for Ageing {
+impl Default for RetentionClock {
     fn default() -> Self {
-        Self { from: wall_clock(), from_steady_ms: steady_ms() }
+        Self { started_at: wall_clock(), started_steady_ms: steady_ms() }
     }
 }
 
-impl Ageing {
+impl RetentionClock {
     pub(crate) fn now(&self) -> Timestamp {
-        self.until(wall_clock())
+        self.clamp(wall_clock())
     }
 
-    fn until(&self, wall: Timestamp) -> Timestamp {
-        wall.min(self.from.plus_ms(steady_ms().saturating_sub(self.from_steady_ms)))
+    fn clamp(&self, wall: Timestamp) -> Timestamp {
+        wall.min(self.started_at.plus_ms(steady_ms().saturating_sub(self.started_steady_ms)))
     }
 }
 
@@ -71,10 +72,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_grows_old_by_a_leap() {
-        let ageing = Ageing::default();
-        let in_ten_years = ageing.from.plus_ms(10 * 365 * 24 * 3600 * 1000);
-        assert!(ageing.until(in_ten_years).since_ms(ageing.from) < 3600 * 1000);
-        assert_eq!(ageing.until(Timestamp(5)), Timestamp(5), "a clock that goes back is followed");
+    fn forward_jump_does_not_age_records() {
+        let clock = RetentionClock::default();
+        let in_ten_years = clock.started_at.plus_ms(10 * 365 * 24 * 3600 * 1000);
+        assert!(clock.clamp(in_ten_years).since_ms(clock.started_at) < 3600 * 1000);
+        assert_eq!(clock.clamp(Timestamp(5)), Timestamp(5), "a backward jump should be followed");
     }
 }

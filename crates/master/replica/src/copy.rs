@@ -1,52 +1,54 @@
-//! A copy of the whole state outside of a running master: what a backup holds, what a stopped master has left, and what another
-//! cluster can begin with.
+//! A copy of the whole state outside a running master: the contents of a backup or of a stopped master, from
+//! which a new cluster can be created.
 
 use crate::clock::wall_clock;
 use crate::error::ReadError;
 use crate::machine::{Machine, Shared};
 use crate::replica::{Consistency, Replica};
 use barque_codec::{SnapshotError, decode_snapshot, encode_snapshot};
-use barque_consensus::{Node, Remains, StartError};
+use barque_consensus::{Node, OfflineNode, StartError};
 use barque_model::{InstanceStatus, ServiceStatus, Timestamp};
 use barque_seal::Sealer;
 use barque_state::{State, StateParts};
-use barque_storage::Beginning;
+use barque_storage::ClusterSeed;
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Indexes that a cluster has for each second of its life, before it comes near to those of the next one. No log grows as fast.
+/// Log indexes reserved per second of wall clock time, which separate a cluster from its successor. No log
+/// grows this fast.
 const INDEXES_PER_SECOND: u64 = 1 << 20;
 
-/// The state as it was at one index of the log.
+/// The state at one log index.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StateCopy(StateParts);
 
-/// What is in a state, for people who have to decide what to do with it.
+/// A summary of a state, shown to operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Contents {
-    /// Index of the last entry in it.
+    /// Index of the last applied entry.
     pub index: u64,
-    /// The state's clock: about when that was.
+    /// The state's clock, which approximates when that entry was applied.
     pub at: Timestamp,
-    /// Clusters.
+    /// Number of active clusters.
     pub clusters: usize,
-    /// Registered container instances.
+    /// Number of registered container instances.
     pub instances: usize,
-    /// Services that are not deleted.
+    /// Number of services that have not been deleted.
     pub services: usize,
-    /// Tasks that have not stopped.
+    /// Number of tasks that have not stopped.
     pub tasks: usize,
-    /// Task definitions.
+    /// Number of task definitions.
     pub task_definitions: usize,
 }
 
 impl Replica {
-    /// The state with every write that was acknowledged before. Cheap: values are shared.
+    /// Returns a linearizable copy of the state. This is cheap, because values are shared.
     ///
     /// # Errors
-    /// If nobody can vouch for that now.
+    ///
+    /// Returns a [`ReadError`] if a linearizable read is not currently possible.
     pub async fn copy(&self) -> Result<StateCopy, ReadError> {
         self.ready(Consistency::Linearizable).await?;
         Ok(StateCopy(self.with_state(State::to_parts)))
@@ -54,23 +56,25 @@ impl Replica {
 }
 
 impl StateCopy {
-    /// Reads what [`StateCopy::write`] has written.
+    /// Reads a state written by [`StateCopy::write`].
     ///
     /// # Errors
-    /// If it is damaged, or of a later release.
+    ///
+    /// Returns an error if the data is corrupt or from a later release.
     pub fn read(reader: &mut dyn Read) -> Result<Self, SnapshotError> {
         decode_snapshot(reader).map(Self)
     }
 
-    /// Writes it as snapshots are written.
+    /// Writes the state in the snapshot encoding.
     ///
     /// # Errors
-    /// What `writer` says.
+    ///
+    /// Returns any error from `writer`.
     pub fn write(&self, writer: &mut dyn Write) -> io::Result<()> {
         encode(&self.0, writer)
     }
 
-    /// What is in it.
+    /// Returns a summary of the state.
     #[must_use]
     pub fn contents(&self) -> Contents {
         let StateParts { clusters, instances, services, tasks, task_definitions, .. } = &self.0;
@@ -88,11 +92,13 @@ impl StateCopy {
         }
     }
 
-    /// Begins a cluster of one master with it, in a data directory that has none. Gives its id.
+    /// Creates a single-master cluster from this state in an empty data directory, and returns the cluster
+    /// ID.
     ///
     /// # Errors
-    /// If the disk refuses.
-    pub async fn begin(
+    ///
+    /// Returns an error if the directory cannot be written.
+    pub async fn create_cluster(
         self,
         data_dir: &Path,
         sealer: Sealer,
@@ -100,8 +106,8 @@ impl StateCopy {
         former_cluster_ids: Vec<String>,
     ) -> Result<String, StartError> {
         let cluster_id = new_cluster_id();
-        let state = self.moved_on();
-        let beginning = Beginning {
+        let state = self.with_advanced_index();
+        let seed = ClusterSeed {
             node_id,
             node,
             cluster_id: cluster_id.clone(),
@@ -109,77 +115,82 @@ impl StateCopy {
             index: state.0.last_applied,
             term: 1,
         };
-        beginning.write(data_dir, sealer, |writer| encode(&state.0, writer)).await?;
+        seed.write(data_dir, sealer, |writer| encode(&state.0, writer)).await?;
         Ok(cluster_id)
     }
 
-    /// The same state at an index above all that any cluster before has told anybody, however much of it this one has lost: cursors
-    /// of before have expired then, and no agent takes its masters for stale. The time says how high that is.
-    fn moved_on(mut self) -> Self {
+    /// Advances the index above any that a former cluster can have exposed, however many entries this copy
+    /// lacks. Old cursors then expire, and no agent considers the new masters stale. The new index is derived
+    /// from the wall clock.
+    fn with_advanced_index(mut self) -> Self {
         let by_time = (wall_clock().0 / 1000).saturating_mul(INDEXES_PER_SECOND);
         self.0.last_applied = by_time.max(self.0.last_applied + INDEXES_PER_SECOND);
         self
     }
 }
 
-/// A stopped master, whose data nobody else can open while this lives.
+/// A stopped master's data. Holds the directory lock until dropped.
 #[derive(Debug)]
 pub struct Survivor {
-    remains: Remains,
+    offline_node: OfflineNode,
     state: StateCopy,
 }
 
 impl Survivor {
-    /// Reads the data directory of a master that does not run, to the end of its log.
+    /// Opens the data directory of a stopped master and replays its whole log.
     ///
     /// # Errors
-    /// If a process uses it, nothing is in it, or it is damaged.
+    ///
+    /// Returns an error if the directory is in use, empty or corrupt.
     pub async fn read(data_dir: &Path, sealer: Sealer) -> Result<Self, StartError> {
         let shared = Arc::new(Shared::default());
         let mut machine =
-            Machine { shared: Arc::clone(&shared), archive: None, seen: Vec::new(), calls: None };
-        let remains = Remains::read(data_dir, sealer, &mut machine).await?;
+            Machine { shared: Arc::clone(&shared), archive: None, observed: Vec::new(), calls: None };
+        let offline_node = OfflineNode::open(data_dir, sealer, &mut machine).await?;
         let state = StateCopy(shared.state.read().to_parts());
-        Ok(Self { remains, state })
+        Ok(Self { offline_node, state })
     }
 
-    /// The state that it has.
+    /// Returns the recovered state.
     #[must_use]
     pub const fn state(&self) -> &StateCopy {
         &self.state
     }
 
-    /// Its Raft data: whose it is, who else was a member.
+    /// Returns the Raft data, including the owner and the other members.
     #[must_use]
-    pub const fn remains(&self) -> &Remains {
-        &self.remains
+    pub const fn offline_node(&self) -> &OfflineNode {
+        &self.offline_node
     }
 
-    /// Makes it the only master of a new cluster, reached as `node` says. Gives the cluster's id.
+    /// Makes this master the only member of a new cluster, with the addresses in `node`. Returns the cluster
+    /// ID.
     ///
     /// # Errors
-    /// If it could elect a leader with those that answer, or the disk refuses. Nothing has changed then.
-    pub async fn begin(self, node: Node, answering: &BTreeSet<u64>) -> Result<String, StartError> {
-        if self.remains.can_elect(answering) {
-            let reason = "a majority of the old masters is there: start this one as it is";
+    ///
+    /// Returns an error, without changing anything, if the responsive members could still elect a leader or
+    /// the directory cannot be written.
+    pub async fn create_cluster(self, node: Node, responsive: &BTreeSet<u64>) -> Result<String, StartError> {
+        if self.offline_node.can_elect(responsive) {
+            let reason = "a majority of the old masters is available: start this master normally";
             return Err(StartError::Recovery(reason.to_owned()));
         }
         let cluster_id = new_cluster_id();
-        let state = self.state.moved_on();
+        let state = self.state.with_advanced_index();
         let index = state.0.last_applied;
         let encode = Box::new(move |writer: &mut dyn Write| encode(&state.0, writer));
-        self.remains.begin(node, cluster_id.clone(), index, encode).await?;
+        self.offline_node.create_cluster(node, cluster_id.clone(), index, encode).await?;
         Ok(cluster_id)
     }
 }
 
-/// Writes a state as snapshots have it. Whether there was no room matters to whoever writes.
+/// Writes a state in the snapshot encoding, preserving I/O errors so that the caller can detect a full disk.
 pub(crate) fn encode(state: &StateParts, writer: &mut dyn Write) -> io::Result<()> {
     encode_snapshot(state, writer)
         .map_err(|error| if let SnapshotError::Io(error) = error { error } else { io::Error::other(error) })
 }
 
-/// 16 hexadecimal digits, as the ids that follow from a list of founders.
+/// Returns 16 random hexadecimal digits, the same format as IDs derived from a list of founders.
 fn new_cluster_id() -> String {
     format!("{:016x}", rand::random::<u64>())
 }

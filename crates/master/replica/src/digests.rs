@@ -1,47 +1,51 @@
-//! Digests of the state at checkpoints, to compare masters.
+//! State digests at checkpoints, used to compare masters.
 
 use std::collections::VecDeque;
 
-/// A checkpoint each so many entries: often enough to notice a difference within seconds, rare enough to cost nothing.
-const EVERY_ENTRIES: u64 = 64;
-/// Checkpoints kept: a master may lag by so many times [`EVERY_ENTRIES`] and still be compared.
-const KEPT: usize = 256;
+/// Entries between checkpoints: frequent enough to detect divergence within seconds, at negligible cost.
+const CHECKPOINT_INTERVAL_ENTRIES: u64 = 64;
+/// Number of checkpoints kept. A master can lag by this many times [`CHECKPOINT_INTERVAL_ENTRIES`] entries
+/// and still be compared.
+const CHECKPOINTS_MAX: usize = 256;
 
-/// The digest of the state after an entry.
+/// The state digest after an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checkpoint {
     /// Index of the entry.
     pub index: u64,
-    /// The digest.
+    /// The state digest.
     pub digest: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
-    kept: VecDeque<Checkpoint>,
+    checkpoints: VecDeque<Checkpoint>,
 }
 
 impl Digests {
-    pub(crate) fn note(&mut self, index: u64, digest: u64) {
-        if !index.is_multiple_of(EVERY_ENTRIES) {
+    pub(crate) fn record(&mut self, index: u64, digest: u64) {
+        if !index.is_multiple_of(CHECKPOINT_INTERVAL_ENTRIES) {
             return;
         }
-        if self.kept.len() == KEPT {
-            self.kept.pop_front();
+        if self.checkpoints.len() == CHECKPOINTS_MAX {
+            self.checkpoints.pop_front();
         }
-        self.kept.push_back(Checkpoint { index, digest });
+        self.checkpoints.push_back(Checkpoint { index, digest });
     }
 
-    /// After a snapshot was installed, what was noted before speaks of a state that is no more.
+    /// Discards all checkpoints, which no longer apply after a snapshot installation.
     pub(crate) fn reset(&mut self) {
-        self.kept.clear();
+        self.checkpoints.clear();
     }
 
     pub(crate) fn newest(&self) -> Option<Checkpoint> {
-        self.kept.back().copied()
+        self.checkpoints.back().copied()
     }
 
     pub(crate) fn at(&self, index: u64) -> Option<u64> {
-        self.kept.iter().find(|checkpoint| checkpoint.index == index).map(|checkpoint| checkpoint.digest)
+        self.checkpoints
+            .iter()
+            .find(|checkpoint| checkpoint.index == index)
+            .map(|checkpoint| checkpoint.digest)
     }
 }

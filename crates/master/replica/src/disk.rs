@@ -1,6 +1,6 @@
-//! Room on the masters' disks. One that has little left raises an alarm that all of them hear, and while it lasts nothing
-//! new is taken: each entry of the log goes to every disk. What frees room, what agents report and what keeps running
-//! services whole goes on.
+//! Free space on the masters' disks. A master that runs low raises an alarm on all masters. New work is
+//! rejected while it lasts, because every log entry goes to every disk. Commands that free space, agent
+//! reports and the reconciliation of running services continue.
 
 use barque_state::command::{ServiceChanges, UpdateService};
 use barque_state::{Command, State};
@@ -11,35 +11,36 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// How often a master looks at its disk.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// What another master said of its disk counts for so long: one that is gone must not stop the others for ever.
-const HEARSAY_KEPT: Duration = Duration::from_secs(10);
-/// More than this is enough, however large the disk: a log, two snapshots and the archive of a large installation.
-const ENOUGH_BYTES: u64 = 4 << 30;
+/// Interval between checks of the local disk.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long another master's disk report stays valid, so that a dead master cannot block the others
+/// indefinitely.
+const REMOTE_REPORT_TTL: Duration = Duration::from_secs(10);
+/// Cap on the required free space: enough for the log, two snapshots and the archive of a large installation.
+const FREE_BYTES_REQUIRED_MAX: u64 = 4 << 30;
 
-/// With less free the disk of a master is nearly full, whose limit is so many percent.
+/// Returns the free space below which a master's disk counts as nearly full, given its limit in percent.
 #[must_use]
 pub fn free_bytes_min(total_bytes: u64, free_percent_min: u64) -> u64 {
-    (total_bytes / 100).saturating_mul(free_percent_min).min(ENOUGH_BYTES)
+    (total_bytes / 100).saturating_mul(free_percent_min).min(FREE_BYTES_REQUIRED_MAX)
 }
 
 /// A master whose disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskShortage {
-    /// Its Raft id.
+    /// The master's Raft node ID.
     pub node_id: u64,
-    /// What is left.
+    /// Free space in bytes.
     pub free_bytes: u64,
-    /// What the disk has in all.
+    /// Total capacity in bytes.
     pub total_bytes: u64,
 }
 
-/// What this master knows of all disks.
+/// This master's view of all masters' disks.
 #[derive(Debug)]
 pub struct Disks {
     node_id: u64,
-    /// An alarm is raised while less than this is free.
+    /// The alarm is raised while less than this percentage is free.
     free_percent_min: u64,
     known: Mutex<BTreeMap<u64, (Instant, DiskShortage)>>,
     short: watch::Sender<bool>,
@@ -55,85 +56,85 @@ impl Disks {
         }
     }
 
-    /// Begins to look at the disk of a data directory, until nobody holds this any more.
-    pub(crate) fn look_at(self: &Arc<Self>, reserve: Reserve) -> std::io::Result<()> {
+    /// Starts a thread that monitors the data directory's disk until `self` is dropped.
+    pub(crate) fn start_monitor(self: &Arc<Self>, reserve: Reserve) -> std::io::Result<()> {
         let weak = Arc::downgrade(self);
-        std::thread::Builder::new().name("disk".to_owned()).spawn(move || look(&weak, &reserve)).map(drop)
+        std::thread::Builder::new().name("disk".to_owned()).spawn(move || monitor(&weak, &reserve)).map(drop)
     }
 
-    /// The shortage of this master, if it has one.
+    /// Returns this master's shortage, if any.
     #[must_use]
-    pub fn own(&self) -> Option<DiskShortage> {
+    pub fn local_shortage(&self) -> Option<DiskShortage> {
         self.known.lock().get(&self.node_id).map(|(_, shortage)| *shortage)
     }
 
-    /// All shortages known here, in order of the masters' ids.
+    /// Returns all known shortages, ordered by node ID.
     #[must_use]
     pub fn shortages(&self) -> Vec<DiskShortage> {
         self.known.lock().values().map(|(_, shortage)| *shortage).collect()
     }
 
-    /// Whether there is any, as it changes.
+    /// Subscribes to whether any master's disk is nearly full.
     #[must_use]
-    pub fn is_short(&self) -> watch::Receiver<bool> {
+    pub fn watch_shortage(&self) -> watch::Receiver<bool> {
         self.short.subscribe()
     }
 
-    /// Another master says how its disk is.
-    pub fn hear(&self, node_id: u64, shortage: Option<DiskShortage>) {
+    /// Records another master's report about its disk.
+    pub fn record_remote(&self, node_id: u64, shortage: Option<DiskShortage>) {
         if node_id != self.node_id {
-            self.note(node_id, shortage);
+            self.record(node_id, shortage);
         }
     }
 
-    fn note(&self, node_id: u64, shortage: Option<DiskShortage>) {
+    fn record(&self, node_id: u64, shortage: Option<DiskShortage>) {
         let mut known = self.known.lock();
         match shortage {
             Some(shortage) => drop(known.insert(node_id, (Instant::now(), shortage))),
             None => drop(known.remove(&node_id)),
         }
-        known.retain(|id, (at, _)| *id == self.node_id || at.elapsed() < HEARSAY_KEPT);
+        known.retain(|id, (at, _)| *id == self.node_id || at.elapsed() < REMOTE_REPORT_TTL);
         let is_short = !known.is_empty();
         self.short.send_if_modified(|short| std::mem::replace(short, is_short) != is_short);
     }
 
-    /// Judges the own disk. Once short, it needs a quarter more than the limit to be well again, so that it does not
-    /// change its mind each second.
-    fn judge(&self, space: Space) -> bool {
+    /// Updates the alarm for the local disk and returns whether it is raised. It clears only at 25% above the
+    /// limit, so that it does not flap.
+    fn evaluate(&self, space: Space) -> bool {
         let limit = free_bytes_min(space.total_bytes, self.free_percent_min);
-        let was_short = self.own().is_some();
+        let was_short = self.local_shortage().is_some();
         let is_short = space.free_bytes < if was_short { limit + limit / 4 } else { limit };
         let Space { free_bytes, total_bytes } = space;
         let shortage = DiskShortage { node_id: self.node_id, free_bytes, total_bytes };
-        self.note(self.node_id, is_short.then_some(shortage));
+        self.record(self.node_id, is_short.then_some(shortage));
         match (was_short, is_short) {
             (false, true) => {
-                tracing::error!(free_bytes, total_bytes, "the disk is nearly full: nothing new is taken");
+                tracing::error!(free_bytes, total_bytes, "the disk is nearly full: rejecting new work");
             }
-            (true, false) => tracing::info!(free_bytes, total_bytes, "the disk has room again"),
+            (true, false) => tracing::info!(free_bytes, total_bytes, "the disk has enough free space again"),
             (true, true) | (false, false) => {}
         }
         is_short
     }
 }
 
-fn look(disks: &Weak<Disks>, reserve: &Reserve) {
+fn monitor(disks: &Weak<Disks>, reserve: &Reserve) {
     while let Some(disks) = disks.upgrade() {
-        let looked = reserve.space().and_then(|space| {
-            let is_short = disks.judge(space);
+        let result = reserve.space().and_then(|space| {
+            let is_short = disks.evaluate(space);
             if is_short { Ok(()) } else { reserve.fill() }
         });
-        if let Err(error) = looked {
-            tracing::debug!(%error, "the disk cannot be looked at, or gives no reserve");
+        if let Err(error) = result {
+            tracing::debug!(%error, "failed to check the disk or allocate its reserve");
         }
         drop(disks);
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(CHECK_INTERVAL);
     }
 }
 
-/// Whether a command may be proposed though a disk is nearly full: what masters and agents do by themselves, and what
-/// takes something away.
-pub(crate) fn goes_on(state: &State, principal: &str, command: &Command) -> bool {
+/// Returns whether a command may be proposed while a disk is nearly full: commands from masters and agents,
+/// and those that remove something.
+pub(crate) fn is_allowed_when_disk_full(state: &State, principal: &str, command: &Command) -> bool {
     principal.starts_with("barque:")
         || matches!(
             command,
@@ -143,7 +144,7 @@ pub(crate) fn goes_on(state: &State, principal: &str, command: &Command) -> bool
                 | Command::SetInstanceStatus(_)
                 | Command::DeregisterInstance(_)
                 | Command::StopTasks(_)
-                | Command::ForgetStoppedTasks(_)
+                | Command::PurgeStoppedTasks(_)
                 | Command::DeleteService(_)
                 | Command::DeleteUser(_)
                 | Command::DeleteAccessKey(_)
@@ -169,30 +170,30 @@ mod tests {
         Disks::new(1, 10)
     }
 
-    /// Judges one disk of so many MiB as its free room changes: `!` for an alarm.
-    fn judge(total_mib: u64, free_mib: &[u64]) -> String {
+    /// Evaluates a disk of `total_mib` at each free space value, printing `!` for an alarm.
+    fn evaluate(total_mib: u64, free_mib: &[u64]) -> String {
         let disks = disks();
         let space = |free: &u64| Space { free_bytes: free << 20, total_bytes: total_mib << 20 };
-        free_mib.iter().map(|free| if disks.judge(space(free)) { '!' } else { '.' }).collect()
+        free_mib.iter().map(|free| if disks.evaluate(space(free)) { '!' } else { '.' }).collect()
     }
 
     #[test]
-    fn the_alarm_ends_only_with_some_room_to_spare() {
-        assert_eq!(judge(1000, &[500, 100, 99, 101, 124, 126, 101]), "..!!!..");
+    fn alarm_clears_with_hysteresis() {
+        assert_eq!(evaluate(1000, &[500, 100, 99, 101, 124, 126, 101]), "..!!!..");
     }
 
     #[test]
-    fn some_gigabytes_are_enough_on_any_disk() {
-        assert_eq!(judge(1 << 20, &[5000, 4000]), ".!");
+    fn required_free_space_is_capped() {
+        assert_eq!(evaluate(1 << 20, &[5000, 4000]), ".!");
     }
 
     #[test]
-    fn the_alarm_of_one_master_is_that_of_all() {
+    fn remote_shortage_raises_alarm() {
         let disks = disks();
-        let is_short = disks.is_short();
-        disks.hear(2, Some(DiskShortage { node_id: 2, free_bytes: 1, total_bytes: 100 }));
-        assert!(*is_short.borrow() && disks.own().is_none());
-        disks.hear(2, None);
+        let is_short = disks.watch_shortage();
+        disks.record_remote(2, Some(DiskShortage { node_id: 2, free_bytes: 1, total_bytes: 100 }));
+        assert!(*is_short.borrow() && disks.local_shortage().is_none());
+        disks.record_remote(2, None);
         assert!(!*is_short.borrow());
     }
 }

@@ -1,53 +1,55 @@
-//! Why a proposal or a read was not answered.
+//! Proposal and read errors.
 
 use barque_codec::feature_level::LevelError;
 use thiserror::Error;
 
-/// A proposal that was not answered by the state.
+/// The reason a proposal has no result.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// Nothing was proposed: there is no leader at the moment. Try again.
+    /// There is currently no leader. Nothing was proposed, so it is safe to retry.
     #[error("no leader at the moment; nothing was changed, try again")]
     NoLeader,
-    /// The proposal may or may not be applied. Ask, or repeat it with the same request id.
+    /// The proposal may or may not be applied. Read the state, or retry with the same request ID.
     #[error(
-        "no answer in time: the change may or may not be made; ask, or try again with the same client token"
+        "the request timed out and the change may or may not be applied; check the result, or try \
+         again with the same client token"
     )]
     OutcomeUnknown,
-    /// Nothing was proposed: the command is too large.
-    #[error("the request is too large: {size_bytes} bytes of at most {size_bytes_max}")]
+    /// The command is too large. Nothing was proposed.
+    #[error("the request is too large: {size_bytes} bytes exceeds the limit of {size_bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// Size of the command, in bytes.
         size_bytes: usize,
-        /// The bound.
+        /// The size limit, in bytes.
         size_bytes_max: usize,
     },
-    /// Nothing was proposed: the command needs a feature level that is not in force, or raises it to an unsupported one.
+    /// The command requires a higher feature level, or raises it to an unsupported one. Nothing was proposed.
     #[error("cannot propose the command: {0}")]
     FeatureLevel(#[from] LevelError),
-    /// Nothing was proposed: a master's disk is nearly full. Says whose, and what goes on.
+    /// A master's disk is nearly full. Nothing was proposed. The message names the master.
     #[error(
-        "{0}. Nothing new is taken until there is more room on that disk; reads, stops, deletions and running services go on"
+        "{0}. New work is rejected until space is freed on that disk; reads, stops, deletions and \
+         running services continue"
     )]
     DiskFull(String),
-    /// Nothing was proposed: the queue is full. Try later.
+    /// The proposal queue is full. Nothing was proposed; retry later.
     #[error("the masters are overloaded: {0}")]
     Overloaded(String),
-    /// This master has stopped.
+    /// This master has halted.
     #[error("this master has stopped: {0}")]
     Stopped(String),
 }
 
-/// A read that was not answered.
+/// The reason a read failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ReadError {
-    /// There is no leader that could vouch for the read. Try again, or read stale.
-    #[error("no leader at the moment; try again, or ask for a stale read")]
+    /// No leader could confirm the read. Retry, or use a stale read.
+    #[error("no leader at the moment; try again, or request a stale read")]
     NoLeader,
-    /// A leader answered, but this master did not catch up with it in time.
-    #[error("this master is behind; try again, ask another one, or ask for a stale read")]
+    /// This master did not reach the leader's read index in time.
+    #[error("this master is behind; try again, use another master, or request a stale read")]
     Behind,
-    /// This master has stopped.
+    /// This master has halted.
     #[error("this master has stopped: {0}")]
     Stopped(String),
 }
@@ -57,7 +59,7 @@ impl From<barque_consensus::ProposeError> for ProposeError {
         use barque_consensus::ProposeError as From;
         match error {
             From::NoLeader => Self::NoLeader,
-            From::Busy => Self::Overloaded("too many proposals wait here".into()),
+            From::Busy => Self::Overloaded("too many proposals are pending on this master".into()),
             From::OutcomeUnknown => Self::OutcomeUnknown,
             From::TooLarge { size_bytes, limit_bytes } => {
                 Self::TooLarge { size_bytes, size_bytes_max: limit_bytes }

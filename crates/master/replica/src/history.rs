@@ -1,4 +1,4 @@
-//! The changes applied lately, for watchers that resume by index.
+//! Recently applied changes, for watchers that resume from an index.
 
 use barque_buggify::buggify;
 use barque_state::Event;
@@ -6,40 +6,41 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use thiserror::Error;
 
-/// Entries whose events are kept. A watcher that falls further behind lists again; at 5 000 entries a second this is
-/// still several seconds.
+/// Maximum number of entries whose events are kept. A watcher that falls further behind must list again. At
+/// 5,000 entries per second this covers several seconds.
 pub(crate) const ENTRIES_MAX: usize = 32_768;
-/// Events kept, over all entries: one batch of reports of a large instance makes thousands. At some 200 bytes each this
-/// bounds the memory at about fifty megabytes.
+/// Maximum number of events across all entries; one report batch from a large instance produces thousands. At
+/// about 200 bytes each, this limits memory to about 50 MB.
 const EVENTS_MAX: usize = 262_144;
 
-/// What one entry changed.
+/// The events produced by one entry.
 #[derive(Debug, Clone)]
 pub struct Change {
     /// Index of the entry.
     pub index: u64,
-    /// What happened, in order; may be empty.
+    /// The events, in order. May be empty.
     pub events: Arc<[Event]>,
 }
 
-/// The history after the cursor is gone: list, then watch from the index of the list.
+/// The changes after the cursor have been evicted. List again, then watch from the list's index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "cursor {after} has expired: the oldest change kept follows {oldest}; list again and watch from there"
+    "cursor {after} has expired: the oldest retained change follows {oldest}; list again and watch \
+     from there"
 )]
 pub struct CursorExpired {
-    /// The cursor.
+    /// The requested cursor.
     pub after: u64,
-    /// The least cursor that could still be served.
+    /// The oldest cursor that can still be served.
     pub oldest: u64,
 }
 
-/// A bounded list of changes. `complete_after` is the least cursor that it can serve.
+/// A bounded list of changes. `complete_after` is the oldest cursor that it can serve.
 #[derive(Debug)]
 pub(crate) struct History {
     pub(crate) entries_max: usize,
     changes: VecDeque<Change>,
-    /// Events of all `changes`.
+    /// Total number of events in `changes`.
     event_count: usize,
     complete_after: u64,
 }
@@ -51,7 +52,7 @@ impl Default for History {
 }
 
 impl History {
-    /// Adds the newest change, and lets the oldest ones go that are beyond the bounds. The newest itself always stays.
+    /// Appends a change and evicts the oldest ones beyond the limits. The newest is always kept.
     pub(crate) fn push(&mut self, change: Change) {
         self.event_count += change.events.len();
         self.changes.push_back(change);
@@ -64,7 +65,7 @@ impl History {
         }
     }
 
-    /// After a snapshot was installed, nothing before it is known.
+    /// Discards all changes after a snapshot installation at `index`.
     pub(crate) fn reset(&mut self, index: u64) {
         self.changes.clear();
         self.event_count = 0;
@@ -72,9 +73,9 @@ impl History {
     }
 
     pub(crate) fn after(&self, after: u64, count_max: usize) -> Result<Vec<Change>, CursorExpired> {
-        // Nobody is too late for what is yet to come.
+        // A cursor at the newest change cannot have expired.
         let is_behind = self.changes.back().is_some_and(|newest| newest.index > after);
-        if is_behind && buggify!(ForgetsChanges) {
+        if is_behind && buggify!(DropsChangeHistory) {
             return Err(CursorExpired { after, oldest: after + 1 });
         }
         Ok(self.since(after)?.take(count_max).cloned().collect())
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_come_in_order_without_gaps() {
+    fn returns_changes_in_order_without_gaps() {
         let mut history = History::default();
         for index in 1..=5 {
             history.push(change(index));
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_before_the_history_has_expired() {
+    fn cursor_before_history_expires() {
         let mut history = History::default();
         for index in 1..=ENTRIES_MAX as u64 + 2 {
             history.push(change(index));
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn many_events_in_few_entries_are_bounded_too() {
+    fn bounds_total_event_count() {
         let events: Arc<[Event]> = vec![Event::FeatureLevelRaised(1); EVENTS_MAX / 2].into();
         let mut history = History::default();
         for index in 1..=3 {
@@ -134,11 +135,15 @@ mod tests {
         assert_eq!(indexes(&history, 1, 9), Ok(vec![2, 3]));
         let huge: Arc<[Event]> = vec![Event::FeatureLevelRaised(1); EVENTS_MAX + 1].into();
         history.push(Change { index: 4, events: huge });
-        assert_eq!(indexes(&history, 3, 9), Ok(vec![4]), "the newest is kept whatever its size");
+        assert_eq!(
+            indexes(&history, 3, 9),
+            Ok(vec![4]),
+            "the newest change should be kept regardless of its size"
+        );
     }
 
     #[test]
-    fn a_snapshot_ends_all_cursors_before_it() {
+    fn snapshot_expires_earlier_cursors() {
         let mut history = History::default();
         history.push(change(1));
         history.reset(100);

@@ -1,24 +1,27 @@
-//! The typed handle over consensus: commands go in, the replicated state can be read, changes can be watched.
+//! A typed handle over consensus for proposing commands, reading the replicated state and watching its
+//! changes.
 //!
 //! ```text
 //! propose(Command) -> encode -> consensus -> committed -> decode -> State::apply -> Applied (to the proposer)
 //!                                                                        |-> changes (to watchers)
-//!                                                                        '-> what happened, and tasks that left the state (to the archive)
+//!                                                                        '-> events and evicted tasks (to the archive)
 //! ```
 //!
 //! **Invariants**
-//! - A proposal is answered by what *this* master's state machine made of it: whoever proposed reads his own write here.
-//! - A linearizable read sees every write acknowledged before it began, whichever master answered that write.
-//! - Changes come in the order of the log, without gaps, or the watcher is told that its cursor has expired.
-//! - An entry that cannot be decoded halts the master: skipping it would make it differ from the others.
-//! - A master that halted answers neither proposals nor reads. One reason to halt is a state whose digest differs from the
-//!   majority's; comparing them is `barque-dispatcher`'s work.
+//! - A proposal's result comes from *this* master's state machine, so the proposer can read its own write
+//!   here.
+//! - A linearizable read sees every write acknowledged before it began, on any master.
+//! - Watchers receive changes in log order without gaps, or are notified that their cursor has expired.
+//! - An entry that cannot be decoded halts the master, because skipping it would make its state diverge.
+//! - A halted master serves neither proposals nor reads. A master also halts if its state digest differs from
+//!   the majority's; `barque-dispatcher` compares the digests.
+//! - A cluster created from another cluster's state ([`StateCopy`], [`Survivor`]) starts above every index of
+//!   that cluster.
+//! - Placement views are updated incrementally, so the cost of a decision is proportional to the changes
+//!   since the last one.
 //!
-//! - A cluster that begins with the state of another one ([`StateCopy`], [`Survivor`]) begins above every index of that one.
-//! - The views that placement keeps follow the state: a decision costs what has changed since the last one.
-//!
-//! **Not here**: what commands mean (`barque-state`), how they are encoded (`barque-codec`), Raft (`barque-consensus`),
-//! who may propose (`barque-operations`).
+//! **Not here**: command semantics (`barque-state`), their encoding (`barque-codec`), Raft
+//! (`barque-consensus`), authorization of proposals (`barque-operations`).
 
 mod archive;
 mod clock;
@@ -29,9 +32,9 @@ mod error;
 mod history;
 mod machine;
 mod masters;
+mod read_guard;
 mod replica;
 pub mod simulation;
-mod single_read;
 mod views;
 
 pub use archive::{

@@ -1,6 +1,6 @@
-//! The state machine as consensus sees it: opaque payloads in, outcomes out.
+//! Adapts the replicated state to consensus: decodes opaque payloads and returns outcomes.
 
-use crate::archive::{Archive, SeenEntry};
+use crate::archive::{Archive, ObservedEntry};
 use crate::clock::Clock;
 use crate::copy::encode;
 use crate::digests::Digests;
@@ -16,7 +16,7 @@ use std::io::Read;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What the state machine shares with readers and watchers.
+/// Data that the state machine shares with readers and watchers.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) state: RwLock<State>,
@@ -42,15 +42,15 @@ impl Default for Shared {
     }
 }
 
-/// Applies entries to the shared state. Owned by consensus; nobody else can make one.
+/// Applies entries to the shared state. It is owned by consensus and cannot be created outside this crate.
 #[derive(Debug)]
 pub struct Machine {
     pub(crate) shared: Arc<Shared>,
-    /// Takes what leaves the state, and tells of what happened.
+    /// Receives evicted tasks and events.
     pub(crate) archive: Option<Archive>,
-    /// What was applied since the last batch ended, for the archive.
-    pub(crate) seen: Vec<SeenEntry>,
-    /// Calls of the audit trail since then, and its end before them.
+    /// Entries applied in the current batch, for the archive.
+    pub(crate) observed: Vec<ObservedEntry>,
+    /// The audit head before the current batch, and the batch's audit records.
     pub(crate) calls: Option<(AuditHead, Vec<AuditRecord>)>,
 }
 
@@ -60,22 +60,22 @@ impl StateMachine for Machine {
     fn apply(&mut self, index: u64, _term: u64, payload: &[u8]) -> Result<Applied, Halt> {
         let entry = decode_entry(index, payload).map_err(|error| {
             Halt::new(format!(
-                "entry {index} of the log cannot be understood: {error}. Start a newer release here."
+                "failed to decode log entry {index}: {error}. Start a newer release on this master."
             ))
         })?;
         if let Command::RaiseFeatureLevel(level) = entry.command
             && !supports(level)
         {
             return Err(Halt::new(format!(
-                "from entry {index} of the log on the masters are at feature level {level}, which this release does not know. \
-                 Start a newer release here."
+                "log entry {index} raises the feature level to {level}, which this release does not \
+                 support. Start a newer release on this master."
             )));
         }
         let (mut applied, digest) = {
             let mut state = self.shared.state.write();
             let audit = state.audit();
             let applied = state.apply(&entry);
-            // The state keeps only the end of the trail.
+            // The state keeps only the head of the audit trail.
             if self.archive.is_some() && state.audit() != audit {
                 let (_, calls) = self.calls.get_or_insert_with(|| (audit, Vec::new()));
                 if let Command::RecordCalls(RecordCalls { records }) = entry.command {
@@ -83,33 +83,34 @@ impl StateMachine for Machine {
                 }
                 calls.extend(entry.calls);
             }
-            // While nobody reads the state, so that whoever reads it finds its whole history.
+            // Update the history under the state lock, so that a reader of the state always finds its
+            // complete history.
             if !applied.events.is_empty() {
                 let events: Arc<[Event]> = applied.events.as_slice().into();
                 self.shared.history.write().push(Change { index, events: Arc::clone(&events) });
                 if self.archive.is_some() {
-                    self.seen.push(SeenEntry::of(index, entry.principal, events, &state));
+                    self.observed.push(ObservedEntry::capture(index, entry.principal, events, &state));
                 }
             }
             (applied, state.digest())
         };
-        self.shared.digests.write().note(index, digest);
-        let forgotten = std::mem::take(&mut applied.forgotten);
-        if let Some(archive) = self.archive.as_ref().filter(|_| !forgotten.is_empty()) {
-            archive.keep(forgotten);
+        self.shared.digests.write().record(index, digest);
+        let evicted = std::mem::take(&mut applied.purged);
+        if let Some(archive) = self.archive.as_ref().filter(|_| !evicted.is_empty()) {
+            archive.add_tasks(evicted);
         }
         Ok(applied)
     }
 
     fn batch_applied(&mut self, index: u64) {
         self.shared.clock.follow(self.shared.state.read().now());
-        let seen = std::mem::take(&mut self.seen);
-        if let Some(archive) = self.archive.as_ref().filter(|_| !seen.is_empty()) {
-            archive.tell(seen);
+        let observed = std::mem::take(&mut self.observed);
+        if let Some(archive) = self.archive.as_ref().filter(|_| !observed.is_empty()) {
+            archive.add_events(observed);
         }
         let calls = self.calls.take();
         if let (Some(archive), Some((before, calls))) = (&self.archive, calls) {
-            archive.chain(before, calls);
+            archive.add_calls(before, calls);
         }
         self.shared.applied.send_replace(index);
     }
@@ -118,17 +119,18 @@ impl StateMachine for Machine {
         let captured = self.shared.state.read().capture();
         let archive = self.archive.clone();
         Box::new(move |writer| {
-            // With this snapshot the log may lose the entries that would archive these tasks again.
+            // This snapshot allows log compaction to remove the entries that would archive these tasks again.
             if let Some(archive) = &archive {
-                archive.settle();
+                archive.sync();
             }
             encode(&captured.to_parts(), writer)
         })
     }
 
     fn restore(&mut self, last_applied: u64, reader: &mut dyn Read) -> Result<(), Halt> {
-        let parts = decode_snapshot(reader)
-            .map_err(|error| Halt::new(format!("the snapshot at {last_applied} cannot be read: {error}")))?;
+        let parts = decode_snapshot(reader).map_err(|error| {
+            Halt::new(format!("failed to read the snapshot at index {last_applied}: {error}"))
+        })?;
         let restored = State::from_parts(parts);
         let replaced = {
             let mut state = self.shared.state.write();
@@ -137,12 +139,12 @@ impl StateMachine for Machine {
         };
         self.shared.digests.write().reset();
         if let Some(archive) = &self.archive {
-            // They were forgotten by entries that this master never saw.
+            // These tasks were evicted by entries that this master skipped.
             let state = self.shared.state.read();
-            let gone = replaced.stopped_tasks_before(None).filter(|task| state.task(task.id).is_none());
-            archive.keep(gone.cloned().collect());
+            let evicted = replaced.stopped_tasks_before(None).filter(|task| state.task(task.id).is_none());
+            archive.add_tasks(evicted.cloned().collect());
         }
-        // Some 100 000 values: not while somebody waits for the lock.
+        // Dropping some 100,000 values is slow, so do it outside the lock.
         drop(replaced);
         self.shared.clock.follow(self.shared.state.read().now());
         self.shared.applied.send_replace(last_applied);
@@ -169,9 +171,10 @@ mod tests {
         .to_vec()
     }
 
-    /// A machine after one cluster per index.
+    /// Returns a machine that has applied one `CreateCluster` per index.
     fn machine(indexes: std::ops::RangeInclusive<u64>) -> Machine {
-        let mut machine = Machine { shared: Arc::default(), archive: None, seen: Vec::new(), calls: None };
+        let mut machine =
+            Machine { shared: Arc::default(), archive: None, observed: Vec::new(), calls: None };
         for index in indexes {
             let command = Command::CreateCluster(CreateCluster {
                 name: ClusterName::new(&format!("c-{index}")).unwrap(),
@@ -184,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_goes_no_further_than_the_level_that_it_knows() {
+    fn halts_on_unsupported_feature_level() {
         let mut old = machine(1..=3);
         let before = old.shared.state.read().to_parts();
         let beyond = *barque_codec::FEATURE_LEVEL.end() + 1;
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_brings_the_state_and_ends_what_was_known_of_the_old_one() {
+    fn restore_replaces_state_and_resets_history() {
         let ahead = machine(1..=200);
         let mut bytes = Vec::new();
         ahead.capture()(&mut bytes).unwrap();
@@ -206,15 +209,15 @@ mod tests {
         assert_eq!(behind.shared.history.read().after(100, 1).unwrap_err().oldest, 200);
         assert!(behind.shared.history.read().after(200, 1).unwrap().is_empty());
         assert_eq!(*behind.shared.applied.borrow(), 200);
-        assert_eq!(behind.shared.digests.read().newest(), None, "they were of another state");
+        assert_eq!(behind.shared.digests.read().newest(), None, "the old checkpoints should be discarded");
     }
 
     #[test]
-    fn what_cannot_be_understood_halts() {
+    fn halts_on_undecodable_entry_or_snapshot() {
         let mut machine = machine(1..=1);
         let halt = machine.apply(2, 1, b"\xff\xff\xff").unwrap_err();
-        assert!(halt.to_string().starts_with("entry 2 of the log cannot be understood"), "{halt}");
+        assert!(halt.to_string().starts_with("failed to decode log entry 2"), "{halt}");
         let halt = machine.restore(3, &mut &b"no snapshot"[..]).unwrap_err();
-        assert!(halt.to_string().starts_with("the snapshot at 3 cannot be read"), "{halt}");
+        assert!(halt.to_string().starts_with("failed to read the snapshot at index 3"), "{halt}");
     }
 }

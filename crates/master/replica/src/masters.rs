@@ -1,4 +1,4 @@
-//! Masters that come and go: new ones that ask to be members, and what everybody is told of it.
+//! Join requests from new masters, and audit records and events about membership changes.
 
 use crate::clock::wall_clock;
 use crate::replica::Replica;
@@ -10,50 +10,51 @@ use barque_state::command::{RecordCalls, RecordMasterEvent};
 use barque_state::{Command, State};
 use barque_storage::wire::read_node;
 
-/// In whose name masters change their own members.
+/// The principal under which masters change their own membership.
 const AUTOPILOT: &str = "barque:autopilot";
 
-/// Something that masters have done by themselves.
+/// An action that masters took automatically.
 #[derive(Debug, Clone, Copy)]
 pub struct MasterAction<'a> {
-    /// As policies name it: `barque:ReplaceMaster`.
+    /// The action name as used in policies, such as `barque:ReplaceMaster`.
     pub action: &'a str,
-    /// The master that it was done to, or that did it.
+    /// The master that was affected or that acted.
     pub master: &'a str,
-    /// What else it concerns: other masters, an instance.
+    /// Other resources involved, such as masters or an instance.
     pub others: &'a [&'a str],
-    /// What happened, for people.
+    /// A human-readable description.
     pub message: &'a str,
 }
 
 impl Replica {
-    /// Makes a new master a member without a vote, as it has asked, and waits until it has nearly all entries.
+    /// Adds a joining master as a learner and waits until it has caught up.
     ///
     /// # Errors
-    /// See [`MembershipError`].
+    ///
+    /// Returns a [`MembershipError`] if the change is rejected or times out.
     pub async fn join(&self, node_id: u64, node: Node) -> Result<(), MembershipError> {
         let node = read_node(node);
         if node.non_voter && self.with_state(State::feature_level) < NON_VOTERS {
             let reason = format!(
-                "masters that never vote need feature level {NON_VOTERS}: `barque upgrade --finalize`"
+                "permanent non-voters require feature level {NON_VOTERS}: run `barque upgrade --finalize`"
             );
-            return Err(MembershipError::Refused(reason));
+            return Err(MembershipError::Rejected(reason));
         }
         let is_new = !self.consensus().status().members.contains_key(&node_id);
         self.consensus().add_learner(node_id, &node).await?;
         if is_new {
-            let message = format!("master {} has joined in zone {}, without a vote", node.name, node.zone);
+            let message = format!("master {} has joined in zone {} as a learner", node.name, node.zone);
             let (action, master) = ("barque:AddLearner", node.name.as_str());
-            self.record(MasterAction { action, master, others: &[], message: &message }).await;
+            self.record_action(MasterAction { action, master, others: &[], message: &message }).await;
         }
         Ok(())
     }
 
-    /// Puts into the audit trail and among the events what masters have done by themselves. It is done in any case: a failure is only
-    /// logged.
-    pub async fn record(&self, what: MasterAction<'_>) {
-        let MasterAction { action, master, others, message } = what;
-        tracing::warn!(action, master, message, "a master has acted by itself");
+    /// Records an automatic action in the audit trail and as an event. The action has already happened, so a
+    /// failure is only logged.
+    pub async fn record_action(&self, master_action: MasterAction<'_>) {
+        let MasterAction { action, master, others, message } = master_action;
+        tracing::warn!(action, master, message, "a master took an automatic action");
         let record = AuditRecord {
             at: wall_clock(),
             principal: AUTOPILOT.to_owned(),
@@ -64,30 +65,30 @@ impl Replica {
             master: self.own_name(),
             count: 1,
         };
-        let recorded = if self.tells_of_masters() {
+        let recorded = if self.supports_master_events() {
             let event = RecordMasterEvent { master: master.to_owned(), message: message.to_owned() };
-            self.propose_for(vec![record], AUTOPILOT, Command::RecordMasterEvent(event)).await
+            self.propose_audited(vec![record], AUTOPILOT, Command::RecordMasterEvent(event)).await
         } else {
             let calls = RecordCalls { records: vec![record] };
             self.propose(AUTOPILOT, Command::RecordCalls(calls)).await
         };
         if let Err(error) = recorded {
-            tracing::warn!(%error, "this is not in the audit trail");
+            tracing::warn!(%error, "failed to record the action in the audit trail");
         }
     }
 
-    /// Tells among the events what somebody has done to a master, if the masters know such events yet.
-    pub async fn tell_of_master(&self, principal: &str, master: &str, message: &str) {
-        if !self.tells_of_masters() {
+    /// Records an event about a principal's change to a master, if the feature level supports such events.
+    pub async fn record_master_event(&self, principal: &str, master: &str, message: &str) {
+        if !self.supports_master_events() {
             return;
         }
         let event = RecordMasterEvent { master: master.to_owned(), message: message.to_owned() };
         if let Err(error) = self.propose(principal, Command::RecordMasterEvent(event)).await {
-            tracing::debug!(%error, message, "this is not among the events");
+            tracing::debug!(%error, message, "failed to record the master event");
         }
     }
 
-    fn tells_of_masters(&self) -> bool {
+    fn supports_master_events(&self) -> bool {
         let event = RecordMasterEvent { master: String::new(), message: String::new() };
         let level = self.with_state(State::feature_level);
         barque_codec::feature_level::check_proposal(&Command::RecordMasterEvent(event), level).is_ok()

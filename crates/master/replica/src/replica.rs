@@ -1,4 +1,4 @@
-//! The handle that everybody above consensus holds.
+//! The [`Replica`] handle used by every layer above consensus.
 
 use crate::archive::{Archive, ArchiveLimits};
 use crate::digests::Checkpoint;
@@ -6,7 +6,7 @@ use crate::disk::{self, Disks};
 use crate::error::{ProposeError, ReadError};
 use crate::history::{Change, CursorExpired, ENTRIES_MAX};
 use crate::machine::{Machine, Shared};
-use crate::single_read::SingleRead;
+use crate::read_guard::ReadGuard;
 use barque_codec::feature_level::check_proposal;
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_consensus::{Consensus, ConsensusConfig, LeaderToken, StartError};
@@ -20,24 +20,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a proposal or a read may take by default. Longer than an election, shorter than a client's patience.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// Default timeout of a proposal or read: longer than an election, shorter than a client's timeout.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How to start a replica.
+/// Configuration of a replica.
 #[derive(Debug, Clone)]
 pub struct ReplicaConfig {
-    /// How to start consensus.
+    /// Configuration of the Raft node.
     pub consensus: ConsensusConfig,
-    /// How much of what leaves the state is kept beside it.
+    /// Retention limits of the archive.
     pub archive: ArchiveLimits,
-    /// Nothing new is taken while less of the disk is free.
+    /// New work is rejected while less than this percentage of the disk is free.
     pub disk_free_percent_min: u32,
-    /// Entries whose changes are kept for watchers.
+    /// Number of entries whose changes are kept for watchers.
     pub history_entries_max: usize,
 }
 
 impl ReplicaConfig {
-    /// A configuration with the usual values.
+    /// Creates a configuration with default limits.
     #[must_use]
     pub fn new(consensus: ConsensusConfig) -> Self {
         Self {
@@ -49,17 +49,17 @@ impl ReplicaConfig {
     }
 }
 
-/// What a read must see.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
-    /// Every write acknowledged before the read began.
+    /// Sees every write acknowledged before the read began.
     #[default]
     Linearizable,
-    /// What this master has applied; answers at once, leader or not.
+    /// Sees what this master has applied. Returns immediately, even without a leader.
     Stale,
 }
 
-/// A member of the cluster, typed. Cheap to clone.
+/// A typed handle to this master's replica of the state. Cheap to clone.
 #[derive(Clone)]
 pub struct Replica {
     consensus: Consensus<Machine>,
@@ -75,21 +75,24 @@ impl std::fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Starts from what is on disk: the newest snapshot, then the log after it.
+    /// Starts the replica from the newest snapshot and the log after it.
     ///
     /// # Errors
-    /// If the disk or the address is not usable, or what is on disk belongs to somebody else or is damaged.
+    ///
+    /// Returns an error if the configuration is invalid, or the data directory is unusable, corrupt or owned
+    /// by another node.
     pub async fn start(config: ReplicaConfig) -> Result<Self, StartError> {
         let data_dir = config.consensus.data_dir.clone();
-        let replica = Self::start_on(Arc::new(ReservedDisk::of(&data_dir)), config).await?;
-        replica.disks.look_at(Reserve::of(&data_dir))?;
+        let replica = Self::start_on(Arc::new(ReservedDisk::for_data_dir(&data_dir)), config).await?;
+        replica.disks.start_monitor(Reserve::for_data_dir(&data_dir))?;
         Ok(replica)
     }
 
-    /// As [`Replica::start`], with the log on any file system. Nobody looks how much room that has.
+    /// Like [`Replica::start`], but keeps the log on the given file system and does not monitor free space.
     ///
     /// # Errors
-    /// As [`Replica::start`].
+    ///
+    /// Same as [`Replica::start`].
     pub async fn start_on<F: FileSystem + 'static>(
         disk: Arc<F>,
         config: ReplicaConfig,
@@ -101,7 +104,7 @@ impl Replica {
         let machine = Machine {
             shared: Arc::clone(&shared),
             archive: Some(archive.clone()),
-            seen: Vec::new(),
+            observed: Vec::new(),
             calls: None,
         };
         let disks = Arc::new(Disks::new(config.consensus.node_id, config.disk_free_percent_min));
@@ -109,34 +112,37 @@ impl Replica {
         Ok(Self { consensus, shared, archive, disks })
     }
 
-    /// Proposes a command in the name of `principal` and answers with what the state made of it.
+    /// Proposes a command on behalf of `principal` and returns the result of applying it.
     ///
     /// # Errors
-    /// See [`ProposeError`]: each says whether anything may have been changed.
+    ///
+    /// Returns a [`ProposeError`], whose variant states whether the command may have been applied.
     pub async fn propose(&self, principal: &str, command: Command) -> Result<Applied, ProposeError> {
-        self.propose_as(RequestId(rand::random()), principal, command, DEADLINE).await
+        self.propose_with_id(RequestId(rand::random()), principal, command, DEFAULT_TIMEOUT).await
     }
 
-    /// Proposes what calls ask for. Their records are in the audit trail as soon as it is in the state, and not at all if it is
-    /// rejected.
+    /// Proposes a command together with the audit records of the calls that requested it. The records enter
+    /// the audit trail atomically with the command, and not at all if it is rejected.
     ///
     /// # Errors
-    /// See [`ProposeError`].
-    pub async fn propose_for(
+    ///
+    /// Same as [`Replica::propose`].
+    pub async fn propose_audited(
         &self,
         calls: Vec<AuditRecord>,
         principal: &str,
         command: Command,
     ) -> Result<Applied, ProposeError> {
         let payload = self.encode(RequestId(rand::random()), principal, calls, command)?;
-        Ok(self.consensus.propose(payload, DEADLINE).await?.outcome)
+        Ok(self.consensus.propose(payload, DEFAULT_TIMEOUT).await?.outcome)
     }
 
-    /// Proposes with a request id of the caller's: repeated with the same id, the command is applied once.
+    /// Proposes a command with the caller's request ID. Retries with the same ID are applied only once.
     ///
     /// # Errors
-    /// See [`ProposeError`].
-    pub async fn propose_as(
+    ///
+    /// Same as [`Replica::propose`].
+    pub async fn propose_with_id(
         &self,
         request: RequestId,
         principal: &str,
@@ -147,10 +153,12 @@ impl Replica {
         Ok(self.consensus.propose(payload, deadline).await?.outcome)
     }
 
-    /// Proposes what a leader has decided: only under this leadership, for the next leader decides anew.
+    /// Proposes a leader's decision, only under the leadership in `token`. The next leader makes its own
+    /// decisions.
     ///
     /// # Errors
-    /// See [`ProposeError`].
+    ///
+    /// Same as [`Replica::propose`]. Also returns [`ProposeError::NoLeader`] if that leadership has ended.
     pub async fn propose_under(
         &self,
         token: &LeaderToken,
@@ -163,7 +171,7 @@ impl Replica {
         Ok(self.consensus.propose_under(token, payload, deadline).await?.outcome)
     }
 
-    /// The entry of a command, if it may be proposed now.
+    /// Checks that a command may be proposed now, and encodes its entry.
     fn encode(
         &self,
         request: RequestId,
@@ -175,8 +183,8 @@ impl Replica {
             return Err(ProposeError::Stopped(reason));
         }
         check_proposal(&command, self.with_state(State::feature_level))?;
-        if *self.disks.is_short().borrow()
-            && !self.with_state(|state| disk::goes_on(state, principal, &command))
+        if *self.disks.watch_shortage().borrow()
+            && !self.with_state(|state| disk::is_allowed_when_disk_full(state, principal, &command))
         {
             return Err(ProposeError::DiskFull(self.disk_alarms().join(", ")));
         }
@@ -184,72 +192,78 @@ impl Replica {
         Ok(encode_entry(&ProposedEntry { proposed_at, request, principal, calls, command }))
     }
 
-    /// Waits until a read of the state here satisfies `consistency`; answers with the index that it is true for.
+    /// Waits until a local read satisfies `consistency`, and returns the index that it reflects.
     ///
     /// # Errors
-    /// See [`ReadError`]. A stale read fails only where this master has halted.
+    ///
+    /// Returns a [`ReadError`] if no leader confirms the read in time or this master has halted. A stale read
+    /// fails only in the latter case.
     pub async fn ready(&self, consistency: Consistency) -> Result<u64, ReadError> {
         if let Some(reason) = self.shared.halt.borrow().clone() {
             return Err(ReadError::Stopped(reason));
         }
         match consistency {
             Consistency::Stale => Ok(*self.shared.applied.borrow()),
-            Consistency::Linearizable => Ok(self.consensus.read_barrier(DEADLINE).await?),
+            Consistency::Linearizable => Ok(self.consensus.read_barrier(DEFAULT_TIMEOUT).await?),
         }
     }
 
-    /// The time by which this master proposes and plans: its wall clock, unless the state's clock is ahead of it.
+    /// Returns the time used for proposals and planning: the wall clock, unless the state's clock is ahead of
+    /// it.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.shared.clock.now()
     }
 
-    /// Reads the state as this master has applied it. Keep it short: applying waits meanwhile. Never read within a read: if
-    /// applying asks for the lock between the two, both wait for each other for ever.
+    /// Reads the locally applied state. Keep `read` short, because it blocks apply. Never nest calls: they
+    /// deadlock if apply requests the lock in between.
     pub fn with_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
-        let _single = cfg!(debug_assertions).then(SingleRead::begin);
+        let _guard = cfg!(debug_assertions).then(ReadGuard::begin);
         read(&self.shared.state.read())
     }
 
-    /// Index of the last entry applied here, as it grows.
+    /// Subscribes to the last applied index.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.shared.applied.subscribe()
     }
 
-    /// Changes after `after`, oldest first, at most `count_max`. Empty means: wait for [`Replica::applied`].
+    /// Returns up to `count_max` changes after index `after`, oldest first. If there are none, wait on
+    /// [`Replica::applied`].
     ///
     /// # Errors
-    /// [`CursorExpired`] if the history after the cursor is gone.
+    ///
+    /// Returns [`CursorExpired`] if some of the changes have been evicted.
     pub fn changes_after(&self, after: u64, count_max: usize) -> Result<Vec<Change>, CursorExpired> {
         self.shared.history.read().after(after, count_max)
     }
 
-    /// The newest checkpoint of the state's digest here.
+    /// Returns the newest local checkpoint of the state digest.
     #[must_use]
     pub fn newest_checkpoint(&self) -> Option<Checkpoint> {
         self.shared.digests.read().newest()
     }
 
-    /// The digest after `index`, if that was a checkpoint and is still known.
+    /// Returns the digest after `index`, if it is a retained checkpoint.
     #[must_use]
     pub fn digest_at(&self, index: u64) -> Option<u64> {
         self.shared.digests.read().at(index)
     }
 
-    /// Stopped tasks that have left the state and what happened, as far as this master has them.
+    /// Returns this master's archive of stopped tasks and events.
     #[must_use]
     pub fn archive(&self) -> &Archive {
         &self.archive
     }
 
-    /// Room on the masters' disks.
+    /// Returns the free space status of the masters' disks.
     #[must_use]
     pub fn disks(&self) -> &Disks {
         &self.disks
     }
 
-    /// For people: each master whose disk is nearly full. While there is one, nothing new is taken.
+    /// Returns one message for each master whose disk is nearly full. New work is rejected while there is
+    /// any.
     #[must_use]
     pub fn disk_alarms(&self) -> Vec<String> {
         let members = self.consensus.status().members;
@@ -261,14 +275,13 @@ impl Replica {
         self.disks.shortages().into_iter().map(alarm).collect()
     }
 
-    /// Raft itself: leadership, members, the service for its port.
+    /// Returns the Raft node, for leadership, membership and the Raft port.
     #[must_use]
     pub fn consensus(&self) -> &ConsensusHandle {
         &self.consensus
     }
 
-    /// Stops this master for good, because it must not go on: from now on it answers no proposal and no read. The first
-    /// reason stays.
+    /// Halts this master permanently, so that it serves no more proposals or reads. The first reason wins.
     pub fn halt(&self, reason: &str) {
         self.shared.halt.send_if_modified(|halt| {
             let is_first = halt.is_none();
@@ -277,18 +290,18 @@ impl Replica {
         });
     }
 
-    /// Runs a part of this master that must not end before the master does. If it panics, the master halts: one that
-    /// goes on without a part looks healthy and is not.
-    pub async fn supervise(&self, part: &str, work: impl Future<Output = ()> + Send) {
+    /// Runs a component that must live as long as the master. If it panics, the master halts, because it
+    /// would otherwise look healthy while not working.
+    pub async fn supervise(&self, component: &str, work: impl Future<Output = ()> + Send) {
         if let Err(panic) = AssertUnwindSafe(work).catch_unwind().await {
             let message = panic.downcast_ref::<String>().map(String::as_str);
             let message = message.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
-            tracing::error!(part, message, "a part of this master panicked: the master halts");
-            self.halt(&format!("its {part} panicked: {message}"));
+            tracing::error!(component, message, "a component panicked; halting this master");
+            self.halt(&format!("its {component} panicked: {message}"));
         }
     }
 
-    /// Returns when this master has stopped for good, with the reason. The process should end then.
+    /// Waits until this master halts permanently and returns the reason. The process should then exit.
     pub async fn halted(&self) -> String {
         let mut halt = self.shared.halt.subscribe();
         tokio::select! {
@@ -299,11 +312,11 @@ impl Replica {
         }
     }
 
-    /// Stops, handing leadership over first.
+    /// Transfers leadership if necessary, then stops the replica.
     pub async fn shutdown(&self) {
         self.consensus.shutdown().await;
     }
 }
 
-/// Raft as seen through a replica. The state machine behind it is this crate's own business.
+/// The Raft node of a replica. Its state machine is internal to this crate.
 pub type ConsensusHandle = Consensus<Machine>;

@@ -1,45 +1,45 @@
-//! Which master should get a vote, or the vote of another, without anybody asking. Pure.
+//! Decides automatically which learner to promote or which voter to replace. Pure.
 //!
 //! ```text
-//! a zone without a voter has a learner that has caught up  -> it gets a vote, if that makes their number odd (or begins a pair)
-//! a voter is silent for too long, its zone has a learner   -> the learner gets its vote, and the silent one is out
+//! a zone without a voter has a caught-up learner          -> promote it, if that makes the voter count odd (or starts a pair)
+//! a voter is silent for too long, its zone has a learner  -> promote the learner and remove the voter
 //! ```
-//! One change at a time, and none after which those who answer would be no majority.
+//! Makes one change at a time, and never one that would leave the responsive voters without a quorum.
 
 use crate::operation::status::{Role, Status};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A member that has been silent longer is not given a vote.
+/// A member that has been silent for longer is not promoted.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
-/// A learner so near to the end of the log has caught up.
+/// A learner within this many entries of the end of the log counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 128;
-/// More voters make nothing safer, and each write slower.
+/// Maximum number of voters. More would slow every write without a useful gain in safety.
 const VOTERS_MAX: usize = 7;
 
-/// What to change next.
+/// A membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Gives this learner a vote.
+    /// Promotes this learner to voter.
     Promote(u64),
-    /// Gives a learner the vote of a dead voter.
+    /// Replaces a dead voter with a learner.
     Replace {
-        /// The dead one.
+        /// The dead voter.
         old: u64,
         /// The learner.
         new: u64,
     },
 }
 
-/// What the leader should change, as it sees the members after it has led for so long. `replace_after`: how long a voter may be silent;
-/// `None` for ever.
+/// Returns the next membership change for a leader that has led for `led_for`. `replace_after` is how long a
+/// voter may be silent before it is replaced; `None` disables replacement.
 pub fn next_change(status: &Status, led_for: Duration, replace_after: Option<Duration>) -> Option<Change> {
     if status.role != Role::Leader {
         return None;
     }
     let roster = Roster { status, led_for };
     let is_dead = |id: &u64| replace_after.is_some_and(|after| roster.silence(*id) >= after);
-    // Whoever has been dead for longest comes first.
+    // Replace the longest-dead voter first.
     let mut dead: Vec<u64> = status.voters.iter().copied().filter(is_dead).collect();
     dead.sort_by_key(|id| std::cmp::Reverse(roster.silence(*id)));
     for old in dead {
@@ -48,15 +48,16 @@ pub fn next_change(status: &Status, led_for: Duration, replace_after: Option<Dur
             return Some(Change::Replace { old, new });
         }
     }
-    // A member that is rebuilding its data gets its own vote back; promoting another meanwhile would leave one voter too many.
+    // A member that is rebuilding its data regains its vote. Promoting another in the meantime would leave
+    // one voter too many.
     if status.members.iter().any(|(id, node)| node.is_rejoining && !is_dead(id)) {
         return None;
     }
-    let newcomers: Vec<u64> = roster.candidates().filter(|id| roster.is_wanted(*id)).collect();
+    let newcomers: Vec<u64> = roster.candidates().filter(|id| roster.needs_promotion(*id)).collect();
     let makes_odd = status.voters.len().is_multiple_of(2);
     let first = newcomers.first().copied().filter(|_| makes_odd || newcomers.len() > 1)?;
-    let has_room = status.voters.len() + 1 + usize::from(!makes_odd) <= VOTERS_MAX;
-    (has_room && roster.is_safe(None, first)).then_some(Change::Promote(first))
+    let is_within_limit = status.voters.len() + 1 + usize::from(!makes_odd) <= VOTERS_MAX;
+    (is_within_limit && roster.is_safe(None, first)).then_some(Change::Promote(first))
 }
 
 struct Roster<'a> {
@@ -65,20 +66,20 @@ struct Roster<'a> {
 }
 
 impl Roster<'_> {
-    /// How long a member has been silent. One that this leader has never heard of: for as long as it has led.
+    /// Returns how long a member has been silent, at most as long as this node has been the leader.
     fn silence(&self, id: u64) -> Duration {
         if id == self.status.node_id {
             return Duration::ZERO;
         }
-        let heard = self.status.silent_for.get(&id).copied().flatten();
-        heard.map_or(self.led_for, |silence| silence.min(self.led_for))
+        let reported = self.status.silent_for.get(&id).copied().flatten();
+        reported.map_or(self.led_for, |silence| silence.min(self.led_for))
     }
 
     fn zone(&self, id: u64) -> &str {
         self.status.members.get(&id).map_or("", |node| &node.zone)
     }
 
-    /// Learners that could vote at once, in order of their ids.
+    /// Returns the learners that could be promoted now, in ID order.
     fn candidates(&self) -> impl Iterator<Item = u64> {
         self.status.learners.iter().copied().filter(|id| {
             let matched = self.status.replicated_index.get(id).copied().flatten();
@@ -89,20 +90,22 @@ impl Roster<'_> {
         })
     }
 
-    /// One voter a zone is enough, and another master there is its spare. Where all are in one zone, that says nothing.
-    fn is_wanted(&self, id: u64) -> bool {
+    /// Returns whether a learner should become a voter. Each zone needs one voter and its other masters are
+    /// spares, unless all masters share one zone.
+    fn needs_promotion(&self, id: u64) -> bool {
         let zones: BTreeSet<&str> = self.status.members.values().map(|node| node.zone.as_str()).collect();
         zones.len() == 1 || self.status.voters.iter().all(|voter| self.zone(*voter) != self.zone(id))
     }
 
-    /// Whether those that answer are a majority now, and still are when `new` votes, and `old` does not any more.
+    /// Returns whether the responsive voters form a quorum both now and after `new` is promoted and `old` is
+    /// removed.
     fn is_safe(&self, old: Option<u64>, new: u64) -> bool {
-        let now = &self.status.voters;
-        let then = now.iter().copied().filter(|id| Some(*id) != old).chain([new]).collect();
-        self.is_majority(now) && self.is_majority(&then)
+        let current = &self.status.voters;
+        let proposed = current.iter().copied().filter(|id| Some(*id) != old).chain([new]).collect();
+        self.has_live_quorum(current) && self.has_live_quorum(&proposed)
     }
 
-    fn is_majority(&self, voters: &BTreeSet<u64>) -> bool {
+    fn has_live_quorum(&self, voters: &BTreeSet<u64>) -> bool {
         voters.iter().filter(|id| self.silence(**id) <= SILENCE_MAX).count() > voters.len() / 2
     }
 }

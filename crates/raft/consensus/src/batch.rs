@@ -1,58 +1,59 @@
-//! Questions of many, asked in one call.
+//! Coalesces concurrent requests into one RPC.
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// One who waits for an answer. He may have gone away.
-pub(crate) type Waiting<A> = oneshot::Sender<A>;
+/// The response channel of one request. The receiver may have been dropped.
+pub(crate) type ReplySender<A> = oneshot::Sender<A>;
 
-/// What is to be asked of the leader. One call at a time is under way; what comes meanwhile goes with the next one, so that a call
-/// costs the less for each the more there are, and waits for no timer.
+/// A queue of requests with at most one batch in flight. Requests that arrive in the meantime form the next
+/// batch, so the cost per request falls under load and no timer is needed.
 ///
-/// **Invariant:** a question is in no call that began before it came.
+/// **Invariant:** a request is never part of a batch that started before it was added.
 pub(crate) struct Batcher<Q, A> {
     state: Mutex<State<Q, A>>,
 }
 
 struct State<Q, A> {
-    gathered: Vec<(Q, Waiting<A>)>,
-    /// Somebody asks, and will see what gathers meanwhile.
-    is_asking: bool,
+    queued: Vec<(Q, ReplySender<A>)>,
+    /// Whether a task is draining the queue and will pick up new requests.
+    is_draining: bool,
 }
 
 impl<Q, A> Default for Batcher<Q, A> {
     fn default() -> Self {
-        Self { state: Mutex::new(State { gathered: Vec::new(), is_asking: false }) }
+        Self { state: Mutex::new(State { queued: Vec::new(), is_draining: false }) }
     }
 }
 
 impl<Q, A> Batcher<Q, A> {
-    /// Adds a question. `ask` is called if nobody is asking: it has to see to it that [`Batcher::next`] is called until there is none.
-    pub(crate) fn add(&self, question: Q, ask: impl FnOnce()) -> oneshot::Receiver<A> {
-        let (waiting, answer) = oneshot::channel();
+    /// Queues a request. If no task is draining the queue, calls `start_draining`, which must arrange for
+    /// [`Batcher::next`] to be called until it returns `None`.
+    pub(crate) fn add(&self, request: Q, start_draining: impl FnOnce()) -> oneshot::Receiver<A> {
+        let (reply, response) = oneshot::channel();
         let is_first = {
             let mut state = self.state.lock();
-            state.gathered.push((question, waiting));
-            !std::mem::replace(&mut state.is_asking, true)
+            state.queued.push((request, reply));
+            !std::mem::replace(&mut state.is_draining, true)
         };
         if is_first {
-            ask();
+            start_draining();
         }
-        answer
+        response
     }
 
-    /// What has gathered, for one call. With `None` the asking ends.
-    pub(crate) fn next(&self) -> Option<Vec<(Q, Waiting<A>)>> {
+    /// Takes all queued requests as the next batch. After `None`, the draining task must stop.
+    pub(crate) fn next(&self) -> Option<Vec<(Q, ReplySender<A>)>> {
         let mut state = self.state.lock();
-        state.is_asking = !state.gathered.is_empty();
-        state.is_asking.then(|| std::mem::take(&mut state.gathered))
+        state.is_draining = !state.queued.is_empty();
+        state.is_draining.then(|| std::mem::take(&mut state.queued))
     }
 
-    /// Puts back what one call had no room for, before what has come since.
-    pub(crate) fn put_back(&self, mut rest: Vec<(Q, Waiting<A>)>) {
+    /// Returns requests that did not fit in a batch to the front of the queue.
+    pub(crate) fn requeue(&self, mut rest: Vec<(Q, ReplySender<A>)>) {
         let mut state = self.state.lock();
-        rest.append(&mut state.gathered);
-        state.gathered = rest;
+        rest.append(&mut state.queued);
+        state.queued = rest;
     }
 }
 
@@ -60,33 +61,41 @@ impl<Q, A> Batcher<Q, A> {
 mod tests {
     use super::*;
 
-    fn questions(batch: Option<Vec<(u32, Waiting<u32>)>>) -> Vec<u32> {
-        batch.into_iter().flatten().map(|(question, _)| question).collect()
+    fn requests(batch: Option<Vec<(u32, ReplySender<u32>)>>) -> Vec<u32> {
+        batch.into_iter().flatten().map(|(request, _)| request).collect()
     }
 
     #[test]
-    fn one_asks_for_all_who_come_meanwhile() {
+    fn coalesces_requests_that_arrive_during_batch() {
         let batcher = Batcher::<u32, u32>::default();
-        let mut begun = 0;
-        let _first = batcher.add(1, || begun += 1);
-        assert_eq!(questions(batcher.next()), [1]);
-        let _second = batcher.add(2, || begun += 1);
-        let _third = batcher.add(3, || begun += 1);
-        assert_eq!(questions(batcher.next()), [2, 3], "they are in the next call, not in the one under way");
+        let mut starts = 0;
+        let _first = batcher.add(1, || starts += 1);
+        assert_eq!(requests(batcher.next()), [1]);
+        let _second = batcher.add(2, || starts += 1);
+        let _third = batcher.add(3, || starts += 1);
+        assert_eq!(
+            requests(batcher.next()),
+            [2, 3],
+            "requests should join the next batch, not the one in flight"
+        );
         assert!(batcher.next().is_none());
-        assert_eq!(begun, 1);
-        let _fourth = batcher.add(4, || begun += 1);
-        assert_eq!((begun, questions(batcher.next())), (2, vec![4]), "after the end somebody begins anew");
+        assert_eq!(starts, 1);
+        let _fourth = batcher.add(4, || starts += 1);
+        assert_eq!(
+            (starts, requests(batcher.next())),
+            (2, vec![4]),
+            "a request after the queue has drained should start a new drain"
+        );
     }
 
     #[test]
-    fn what_had_no_room_comes_first_in_the_next_call() {
+    fn requeued_requests_come_first() {
         let batcher = Batcher::<u32, u32>::default();
-        let _answers = [1, 2, 3].map(|question| batcher.add(question, || {}));
+        let _responses = [1, 2, 3].map(|request| batcher.add(request, || {}));
         let mut batch = batcher.next().unwrap();
         let rest = batch.split_off(1);
         let _later = batcher.add(4, || {});
-        batcher.put_back(rest);
-        assert_eq!(questions(batcher.next()), [2, 3, 4]);
+        batcher.requeue(rest);
+        assert_eq!(requests(batcher.next()), [2, 3, 4]);
     }
 }

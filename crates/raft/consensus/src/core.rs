@@ -1,15 +1,15 @@
-//! The Raft node as its parts see it, without the state machine's type.
+//! State shared by all parts of a Raft node, independent of the state machine type.
 
 use crate::batch::Batcher;
-use crate::forwarded::Forwarded;
-use crate::hand_over::HandOver;
+use crate::forwarded::ForwardedRequests;
 use crate::leadership::{LeaderToken, Leadership};
+use crate::leadership_transfer::LeadershipTransfers;
 use crate::links::Links;
 use crate::membership::{Directory, Discovery};
+use crate::pending::Progress;
 use crate::supervisor::Supervisor;
 use crate::timing::Timing;
 use crate::transport::Peers;
-use crate::waiting::Progress;
 use barque_storage::types::{LeaderId, TypeConfig};
 use barque_storage::{DurableMachine, Halt, LogId, Node, SnapshotStore, Workers};
 use bytes::Bytes;
@@ -29,78 +29,84 @@ pub(crate) struct Core {
     pub(crate) node_id: u64,
     pub(crate) cluster_id: MetadataValue<Ascii>,
     pub(crate) timing: Timing,
-    /// Gone when the node has ended: a handle that is still held must not keep the data directory locked.
+    /// Weak, so that a handle that outlives the node does not keep the data directory locked.
     pub(crate) snapshots: Weak<SnapshotStore>,
     pub(crate) peers: Arc<Peers>,
     /// The state of the connections to the other members.
     pub(crate) links: parking_lot::Mutex<Links>,
     /// When this node last accepted entries or a heartbeat.
-    pub(crate) leader_heard_at: parking_lot::Mutex<Option<Instant>>,
+    pub(crate) leader_seen_at: parking_lot::Mutex<Option<Instant>>,
     /// Whether this node can serve.
     pub(crate) ready: watch::Sender<bool>,
     pub(crate) progress: Progress,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) halt: watch::Sender<Option<Halt>>,
-    /// Forwarded proposals that were taken while this node leads.
-    pub(crate) forwarded: parking_lot::Mutex<Forwarded>,
-    /// Proposals on their way to another leader: under which leadership, and the command.
+    /// Request IDs of the forwarded proposals accepted during the current leadership.
+    pub(crate) forwarded: parking_lot::Mutex<ForwardedRequests>,
+    /// Proposals queued for forwarding, each with the leader it is meant for.
     pub(crate) proposals: Batcher<(LeaderId, Bytes), Submission>,
-    /// Proposals on their way into this node's log, its own and forwarded ones.
+    /// Local and forwarded proposals queued for this node's log.
     pub(crate) appends: Batcher<(LeaderId, Bytes), Submission>,
-    /// Reads that wait to hear how far this node must have applied.
+    /// Reads waiting for a read index.
     pub(crate) reads: Batcher<(), u64>,
-    /// Calls that outlive whoever made them.
+    /// Runs tasks that outlive their callers.
     pub(crate) calls: Supervisor,
-    /// For work that blocks.
+    /// Runs blocking work.
     pub(crate) workers: Arc<dyn Workers>,
-    /// Terms in which this node has no lease.
-    pub(crate) hand_over: HandOver,
+    /// Tracks leadership transfers, during which this node has no lease.
+    pub(crate) transfers: LeadershipTransfers,
     /// The identity of this node's data directory.
     pub(crate) directory: Directory,
     /// This node's configured addresses, and the peers that are due for a probe.
     pub(crate) discovery: Discovery,
-    /// One change of the members at a time.
-    pub(crate) changing: Mutex<()>,
-    /// Who answers what other nodes tell this one.
-    pub(crate) listener: OnceLock<Listener>,
-    /// Where he does.
-    pub(crate) listening: Handle,
+    /// Serializes membership changes.
+    pub(crate) membership_lock: Mutex<()>,
+    /// Handles application messages from other nodes.
+    pub(crate) message_handler: OnceLock<MessageHandler>,
+    /// The runtime on which the message handler runs.
+    pub(crate) handler_runtime: Handle,
 }
 
-/// Takes a message and gives the answer.
-pub(crate) type Listener = Box<dyn Fn(Bytes) -> Bytes + Send + Sync>;
+/// Handles a message and returns the response.
+pub(crate) type MessageHandler = Box<dyn Fn(Bytes) -> Bytes + Send + Sync>;
 
-/// What became of a command handed to a leader's Raft.
+/// The result of submitting a command to a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Submission {
-    /// In the log of this leadership: it will be applied, unless an entry of a later one is.
-    Taken,
-    /// Certainly not appended. Who leads instead, if known.
-    Refused(Option<u64>),
-    /// Appended perhaps; it may be committed yet.
+    /// Appended under this leadership. It will be applied unless an entry of a later leader replaces it.
+    Accepted,
+    /// Definitely not appended. Contains the current leader, if known.
+    Rejected(Option<u64>),
+    /// Possibly appended, and may still be committed.
     Unknown,
 }
 
-/// Why a change of the members was not made.
+/// The reason a membership change was not made.
 pub(crate) enum ChangeFailure {
-    /// This node does not lead, or not securely enough yet to change anything: ask again. Who leads, if known.
+    /// This node is not the leader or cannot change the membership yet; retry. Contains the leader, if known.
     NotLeader(Option<u64>),
-    /// It cannot be made, and why.
-    Refused(String),
+    /// The change is invalid, for the given reason.
+    Rejected(String),
 }
 
 impl Core {
-    /// Does something that concerns this leadership, unless it ends meanwhile: who is deposed may never answer.
-    pub(crate) async fn under<T>(&self, leader: LeaderId, work: impl Future<Output = T>) -> Option<T> {
+    /// Runs `work`, or returns `None` if the leadership of `leader` ends first. A deposed leader may never
+    /// respond.
+    pub(crate) async fn while_leader_is<T>(
+        &self,
+        leader: LeaderId,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
         let mut leadership = self.leadership.clone();
         tokio::select! {
             biased;
-            done = work => Some(done),
-            _ = leadership.wait_for(|now| (now.term, now.leader) != (leader.term, Some(leader.node_id))) => None,
+            output = work => Some(output),
+            _ = leadership.wait_for(|current| (current.term, current.leader) != (leader.term, Some(leader.node_id))) => None,
         }
     }
 
-    /// Up to where a linearizable read must have applied; or, if this node does not lead, who does.
+    /// Returns the read index, which a linearizable read must wait to be applied. If this node cannot confirm
+    /// that it is the leader, the inner error contains the known leader.
     pub(crate) async fn read_index(&self) -> Result<Result<LogId, Option<u64>>, Fatal<TypeConfig>> {
         match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
             Ok(linearizer) => Ok(Ok(*linearizer.read_log_id().log_id())),
@@ -112,64 +118,70 @@ impl Core {
         }
     }
 
-    /// The leader this node knows of, waiting for one until `until`.
-    pub(crate) async fn established_leader(&self, until: Instant) -> Option<LeaderId> {
+    /// Returns the known leader, waiting for one up to the deadline.
+    pub(crate) async fn established_leader(&self, deadline: Instant) -> Option<LeaderId> {
         let mut leadership = self.leadership.clone();
         let known = leadership.wait_for(|leadership| leadership.leader.is_some());
-        let known = tokio::time::timeout_at(until, known).await.ok()?.ok()?;
+        let known = tokio::time::timeout_at(deadline, known).await.ok()?.ok()?;
         known.leader.map(|node_id| LeaderId { term: known.term, node_id })
     }
 
-    /// A pause before asking again: ends early when leadership changes. Jittered, so that many do not ask at once.
-    pub(crate) async fn pause(&self, until: Instant) {
+    /// Sleeps for the retry backoff, or until leadership changes. The delay is jittered so that callers do
+    /// not retry in lockstep.
+    pub(crate) async fn retry_backoff(&self, deadline: Instant) {
         let pause = Duration::from_millis(rand::random_range(5..25));
         let mut leadership = self.leadership.clone();
         leadership.mark_unchanged();
         let changed = async {
             if leadership.changed().await.is_err() {
-                // The node has ended; whoever waits hears of that elsewhere.
+                // The node has shut down, which callers detect separately.
                 std::future::pending::<()>().await;
             }
         };
-        let _ = tokio::time::timeout_at(until.min(Instant::now() + pause), changed).await;
+        let _ = tokio::time::timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
 
-    /// Where a member is.
+    /// Returns the membership record of a node.
     pub(crate) fn member(&self, id: u64) -> Option<Node> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().get_node(&id).cloned()
     }
 
-    /// Why this node has stopped, if it has.
+    /// Returns the reason this node has halted, if it has.
     pub(crate) fn halted(&self) -> Option<Halt> {
         self.halt.borrow().clone()
     }
 
-    /// Returns when this node has stopped.
+    /// Waits until this node halts.
     pub(crate) async fn until_halted(&self) -> Halt {
         let mut halt = self.halt.subscribe();
         let halted = halt.wait_for(Option::is_some).await;
-        // The sender lives as long as this does, and the value is there.
-        halted.ok().and_then(|halt| halt.clone()).unwrap_or_else(|| Halt::new("the node has ended"))
+        // `self` owns the sender, so the wait cannot fail.
+        halted.ok().and_then(|halt| halt.clone()).unwrap_or_else(|| Halt::new("the node has shut down"))
     }
 
     /// See [`crate::Consensus::leader_token`].
     pub(crate) fn leader_token(&self) -> Option<LeaderToken> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let leads = metrics.vote.committed && metrics.vote.leader_id.node_id == self.node_id;
-        if !leads || self.hand_over.forbids(metrics.vote.leader_id.term) || metrics.running_state.is_err() {
+        let is_leader = metrics.vote.committed && metrics.vote.leader_id.node_id == self.node_id;
+        if !is_leader
+            || self.transfers.voids_lease(metrics.vote.leader_id.term)
+            || metrics.running_state.is_err()
+        {
             return None;
         }
         let voters = metrics.membership_config.membership().get_joint_config();
-        // Raft itself lets whoever has lost the vote hand over, which voters do not wait for either.
+        // openraft transfers leadership away from a leader that is no longer a voter, and voters do not wait
+        // for the lease in that case.
         if !voters.iter().any(|set| set.contains(&self.node_id)) {
             return None;
         }
-        let alone = voters.iter().all(|set| set.len() == 1 && set.contains(&self.node_id));
+        let is_sole_voter = voters.iter().all(|set| set.len() == 1 && set.contains(&self.node_id));
         let now = std::time::Instant::now();
-        let acknowledged = if alone { Some(now) } else { metrics.last_quorum_acked.map(|at| into_std(&at)) };
+        let acknowledged =
+            if is_sole_voter { Some(now) } else { metrics.last_quorum_acked.map(|at| into_std(&at)) };
         let valid_until = acknowledged? + self.timing.lease();
         (now < valid_until).then_some(LeaderToken { term: metrics.vote.leader_id.term, valid_until })
     }

@@ -1,48 +1,49 @@
-//! Which forwarded proposals this leader has taken, so that one that is sent again is not appended again.
+//! Deduplicates forwarded proposals on the leader.
 //!
-//! A follower that loses the connection cannot know whether its proposal arrived. It sends it again, under the same
-//! request id, to the same leadership. Request ids are remembered in memory, which suffices: a leader that restarts
-//! leads under another leadership, and refuses what was meant for the old one.
+//! A follower that loses its connection cannot know whether its proposal arrived, so it resends it with the
+//! same request ID to the same leadership. Keeping the IDs in memory is enough: a restarted leader has a new
+//! term and rejects proposals meant for the old one.
 
 use barque_storage::types::LeaderId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// A request id is remembered for at least this long, and at most twice. No proposal may wait longer.
-pub(crate) const REMEMBERED: Duration = Duration::from_secs(60);
+/// A request ID is retained for between one and two of these periods. No proposal may be pending for longer.
+pub(crate) const DEDUPLICATION_WINDOW: Duration = Duration::from_secs(60);
 
-/// The request ids taken under the present leadership.
+/// The request IDs accepted during the current leadership.
 #[derive(Debug)]
-pub(crate) struct Forwarded {
+pub(crate) struct ForwardedRequests {
     leadership: LeaderId,
     recent: BTreeSet<u128>,
     older: BTreeSet<u128>,
-    turned: Instant,
+    rotated_at: Instant,
 }
 
-impl Forwarded {
+impl ForwardedRequests {
     pub(crate) fn new(now: Instant) -> Self {
         let leadership = LeaderId { term: 0, node_id: 0 };
-        Self { leadership, recent: BTreeSet::new(), older: BTreeSet::new(), turned: now }
+        Self { leadership, recent: BTreeSet::new(), older: BTreeSet::new(), rotated_at: now }
     }
 
-    /// Whether this is the first time that the request is sent to this leadership. `None` if a later leadership has been seen: the
-    /// request ids of the earlier one are forgotten, and a late request for it must not evict those of the current one.
-    pub(crate) fn take(&mut self, leadership: LeaderId, request_id: u128, now: Instant) -> Option<bool> {
+    /// Records a request and returns whether it is new for this leadership. Returns `None` if a later
+    /// leadership has been seen: the earlier one's request IDs are gone, and a late request for it must not
+    /// evict those of the current one.
+    pub(crate) fn insert(&mut self, leadership: LeaderId, request_id: u128, now: Instant) -> Option<bool> {
         if leadership < self.leadership {
             return None;
         }
         if self.leadership != leadership {
             *self = Self { leadership, ..Self::new(now) };
-        } else if now.duration_since(self.turned) >= REMEMBERED {
+        } else if now.duration_since(self.rotated_at) >= DEDUPLICATION_WINDOW {
             self.older = std::mem::take(&mut self.recent);
-            self.turned = now;
+            self.rotated_at = now;
         }
         Some(!self.older.contains(&request_id) && self.recent.insert(request_id))
     }
 
-    /// Forgets a request that was not appended after all.
-    pub(crate) fn give_back(&mut self, leadership: LeaderId, request_id: u128) {
+    /// Removes a request that was not appended, so that a retry is accepted.
+    pub(crate) fn remove(&mut self, leadership: LeaderId, request_id: u128) {
         if self.leadership == leadership {
             self.recent.remove(&request_id);
             self.older.remove(&request_id);
@@ -52,7 +53,7 @@ impl Forwarded {
 
 #[cfg(test)]
 mod tests {
-    use super::{Forwarded, REMEMBERED};
+    use super::{DEDUPLICATION_WINDOW, ForwardedRequests};
     use barque_storage::types::LeaderId;
     use std::time::{Duration, Instant};
 
@@ -60,48 +61,52 @@ mod tests {
     const SECOND: LeaderId = LeaderId { term: 2, node_id: 1 };
 
     #[test]
-    fn a_request_is_taken_once_per_leadership() {
+    fn accepts_request_once_per_leadership() {
         let now = Instant::now();
-        let mut forwarded = Forwarded::new(now);
-        assert_eq!(forwarded.take(FIRST, 7, now), Some(true));
-        assert_eq!(forwarded.take(FIRST, 7, now), Some(false));
-        assert_eq!(forwarded.take(FIRST, 8, now), Some(true));
-        assert_eq!(forwarded.take(SECOND, 7, now), Some(true));
+        let mut forwarded = ForwardedRequests::new(now);
+        assert_eq!(forwarded.insert(FIRST, 7, now), Some(true));
+        assert_eq!(forwarded.insert(FIRST, 7, now), Some(false));
+        assert_eq!(forwarded.insert(FIRST, 8, now), Some(true));
+        assert_eq!(forwarded.insert(SECOND, 7, now), Some(true));
     }
 
     #[test]
-    fn a_late_request_for_an_older_leadership_is_rejected_and_evicts_nothing() {
+    fn rejects_request_for_older_leadership_without_evicting() {
         let now = Instant::now();
-        let mut forwarded = Forwarded::new(now);
-        assert_eq!(forwarded.take(SECOND, 7, now), Some(true));
-        let late = forwarded.take(FIRST, 8, now);
-        assert_eq!(forwarded.take(SECOND, 7, now), Some(false), "a retry would be appended twice");
+        let mut forwarded = ForwardedRequests::new(now);
+        assert_eq!(forwarded.insert(SECOND, 7, now), Some(true));
+        let late = forwarded.insert(FIRST, 8, now);
+        assert_eq!(forwarded.insert(SECOND, 7, now), Some(false), "a retry would be appended twice");
         assert_eq!(late, None);
     }
 
     #[test]
-    fn what_was_not_appended_is_taken_again() {
+    fn accepts_request_again_after_removal() {
         let now = Instant::now();
-        let mut forwarded = Forwarded::new(now);
-        assert_eq!(forwarded.take(FIRST, 7, now), Some(true));
-        forwarded.give_back(SECOND, 7);
-        assert_eq!(forwarded.take(FIRST, 7, now), Some(false));
-        forwarded.give_back(FIRST, 7);
-        assert_eq!(forwarded.take(FIRST, 7, now), Some(true));
+        let mut forwarded = ForwardedRequests::new(now);
+        assert_eq!(forwarded.insert(FIRST, 7, now), Some(true));
+        forwarded.remove(SECOND, 7);
+        assert_eq!(forwarded.insert(FIRST, 7, now), Some(false));
+        forwarded.remove(FIRST, 7);
+        assert_eq!(forwarded.insert(FIRST, 7, now), Some(true));
     }
 
     #[test]
-    fn a_request_is_remembered_as_long_as_it_may_wait_and_forgotten_some_time_later() {
+    fn retains_request_for_window_then_evicts_it() {
         let start = Instant::now();
-        let mut forwarded = Forwarded::new(start);
-        let taken = start + REMEMBERED - Duration::from_millis(1);
-        assert_eq!(forwarded.take(FIRST, 7, taken), Some(true));
+        let mut forwarded = ForwardedRequests::new(start);
+        let inserted_at = start + DEDUPLICATION_WINDOW - Duration::from_millis(1);
+        assert_eq!(forwarded.insert(FIRST, 7, inserted_at), Some(true));
         for later in [1_u32, 2] {
-            let now = taken + REMEMBERED * later / 2;
-            assert_eq!(forwarded.take(FIRST, 7, now), Some(false), "{later}");
+            let now = inserted_at + DEDUPLICATION_WINDOW * later / 2;
+            assert_eq!(forwarded.insert(FIRST, 7, now), Some(false), "{later}");
         }
-        let now = taken + 2 * REMEMBERED;
-        assert_eq!(forwarded.take(FIRST, 8, now), Some(true));
-        assert_eq!(forwarded.take(FIRST, 7, now + REMEMBERED), Some(true), "memory is bounded");
+        let now = inserted_at + 2 * DEDUPLICATION_WINDOW;
+        assert_eq!(forwarded.insert(FIRST, 8, now), Some(true));
+        assert_eq!(
+            forwarded.insert(FIRST, 7, now + DEDUPLICATION_WINDOW),
+            Some(true),
+            "old request IDs should be evicted"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Who leads, and what that permits.
+//! Leadership state and the leader lease.
 
 use barque_storage::types::TypeConfig;
 use openraft::alias::WatchReceiverOf;
@@ -7,41 +7,42 @@ use openraft::metrics::RaftServerMetrics;
 use std::time::Instant;
 use tokio::sync::watch;
 
-/// Who leads, as far as this node knows. Permits nothing: see [`LeaderToken`].
+/// This node's view of the current leader. It grants no authority; see [`LeaderToken`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The present term.
+    /// The current term.
     pub term: u64,
-    /// The leader of this term; none while an election runs.
+    /// The leader of this term, or `None` during an election.
     pub leader: Option<u64>,
-    /// Whether that is this node.
+    /// Whether this node is the leader.
     pub is_local: bool,
 }
 
-/// Says that this node led when a quorum last answered it, and that nobody else can lead before `valid_until`. Decisions
-/// that must not be taken twice are taken under a token; what is proposed under it is checked again when it is applied.
+/// A leader lease: a quorum has acknowledged this node as the leader, and no other node can become the leader
+/// before `valid_until`. Decisions that must not be made twice require a token, and the resulting proposals
+/// are validated again when applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderToken {
-    /// The term in which this node leads.
+    /// The term in which this node is the leader.
     pub term: u64,
-    /// Until when the token holds, unless it is renewed.
+    /// When the lease expires unless it is renewed.
     pub valid_until: Instant,
 }
 
 impl LeaderToken {
-    /// Whether it still holds.
-    pub fn holds(&self) -> bool {
+    /// Returns whether the lease has not yet expired.
+    pub fn is_valid(&self) -> bool {
         Instant::now() < self.valid_until
     }
 }
 
-/// Publishes who leads, until the node ends.
+/// Publishes leadership changes until the node shuts down.
 pub(crate) async fn publish(
     mut metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     leadership: watch::Sender<Leadership>,
 ) {
     loop {
-        let now = {
+        let current = {
             let metrics = metrics.borrow_and_update();
             let leader = metrics.vote.leader_id;
             let established = metrics.vote.committed && metrics.current_leader == Some(leader.node_id);
@@ -51,10 +52,11 @@ pub(crate) async fn publish(
                 is_local: established && leader.node_id == metrics.id,
             }
         };
-        leadership.send_if_modified(|published| std::mem::replace(published, now) != now);
+        leadership.send_if_modified(|published| std::mem::replace(published, current) != current);
         if metrics.changed().await.is_err() {
-            leadership
-                .send_modify(|published| *published = Leadership { term: now.term, ..Leadership::default() });
+            leadership.send_modify(|published| {
+                *published = Leadership { term: current.term, ..Leadership::default() }
+            });
             return;
         }
     }

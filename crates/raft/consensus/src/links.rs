@@ -22,12 +22,13 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between probes of the other lanes while they are up.
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The lanes that must work for a member to lead or to serve. Snapshots connect on demand.
-const LANES: [Lane; 4] = [Lane::Beat, Lane::Log, Lane::Forward, Lane::Tell];
-/// A change of a link is logged after this many probes in a row, so that a flapping link does not flood the log.
+const LANES: [Lane; 4] = [Lane::Heartbeat, Lane::Log, Lane::Forward, Lane::Message];
+/// A link's state change is logged after this many consecutive probes, so that a flapping link does not flood
+/// the log.
 const LOG_AFTER_PROBES: u32 = 4;
 
-/// A node offers to lead only over links that have been good for this long. When all links or machines are overloaded, links are
-/// good now and then, and elections would only add to the load.
+/// A node offers to lead only over links that have been healthy for this long. When all links or hosts are
+/// overloaded, links are healthy intermittently, and elections would only add to the load.
 const STABLE_AFTER: Duration = Duration::from_secs(3);
 
 /// The state of the connections from this node to one member.
@@ -37,13 +38,13 @@ pub(crate) struct Link {
     lanes: BTreeMap<Lane, Option<String>>,
     /// Whether the latest probe of the heartbeat lane exceeded the round trip limit.
     is_slow: bool,
-    /// Since when the link has had no problem.
-    good_since: Option<Instant>,
+    /// When the link last became healthy.
+    healthy_since: Option<Instant>,
     /// What the member last reported about its own links.
     report: PingResponse,
 }
 
-/// Why a link is not good enough to lead over.
+/// The reason a link is unsuitable for a leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LinkProblem {
     #[error("the connection is still being established")]
@@ -52,14 +53,14 @@ pub(crate) enum LinkProblem {
     Down(String),
     #[error("the round trip is too long for the `timing` setting")]
     Slow,
-    #[error("it cannot connect back to this master")]
+    #[error("the peer cannot connect back to this master")]
     OneWay,
 }
 
 impl Link {
-    /// Whether the heartbeat lane works, so that `report` is current.
-    fn answers(&self) -> bool {
-        self.lanes.get(&Lane::Beat) == Some(&None)
+    /// Returns whether the heartbeat lane works, in which case `report` is current.
+    fn is_responsive(&self) -> bool {
+        self.lanes.get(&Lane::Heartbeat) == Some(&None)
     }
 
     /// Returns why requests to the member fail, if they do.
@@ -97,19 +98,19 @@ impl Links {
         self.is_quorum(|_, link| link.problem().is_none())
     }
 
-    /// Whether this node, as the leader, lacks good links to a quorum while another voter may have them. If a quorum answers and
-    /// all of those are as badly connected, an election would not help.
-    pub(crate) fn should_step_aside(&self) -> bool {
+    /// Returns whether this node, as the leader, lacks healthy links to a quorum while another voter may have
+    /// them. If a quorum responds and is equally badly connected, an election would not help.
+    pub(crate) fn should_step_down(&self) -> bool {
         let is_voter = |id: &u64| self.voters.iter().any(|voters| voters.contains(id));
         let is_better =
-            |(id, link): (&u64, &Link)| is_voter(id) && link.answers() && !link.report.lacks_quorum;
-        let lacks_answers = !self.is_quorum(|_, link| link.answers());
-        !self.reaches_quorum() && (lacks_answers || self.by_member.iter().any(is_better))
+            |(id, link): (&u64, &Link)| is_voter(id) && link.is_responsive() && !link.report.lacks_quorum;
+        let lacks_responses = !self.is_quorum(|_, link| link.is_responsive());
+        !self.reaches_quorum() && (lacks_responses || self.by_member.iter().any(is_better))
     }
 
-    /// Answers a probe from the member `caller`.
+    /// Builds the response to a probe from the member `caller`.
     pub(crate) fn report(&self, caller: u64) -> PingResponse {
-        let is_stable = |link: &Link| link.good_since.is_some_and(|since| since.elapsed() >= STABLE_AFTER);
+        let is_stable = |link: &Link| link.healthy_since.is_some_and(|since| since.elapsed() >= STABLE_AFTER);
         PingResponse {
             cannot_reach_caller: self.by_member.get(&caller).is_some_and(|link| link.outage().is_some()),
             // A node without a membership cannot stand for election. The caller does not count: a link that is too slow for it
@@ -120,7 +121,7 @@ impl Links {
     }
 }
 
-/// Probes all other members until the node ends.
+/// Probes all other members until the node shuts down.
 pub(crate) async fn monitor(core: Arc<Core>) {
     let mut metrics = core.raft.server_metrics();
     loop {
@@ -159,32 +160,33 @@ async fn keep_probing(core: &Core, id: u64, node: &Node, lane: Lane) {
     let mut log = LinkLog::default();
     loop {
         let started = Instant::now();
-        // While the member is away, only the heartbeat lane retries, which keeps a struggling peer from being flooded.
-        let is_away = |link: &Link| matches!(link.lanes.get(&Lane::Beat), Some(Some(_)));
-        if lane != Lane::Beat && core.links.lock().by_member.get(&id).is_some_and(is_away) {
+        // While the member is down, only the heartbeat lane retries, so that a struggling peer is not
+        // flooded.
+        let is_down = |link: &Link| matches!(link.lanes.get(&Lane::Heartbeat), Some(Some(_)));
+        if lane != Lane::Heartbeat && core.links.lock().by_member.get(&id).is_some_and(is_down) {
             update(core, id, |link| drop(link.lanes.remove(&lane)));
             sleep_until(started + PROBE_INTERVAL / 4).await;
             continue;
         }
         let result = probe(core, id, node, lane).await;
         let interval =
-            if lane == Lane::Beat || result.is_err() { PROBE_INTERVAL } else { IDLE_PROBE_INTERVAL };
+            if lane == Lane::Heartbeat || result.is_err() { PROBE_INTERVAL } else { IDLE_PROBE_INTERVAL };
         let problem = update(core, id, |link| {
             link.lanes.insert(lane, result.as_ref().err().map(failure_cause));
-            if lane == Lane::Beat {
+            if lane == Lane::Heartbeat {
                 link.is_slow = started.elapsed() > core.timing.round_trip_limit();
                 link.report = result.unwrap_or_default();
             }
         });
-        if lane == Lane::Beat {
+        if lane == Lane::Heartbeat {
             log.record(node, problem, started.elapsed());
         }
         sleep_until(started + interval).await;
     }
 }
 
-/// Sends one probe and waits for its end, which the connect timeout and the keepalive guarantee. Abandoning the request would
-/// suspend a connection attempt that is in progress.
+/// Sends one probe and waits for it to complete, which the connect timeout and the keepalive guarantee.
+/// Abandoning the request would suspend a connection attempt that is in progress.
 async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResponse, Status> {
     let mut call = pin!(async {
         let mut client = core.peers.client(id, &node.raft_addr, lane)?;
@@ -192,7 +194,7 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
     });
     let result = 'answered: {
         // On the other lanes a probe may queue behind megabytes of entries.
-        if lane == Lane::Beat {
+        if lane == Lane::Heartbeat {
             let (limit, silence_max) = (core.timing.round_trip_limit(), core.timing.silence_max());
             if let Ok(result) = timeout(limit, &mut call).await {
                 break 'answered result;
@@ -204,7 +206,7 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
             update(core, id, |link| {
                 // A lane that is connecting or has a more specific error keeps its state.
                 if let Some(error) = link.lanes.get_mut(&lane) {
-                    error.get_or_insert_with(|| format!("no answer within {} ms", silence_max.as_millis()));
+                    error.get_or_insert_with(|| format!("no response within {} ms", silence_max.as_millis()));
                 }
             });
         }
@@ -212,7 +214,7 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
     };
     match result {
         Ok(response) => Ok(response.into_inner()),
-        // An earlier release has no `Ping`, but it did answer.
+        // An earlier release does not implement `Ping`, but this response shows that the link works.
         Err(status) if status.code() == Code::Unimplemented => Ok(PingResponse::default()),
         Err(status) => Err(status),
     }
@@ -223,32 +225,32 @@ fn failure_cause(status: &Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root_cause)
 }
 
-/// Changes a link and returns its problem afterwards.
+/// Updates a link and returns its resulting problem, if any.
 fn update(core: &Core, id: u64, change: impl FnOnce(&mut Link)) -> Option<LinkProblem> {
     let mut links = core.links.lock();
     let link = links.by_member.get_mut(&id)?;
     change(link);
     let problem = link.problem();
-    link.good_since = problem.is_none().then(|| link.good_since.unwrap_or_else(Instant::now));
+    link.healthy_since = problem.is_none().then(|| link.healthy_since.unwrap_or_else(Instant::now));
     problem
 }
 
-/// Logs one line when a link goes bad and one when it recovers.
+/// Logs one line when a link degrades and one when it recovers.
 #[derive(Default)]
 struct LinkLog {
-    is_bad: bool,
-    /// Consecutive probes that contradict `is_bad`.
+    is_degraded: bool,
+    /// Consecutive probes that contradict `is_degraded`.
     contradictions: u32,
 }
 
 impl LinkLog {
-    fn record(&mut self, node: &Node, problem: Option<LinkProblem>, took: Duration) {
-        self.contradictions = if problem.is_some() == self.is_bad { 0 } else { self.contradictions + 1 };
+    fn record(&mut self, node: &Node, problem: Option<LinkProblem>, elapsed: Duration) {
+        self.contradictions = if problem.is_some() == self.is_degraded { 0 } else { self.contradictions + 1 };
         if self.contradictions < LOG_AFTER_PROBES {
             return;
         }
-        *self = Self { is_bad: problem.is_some(), contradictions: 0 };
-        let (master, address, probe_ms) = (&node.name, &node.raft_addr, took.as_millis());
+        *self = Self { is_degraded: problem.is_some(), contradictions: 0 };
+        let (master, address, probe_ms) = (&node.name, &node.raft_addr, elapsed.as_millis());
         match problem {
             Some(cause) => {
                 tracing::warn!(%master, %address, probe_ms, %cause, "link to a master is degraded")
@@ -264,38 +266,38 @@ mod tests {
 
     /// Builds a link from words such as `slow lacks-quorum`.
     fn link(words: &str) -> Link {
-        let has = |word| words.split(' ').any(|each| each == word);
+        let has = |word| words.split(' ').any(|candidate| candidate == word);
         let error =
             |lane| (has("down") || lane == Lane::Log && has("log-down")).then(|| "refused".to_owned());
         Link {
             lanes: LANES.into_iter().map(|lane| (lane, error(lane))).collect(),
             is_slow: has("slow"),
-            good_since: has("good").then(|| Instant::now() - STABLE_AFTER),
+            healthy_since: has("good").then(|| Instant::now() - STABLE_AFTER),
             report: PingResponse { cannot_reach_caller: has("one-way"), lacks_quorum: has("lacks-quorum") },
         }
     }
 
-    /// Node 1 leads voters 1 to 3. A third link leads to a learner.
-    fn steps_aside(links: &[&str]) -> bool {
+    /// Evaluates node 1 as the leader of voters 1 to 3. A third link, if given, goes to a learner.
+    fn steps_down(links: &[&str]) -> bool {
         let by_member = (2..).zip(links.iter().copied().map(link)).collect();
-        Links { node_id: 1, voters: vec![BTreeSet::from([1, 2, 3])], by_member }.should_step_aside()
+        Links { node_id: 1, voters: vec![BTreeSet::from([1, 2, 3])], by_member }.should_step_down()
     }
 
     #[test]
-    fn a_leader_steps_aside_without_good_links_to_a_quorum() {
+    fn leader_steps_down_without_healthy_quorum() {
         for problem in ["down", "log-down", "slow", "one-way"] {
-            assert!(!steps_aside(&[problem, "good"]), "{problem}");
-            assert!(steps_aside(&[problem, problem]), "{problem}");
-            assert!(steps_aside(&[problem, problem, "good"]), "{problem}: a learner does not count");
+            assert!(!steps_down(&[problem, "good"]), "{problem}");
+            assert!(steps_down(&[problem, problem]), "{problem}");
+            assert!(steps_down(&[problem, problem, "good"]), "{problem}: a learner does not count");
         }
     }
 
     #[test]
-    fn a_leader_stays_if_no_voter_is_better_connected() {
-        assert!(!steps_aside(&["slow lacks-quorum", "slow lacks-quorum", "good"]));
-        assert!(!steps_aside(&["slow lacks-quorum", "down"]));
-        assert!(!steps_aside(&["log-down lacks-quorum", "log-down lacks-quorum"]));
-        assert!(steps_aside(&["slow lacks-quorum", "slow"]));
+    fn leader_stays_if_no_voter_is_better_connected() {
+        assert!(!steps_down(&["slow lacks-quorum", "slow lacks-quorum", "good"]));
+        assert!(!steps_down(&["slow lacks-quorum", "down"]));
+        assert!(!steps_down(&["log-down lacks-quorum", "log-down lacks-quorum"]));
+        assert!(steps_down(&["slow lacks-quorum", "slow"]));
         assert!(Links::default().report(1).lacks_quorum, "a founder that has no log yet");
         let by_member = BTreeMap::from([(2, link("good")), (3, link("just-recovered"))]);
         let links = Links { node_id: 1, voters: vec![BTreeSet::from([1, 2, 3])], by_member };

@@ -1,18 +1,18 @@
-//! A node: how it starts, what it holds, how it ends.
+//! Startup, handle and shutdown of a Raft node.
 
 use crate::batch::Batcher;
 use crate::config::ConsensusConfig;
 use crate::core::Core;
 use crate::error::StartError;
-use crate::forwarded::Forwarded;
-use crate::hand_over::HandOver;
+use crate::forwarded::ForwardedRequests;
 use crate::leadership::{self, LeaderToken, Leadership};
+use crate::leadership_transfer::LeadershipTransfers;
 use crate::membership::{Directory, Discovery, directory, discovery};
+use crate::pending::{PendingProposals, Progress};
 use crate::state_machine::{Applier, StateMachine};
 use crate::supervisor::{Supervisor, publish_halt};
 use crate::transport::{Network, Peers, RaftServer, raft_server};
-use crate::waiting::{Progress, Waiting};
-use crate::{links, pulse, slow_disk};
+use crate::{links, slow_disk, ticker};
 use barque_identity::{Clients, Connection, Role};
 use barque_storage::types::TypeConfig;
 use barque_storage::{FileSystem, Halt, LogStore, ReservedDisk, Storage, StorageConfig};
@@ -28,47 +28,50 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
 use tonic::transport::Server;
 
-/// Consensus and its timers have a thread to themselves. A second one would be woken for each thing that the first could do next, and find
-/// nothing.
+/// Consensus and its timers run on one dedicated thread. A second thread would be woken for work that the
+/// first has already taken.
 const WORKER_THREADS: usize = 1;
-/// What still runs when the node ends gets so long.
+/// How long shutdown waits for remaining tasks.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-/// How far apart pings on a connection to this node are, and how long one may take.
+/// Interval and timeout of HTTP/2 keepalive pings on inbound connections.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
-/// So many calls may be given up at once before the connection is closed.
-const RESET_CALLS_MAX: usize = 16_384;
+/// Maximum number of pending reset streams before a connection is closed.
+const RESET_STREAMS_MAX: usize = 16_384;
 
-/// A handle of a node of the replicated state machine `S`. Clones are the same node; the last one to be dropped ends it
-/// without a hand-over, [`Consensus::shutdown`] with one.
+/// A handle to a Raft node that replicates the state machine `S`. Clones refer to the same node. Dropping the
+/// last one stops the node without a leadership transfer; [`Consensus::shutdown`] transfers leadership first.
 pub struct Consensus<S: StateMachine> {
     pub(crate) core: Arc<Core>,
-    pub(crate) waiting: Arc<Waiting<S::Outcome>>,
+    pub(crate) waiting: Arc<PendingProposals<S::Outcome>>,
     running: Arc<Running>,
 }
 
 struct Running {
-    /// That of consensus, and that of its listener.
+    /// The consensus runtime and the message handler's runtime.
     runtimes: Mutex<Vec<Runtime>>,
-    /// The node's own tasks. They end with the runtime.
+    /// The node's background tasks, which end with the runtime.
     tasks: Supervisor,
     handle: Handle,
 }
 
 impl<S: StateMachine> Consensus<S> {
-    /// Opens the data directory, brings the state back, and takes part in the cluster from then on, once its Raft port
-    /// is served ([`Consensus::serve`]).
+    /// Opens the data directory, recovers the state and starts the node. The node participates in the cluster
+    /// once its Raft port is served ([`Consensus::serve`]).
     ///
     /// # Errors
-    /// [`StartError`] says what to do; a locked directory is tried for a while first.
+    ///
+    /// Returns a [`StartError`] if the configuration is invalid, or the directory cannot be opened or
+    /// recovered. A locked directory is retried until the lock timeout.
     pub async fn start(config: ConsensusConfig, state_machine: S) -> Result<Self, StartError> {
-        Self::start_on(Arc::new(ReservedDisk::of(&config.data_dir)), config, state_machine).await
+        Self::start_on(Arc::new(ReservedDisk::for_data_dir(&config.data_dir)), config, state_machine).await
     }
 
-    /// As [`Consensus::start`], with the log on any file system.
+    /// Like [`Consensus::start`], but keeps the log on the given file system.
     ///
     /// # Errors
-    /// As [`Consensus::start`].
+    ///
+    /// Same as [`Consensus::start`].
     pub async fn start_on<F: FileSystem + 'static>(
         disk: Arc<F>,
         config: ConsensusConfig,
@@ -78,17 +81,17 @@ impl<S: StateMachine> Consensus<S> {
         let openraft_config = Arc::new(config.openraft()?);
         let workers = Arc::clone(&config.workers);
         let (handle, runtime) = workers.runtime("consensus", WORKER_THREADS)?;
-        let (listening, of_listener) = workers.runtime("listener", 1)?;
+        let (handler_runtime, owned_handler_runtime) = workers.runtime("listener", 1)?;
         let halt = watch::Sender::new(None);
         let running = Arc::new(Running {
-            runtimes: Mutex::new(runtime.into_iter().chain(of_listener).collect()),
+            runtimes: Mutex::new(runtime.into_iter().chain(owned_handler_runtime).collect()),
             tasks: Supervisor::new(handle.clone(), halt.clone()),
             handle: handle.clone(),
         });
         let storage = open_storage(&config, disk).await?;
         let directory = Directory::open(&storage, &config.data_dir).await?;
 
-        let waiting = Arc::new(Waiting::new(config.waiting_proposals_max));
+        let waiting = Arc::new(PendingProposals::new(config.pending_proposals_max));
         let (applied, progress) = Progress::channel();
         let applier = Applier {
             state_machine,
@@ -99,60 +102,68 @@ impl<S: StateMachine> Consensus<S> {
         };
         let machine = storage.machine(applier)?;
         let cluster_id =
-            config.cluster_id.parse().map_err(|_| StartError::Config("cluster id".to_owned()))?;
+            config.cluster_id.parse().map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?;
         let (node_id, security) = (config.node_id, config.security.clone());
         let peers = Arc::new(Peers::new(handle.clone(), cluster_id, node_id, security, config.timing));
         let network = Network { peers: Arc::clone(&peers), node_id, workers: Arc::clone(&workers) };
         let log = storage.log.clone();
-        // openraft runs its tasks where it is made.
+        // openraft spawns its tasks on the runtime where it is created.
         let raft = handle.spawn(Raft::new(node_id, openraft_config, network, storage.log, machine)).await;
         let raft = raft.map_err(|error| StartError::Recovery(error.to_string()))?;
         let raft = raft.map_err(|fatal| recovery_failed(&fatal, halt.borrow().as_ref()))?;
 
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
-        running.tasks.spawn("says who leads", leadership::publish(raft.server_metrics(), leadership_sender));
-        running.tasks.spawn("waits for its end", watch_for_halt(raft.clone(), log.clone(), halt.clone()));
+        running.tasks.spawn(
+            "publishes leadership changes",
+            leadership::publish(raft.server_metrics(), leadership_sender),
+        );
+        running.tasks.spawn("watches for a halt", watch_for_halt(raft.clone(), log.clone(), halt.clone()));
         let core = Arc::new(Core {
             raft,
             node_id,
-            cluster_id: config.cluster_id.parse().map_err(|_| StartError::Config("cluster id".to_owned()))?,
+            cluster_id: config
+                .cluster_id
+                .parse()
+                .map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?,
             timing: config.timing,
             snapshots: Arc::downgrade(&storage.snapshots),
             peers,
             links: Mutex::default(),
-            leader_heard_at: Mutex::default(),
+            leader_seen_at: Mutex::default(),
             ready: watch::Sender::new(false),
             progress,
             leadership,
             calls: Supervisor::new(handle, halt.clone()),
             halt,
-            forwarded: Mutex::new(Forwarded::new(std::time::Instant::now())),
+            forwarded: Mutex::new(ForwardedRequests::new(std::time::Instant::now())),
             proposals: Batcher::default(),
             appends: Batcher::default(),
             reads: Batcher::default(),
             workers,
-            hand_over: HandOver::default(),
+            transfers: LeadershipTransfers::default(),
             directory,
             discovery: Discovery::new(config.node, config.sole_founder_delay),
-            changing: tokio::sync::Mutex::default(),
-            listener: OnceLock::new(),
-            listening,
+            membership_lock: tokio::sync::Mutex::default(),
+            message_handler: OnceLock::new(),
+            handler_runtime,
         });
-        running.keep_time(&core);
+        running.spawn_monitors(&core);
         running.tasks.spawn("maintains the directory identity", directory::maintain(Arc::clone(&core), log));
         running.tasks.spawn("probes other masters", discovery::run(Arc::clone(&core)));
         Ok(Self { core, waiting, running })
     }
 
-    /// The service of the Raft port, for a tonic server of the caller's. [`Consensus::serve`] is the usual way.
+    /// Returns the Raft service, for use in the caller's own tonic server. Most callers use
+    /// [`Consensus::serve`].
     pub fn raft_service(&self) -> RaftServer {
         raft_server(Arc::clone(&self.core))
     }
 
-    /// Serves the Raft port on a bound listener, on the threads of consensus, until the node ends.
+    /// Serves the Raft port on a bound listener, on the consensus runtime, until the node shuts down.
     ///
     /// # Errors
-    /// The listener cannot be used.
+    ///
+    /// Returns an error if the listener or its TLS configuration cannot be set up.
     pub fn serve(&self, listener: TcpListener) -> std::io::Result<()> {
         listener.set_nonblocking(true)?;
         let _entered = self.running.handle.enter();
@@ -162,86 +173,87 @@ impl<S: StateMachine> Consensus<S> {
         Ok(())
     }
 
-    /// Serves the Raft port on connections that somebody else accepts.
+    /// Serves the Raft port on connections accepted by the caller.
     pub fn serve_on(&self, incoming: impl Stream<Item = std::io::Result<Connection>> + Send + 'static) {
         let server = Server::builder()
             .http2_keepalive_interval(Some(KEEPALIVE))
             .http2_keepalive_timeout(Some(KEEPALIVE))
-            // The callers are members: a burst of calls given up at their deadline is no attack.
-            .http2_max_pending_accept_reset_streams(Some(RESET_CALLS_MAX))
+            // Callers are members, so a burst of calls cancelled at their deadline is not an attack.
+            .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS_MAX))
             .initial_stream_window_size(Some(4 << 20))
             .initial_connection_window_size(Some(8 << 20))
             .add_service(self.raft_service());
         self.running.tasks.spawn("serves the Raft port", async move {
             if let Err(error) = server.serve_with_incoming(incoming).await {
-                tracing::error!(%error, "the Raft port is no longer served");
+                tracing::error!(%error, "the Raft server has failed");
             }
         });
     }
 
-    /// Runs `work` on the thread of consensus until the node ends.
+    /// Runs `work` on the consensus runtime until the node shuts down.
     pub(crate) fn spawn(&self, purpose: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         self.running.tasks.spawn(purpose, work);
     }
 
-    /// This node's id.
+    /// Returns this node's ID.
     pub fn node_id(&self) -> u64 {
         self.core.node_id
     }
 
-    /// The name of this node; none until it is a member.
+    /// Returns this node's name, or `None` until it is a member.
     pub fn name(&self) -> Option<String> {
         let metrics = self.core.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().get_node(&self.core.node_id).map(|node| node.name.clone())
     }
 
-    /// Clusters whose place this one has taken, the first one first.
+    /// Returns the IDs of the clusters that this one has replaced, oldest first.
     pub fn former_cluster_ids(&self) -> Vec<String> {
         self.core.snapshots.upgrade().map(|snapshots| snapshots.former_cluster_ids()).unwrap_or_default()
     }
 
-    /// The leader this node knows of. Permits nothing.
+    /// Returns the leader known to this node. This grants no authority to act as the leader.
     pub fn leader(&self) -> Option<u64> {
         self.core.leadership.borrow().leader
     }
 
-    /// Follows who leads.
+    /// Subscribes to leadership changes.
     pub fn watch_leader(&self) -> watch::Receiver<Leadership> {
         self.core.leadership.clone()
     }
 
-    /// A permit to act as the leader: only while this node leads and a quorum acknowledged it within the lease. An
-    /// isolated leader loses it before any other can be elected.
+    /// Returns the leader lease, if this node is the leader and a quorum has acknowledged it within the lease
+    /// period. An isolated leader loses its lease before another leader can be elected.
     pub fn leader_token(&self) -> Option<LeaderToken> {
         self.core.leader_token()
     }
 
-    /// Returns when the node has stopped for good, with the reason. The process should end then.
+    /// Waits until the node halts permanently and returns the reason. The process should then exit.
     pub async fn halted(&self) -> Halt {
         self.core.until_halted().await
     }
 
-    /// Hands leadership over if this node leads, then ends it: afterwards the data directory is free.
+    /// Transfers leadership if this node is the leader, then stops the node and releases the data directory.
     pub async fn shutdown(&self) {
         let running = Arc::clone(&self.running);
         let core = Arc::clone(&self.core);
         if core.leadership.borrow().is_local {
             let transfer = core.transfer_leadership(None);
             if !matches!(tokio::time::timeout(core.timing.silence_max(), transfer).await, Ok(Ok(()))) {
-                tracing::warn!("leadership was not handed over; the others elect a leader by themselves");
+                tracing::warn!("failed to transfer leadership; the other masters will elect a leader");
             }
         }
         publish_halt(&core.halt, Halt::new("it was shut down"));
         if let Err(error) = core.raft.shutdown().await {
-            tracing::error!(%error, "consensus did not end by itself");
+            tracing::error!(%error, "failed to shut down Raft cleanly");
         }
         running.tasks.abort_all();
         let runtimes = std::mem::take(&mut *running.runtimes.lock());
         for runtime in runtimes {
-            let ended = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
-            if let Err(error) = ended {
-                tracing::error!(%error, "the threads of consensus did not end");
+            let result =
+                tokio::task::spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
+            if let Err(error) = result {
+                tracing::error!(%error, "failed to stop the consensus threads");
             }
         }
     }
@@ -258,18 +270,19 @@ impl<S: StateMachine> Clone for Consensus<S> {
 }
 
 impl Running {
-    fn keep_time(&self, core: &Arc<Core>) {
+    fn spawn_monitors(&self, core: &Arc<Core>) {
         let slow = Arc::default();
-        self.tasks.spawn("watches the disk", slow_disk::hand_over(Arc::clone(core), Arc::clone(&slow)));
+        self.tasks
+            .spawn("watches the disk", slow_disk::transfer_when_slow(Arc::clone(core), Arc::clone(&slow)));
         self.tasks.spawn("probes the other members", links::monitor(Arc::clone(core)));
-        self.tasks.spawn("keeps time", pulse::keep(Arc::clone(core), slow));
+        self.tasks.spawn("sends heartbeats", ticker::run(Arc::clone(core), slow));
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         for runtime in self.runtimes.lock().drain(..) {
-            // A runtime must not be waited for where the last handle happens to be dropped.
+            // Do not block the thread that happens to drop the last handle.
             runtime.shutdown_background();
         }
     }
@@ -294,16 +307,17 @@ fn recovery_failed(fatal: &Fatal<TypeConfig>, halt: Option<&Halt>) -> StartError
     StartError::Recovery(halt.map_or_else(|| fatal.to_string(), |halt| halt.reason.clone()))
 }
 
-/// Publishes why the node stopped: the state machine's reason, the disk's, or the library's, in this order.
+/// Publishes why the node halted, preferring the state machine's reason, then the disk's, then openraft's.
 async fn watch_for_halt<F: FileSystem + 'static>(
     raft: Raft<TypeConfig, barque_storage::DurableMachine>,
     log: LogStore<F>,
     halt: watch::Sender<Option<Halt>>,
 ) {
-    // These change when somebody else leads, and end with consensus; all others change with each entry.
+    // Server metrics change rarely and close when Raft stops, whereas the other metrics change with every
+    // entry.
     let mut metrics = raft.server_metrics();
     while metrics.changed().await.is_ok() {}
     let stopped = raft.metrics().borrow_watched().running_state.clone().err();
-    let stopped = stopped.map_or_else(|| "consensus has ended".to_owned(), |fatal| fatal.to_string());
+    let stopped = stopped.map_or_else(|| "consensus has shut down".to_owned(), |fatal| fatal.to_string());
     publish_halt(&halt, Halt::new(log.fatal().map_or(stopped, |fatal| fatal.to_string())));
 }

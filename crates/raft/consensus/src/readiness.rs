@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// A change of readiness is logged once it has lasted this long, so that an ordinary election logs nothing.
 const LOG_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a node cannot serve.
+/// The reason a node cannot serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Unready {
     #[error("it has stopped")]
@@ -28,12 +28,12 @@ enum Unready {
 }
 
 impl<S: StateMachine> Consensus<S> {
-    /// Whether this node is in contact with a working leader, or is one.
+    /// Returns whether this node is a working leader or is in contact with one.
     pub fn is_ready(&self) -> bool {
         check(&self.core).is_ok()
     }
 
-    /// Follows [`Consensus::is_ready`], a few heartbeat intervals late at most.
+    /// Subscribes to [`Consensus::is_ready`]. Updates lag by at most a few heartbeat intervals.
     pub fn watch_ready(&self) -> watch::Receiver<bool> {
         publish(&self.core, self.is_ready());
         self.core.ready.subscribe()
@@ -49,11 +49,11 @@ fn check(core: &Core) -> Result<(), Unready> {
     if leader == core.node_id {
         let acknowledged = core.raft.metrics().borrow_watched().last_quorum_acked;
         let is_recent = acknowledged.is_some_and(|at| at.into_inner().elapsed() <= silence_max);
-        // A single voter has a token without acknowledgements.
+        // A sole voter holds the lease without acknowledgements.
         let has_quorum = !core.peers.is_muted() && (is_recent || core.leader_token().is_some());
         return if has_quorum { Ok(()) } else { Err(Unready::NoQuorum) };
     }
-    if core.leader_heard_at.lock().is_none_or(|at| at.elapsed() > silence_max) {
+    if core.leader_seen_at.lock().is_none_or(|at| at.elapsed() > silence_max) {
         return Err(Unready::LeaderSilent);
     }
     let is_reachable = core.links.lock().by_member.get(&leader).is_some_and(|link| link.outage().is_none());
@@ -68,7 +68,7 @@ fn publish(core: &Core, is_ready: bool) {
 #[derive(Debug, Default)]
 pub(crate) struct Reporter {
     has_logged_unready: bool,
-    /// Since when readiness differs from what was last logged.
+    /// When readiness began to differ from what was last logged.
     differs_since: Option<Instant>,
 }
 
@@ -82,18 +82,20 @@ impl Reporter {
             *self = Self { has_logged_unready: readiness.is_err(), differs_since: None };
             match readiness {
                 Ok(()) => tracing::info!("this master is ready to serve"),
-                Err(cause) => tracing::warn!(%cause, links = bad_links(core), "this master cannot serve"),
+                Err(cause) => {
+                    tracing::warn!(%cause, links = degraded_links(core), "this master cannot serve")
+                }
             }
         }
     }
 }
 
 /// Lists the members whose links have a problem.
-fn bad_links(core: &Core) -> String {
+fn degraded_links(core: &Core) -> String {
     let links = core.links.lock().by_member.clone();
     let problems: Vec<String> = links
         .iter()
         .filter_map(|(id, link)| Some(format!("{}: {}", core.member(*id)?.name, link.problem()?)))
         .collect();
-    if problems.is_empty() { "no problem seen".to_owned() } else { problems.join("; ") }
+    if problems.is_empty() { "no problem detected".to_owned() } else { problems.join("; ") }
 }

@@ -1,47 +1,56 @@
-//! What is replicated, as its author writes it, and as storage drives it.
+//! The [`StateMachine`] trait and its adapter to the storage layer.
 
+use crate::pending::{PendingProposals, ProgressSender};
 use crate::supervisor::publish_halt;
-use crate::waiting::{Applied, Waiting};
 use barque_storage::{Encode, Halt, LogId, Machine};
 use bytes::Bytes;
 use std::io::Read;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Bytes of the request id that lead each command in the log.
+/// Length of the request ID that prefixes each command in the log.
 pub(crate) const REQUEST_ID_BYTES: usize = 16;
 
-/// A replicated state machine. It lives on one thread, which alone calls it, so it needs no lock; what others shall
-/// see of it, it publishes itself.
+/// A replicated state machine. It is called from a single thread and needs no lock; it is responsible for
+/// publishing its state to readers.
 pub trait StateMachine: Send + 'static {
-    /// What a proposer gets back. Never encoded, never sent: each node computes it for its own callers.
+    /// The result returned to a proposer. It is never encoded or sent, because each node computes it for its
+    /// own callers.
     type Outcome: Send + 'static;
 
-    /// Applies one committed payload. `index` grows; it may skip numbers, which belong to consensus itself. An error
-    /// (an unknown command, a broken invariant) is final: the node halts loudly.
+    /// Applies one committed payload. `index` increases, skipping the entries that Raft uses internally.
+    ///
+    /// # Errors
+    ///
+    /// Any error, such as an unknown command or a broken invariant, halts the node.
     fn apply(&mut self, index: u64, term: u64, payload: &[u8]) -> Result<Self::Outcome, Halt>;
 
-    /// Called after each applied batch, and after a restore, with the last applied index: the moment to publish and to
-    /// wake watchers. The outcomes of the batch are handed out after it returns, so that whoever learns an outcome
-    /// finds it in what is published.
+    /// Called with the last applied index after each batch and after a restore; publish the state and wake
+    /// watchers here. The batch's outcomes are delivered after this returns, so a proposer always finds its
+    /// write in the published state.
     fn batch_applied(&mut self, index: u64) {
         let _ = index;
     }
 
-    /// Captures the state, cheaply; the returned closure encodes it on another thread while apply goes on.
+    /// Captures the state cheaply. The returned closure encodes it on another thread while entries continue
+    /// to be applied.
     fn capture(&self) -> Encode;
 
-    /// Replaces the whole state by a captured one. `last_applied` is the index at which it was captured.
+    /// Replaces the state with a snapshot taken at index `last_applied`.
+    ///
+    /// # Errors
+    ///
+    /// Any error halts the node.
     fn restore(&mut self, last_applied: u64, reader: &mut dyn Read) -> Result<(), Halt>;
 }
 
-/// Lets storage drive a [`StateMachine`], and answers those who wait.
+/// Adapts a [`StateMachine`] to the storage layer and delivers outcomes to proposers.
 pub(crate) struct Applier<S: StateMachine> {
     pub(crate) state_machine: S,
-    pub(crate) waiting: Arc<Waiting<S::Outcome>>,
-    pub(crate) applied: Applied,
+    pub(crate) waiting: Arc<PendingProposals<S::Outcome>>,
+    pub(crate) applied: ProgressSender,
     pub(crate) halt: watch::Sender<Option<Halt>>,
-    /// Outcomes of the present batch: request id, index, outcome.
+    /// Request ID, index and outcome of each entry in the current batch.
     pub(crate) outcomes: Vec<(u128, u64, S::Outcome)>,
 }
 
@@ -55,7 +64,7 @@ impl<S: StateMachine> Applier<S> {
         Ok(())
     }
 
-    fn noting<T>(&self, result: Result<T, Halt>) -> Result<T, Halt> {
+    fn halt_on_error<T>(&self, result: Result<T, Halt>) -> Result<T, Halt> {
         if let Err(halt) = &result {
             publish_halt(&self.halt, halt.clone());
         }
@@ -66,7 +75,7 @@ impl<S: StateMachine> Applier<S> {
 impl<S: StateMachine> Machine for Applier<S> {
     fn apply(&mut self, log_id: &LogId, payload: &Bytes) -> Result<(), Halt> {
         let applied = self.apply_command(log_id, payload);
-        self.noting(applied)
+        self.halt_on_error(applied)
     }
 
     fn batch_applied(&mut self, last: &LogId) {
@@ -74,7 +83,7 @@ impl<S: StateMachine> Machine for Applier<S> {
         for (request_id, index, outcome) in self.outcomes.drain(..) {
             self.waiting.resolve(request_id, index, outcome);
         }
-        self.applied.reach(*last);
+        self.applied.advance(*last);
     }
 
     fn capture(&self) -> Encode {
@@ -83,13 +92,13 @@ impl<S: StateMachine> Machine for Applier<S> {
 
     fn restore(&mut self, last_applied: u64, reader: &mut dyn Read) -> Result<(), Halt> {
         let restored = self.state_machine.restore(last_applied, reader);
-        self.noting(restored)?;
+        self.halt_on_error(restored)?;
         self.waiting.skip_all();
         Ok(())
     }
 }
 
-/// A command as it stands in the log.
+/// Builds a log command from a request ID and a payload.
 pub(crate) fn command(request_id: u128, payload: &[u8]) -> Bytes {
     let mut command = Vec::with_capacity(REQUEST_ID_BYTES + payload.len());
     command.extend_from_slice(&request_id.to_be_bytes());
@@ -97,7 +106,7 @@ pub(crate) fn command(request_id: u128, payload: &[u8]) -> Bytes {
     command.into()
 }
 
-/// The request id of a command; 0 for one too short to have any, which no state machine will accept.
+/// Returns a command's request ID, or 0 if the command is too short. Applying such a command fails.
 pub(crate) fn request_id(command: &[u8]) -> u128 {
     command.first_chunk::<REQUEST_ID_BYTES>().map_or(0, |bytes| u128::from_be_bytes(*bytes))
 }

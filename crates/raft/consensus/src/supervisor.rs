@@ -1,4 +1,5 @@
-//! The tasks of a node. One that panics halts it: a node without its heartbeats, or without who forwards its proposals, looks well and is not.
+//! Supervises a node's tasks and halts the node if one panics. Without its heartbeat or forwarding task, a
+//! node would look healthy but not work.
 
 use barque_storage::Halt;
 use futures::FutureExt as _;
@@ -8,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Its tasks end with it; brief ones with the runtime at the latest.
+/// Aborts its tasks when dropped. Short-lived tasks end with the runtime at the latest.
 pub(crate) struct Supervisor {
     runtime: Handle,
     halt: watch::Sender<Option<Halt>>,
@@ -20,13 +21,18 @@ impl Supervisor {
         Self { runtime, halt, tasks: Mutex::default() }
     }
 
-    /// Runs `work` on the thread of consensus. `purpose` completes "its task that".
+    /// Runs `work` on the consensus runtime. `purpose` completes the phrase "the task that ...".
     pub(crate) fn spawn(&self, purpose: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         self.tasks.lock().spawn_on(supervised(self.halt.clone(), purpose, work), &self.runtime);
     }
 
-    /// The same for work that ends by itself, and may come with each proposal: it is in no list, so that callers and consensus share no lock.
-    pub(crate) fn spawn_brief(&self, purpose: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+    /// Like `spawn`, for short-lived work that may start with each proposal. The task is not tracked, so
+    /// callers and consensus share no lock.
+    pub(crate) fn spawn_detached(
+        &self,
+        purpose: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
         drop(self.runtime.spawn(supervised(self.halt.clone(), purpose, work)));
     }
 
@@ -40,14 +46,14 @@ fn supervised(
     purpose: &'static str,
     work: impl Future<Output = ()>,
 ) -> impl Future<Output = ()> {
-    AssertUnwindSafe(work).catch_unwind().map(move |ended| {
-        if ended.is_err() {
-            publish_halt(&halt, Halt::new(format!("its task that {purpose} panicked")));
+    AssertUnwindSafe(work).catch_unwind().map(move |result| {
+        if result.is_err() {
+            publish_halt(&halt, Halt::new(format!("the task that {purpose} panicked")));
         }
     })
 }
 
-/// Publishes why the node stops. The first reason stands.
+/// Publishes the reason for a halt. The first reason wins.
 pub(crate) fn publish_halt(published: &watch::Sender<Option<Halt>>, halt: Halt) {
     published.send_if_modified(|published| {
         let first = published.is_none();
@@ -62,12 +68,12 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn a_panic_halts_the_node_and_an_end_does_not() {
+    async fn only_panic_halts_node() {
         let (halt, mut halted) = watch::channel(None);
         let supervisor = Supervisor::new(Handle::current(), halt);
-        supervisor.spawn_brief("is soon done", async {});
-        supervisor.spawn("keeps time", async { panic!("on purpose") });
+        supervisor.spawn_detached("finishes immediately", async {});
+        supervisor.spawn("sends heartbeats", async { panic!("on purpose") });
         tokio::time::timeout(Duration::from_secs(10), halted.changed()).await.unwrap().unwrap();
-        assert_eq!(halted.borrow().as_ref().unwrap().reason, "its task that keeps time panicked");
+        assert_eq!(halted.borrow().as_ref().unwrap().reason, "the task that sends heartbeats panicked");
     }
 }

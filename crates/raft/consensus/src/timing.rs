@@ -1,14 +1,14 @@
-//! Raft timing profiles, and the network deadlines that follow from them.
+//! Raft timing profiles and the network timeouts derived from them.
 //!
-//! openraft derives its deadlines from three settings:
+//! openraft derives its timeouts from three settings:
 //!
 //! | setting | openraft also uses it as |
 //! |---|---|
-//! | `heartbeat_interval` | the deadline of a heartbeat RPC |
-//! | `election_timeout_min` | the deadline of a vote RPC |
+//! | `heartbeat_interval` | the timeout of a heartbeat RPC |
+//! | `election_timeout_min` | the timeout of a vote RPC |
 //! | `election_timeout_max` | the leader lease, which a follower waits out before its election timeout starts |
 //!
-//! `heartbeat_interval` is therefore set to the deadline, and `pulse` triggers the heartbeats themselves more often.
+//! `heartbeat_interval` is therefore set to the RPC timeout, and `ticker` triggers the heartbeats more often.
 
 use std::time::Duration;
 
@@ -33,49 +33,51 @@ impl Timing {
         })
     }
 
-    /// The longest round trip between members that this profile supports.
+    /// Returns the longest round trip between members that this profile supports.
     pub fn round_trip_max(self) -> Duration {
         self.pick(50, 150, 400)
     }
 
-    /// Time between two heartbeats.
+    /// Returns the heartbeat interval.
     pub fn heartbeat(self) -> Duration {
         self.pick(50, 50, 100)
     }
 
-    /// Deadline of a heartbeat RPC. openraft checks its timers about five times in this period.
+    /// Returns the timeout of a heartbeat RPC. openraft checks its timers about five times in this period.
     pub(crate) fn heartbeat_timeout(self) -> Duration {
         self.pick(100, 250, 700)
     }
 
-    /// Lower bound of the random election timeout, and the deadline of a vote RPC.
+    /// Returns the lower bound of the random election timeout, which is also the timeout of a vote RPC.
     pub(crate) fn election_timeout_min(self) -> Duration {
         self.pick(150, 300, 750)
     }
 
-    /// Upper bound of the random election timeout. A follower also refuses to vote for this long after a heartbeat.
+    /// Returns the upper bound of the random election timeout. A follower also rejects vote requests for this
+    /// long after a heartbeat.
     pub(crate) fn election_timeout_max(self) -> Duration {
         self.pick(300, 450, 1200)
     }
 
-    /// How long a leader may act as one after it sent a message that a quorum acknowledged. A tenth of the followers' lease is
-    /// reserved for clock drift.
+    /// Returns the leader lease: how long a leader may act after sending a message that a quorum
+    /// acknowledged. A tenth of the followers' lease is reserved for clock drift.
     pub(crate) fn lease(self) -> Duration {
         self.election_timeout_max() * 9 / 10
     }
 
-    /// The round trip above which heartbeats cannot keep the lease valid. One heartbeat per follower is in flight, so the newest
-    /// acknowledged one can be an interval and two round trips old.
+    /// Returns the round trip above which heartbeats cannot keep the lease valid. One heartbeat per follower
+    /// is in flight, so the newest acknowledged one can be an interval and two round trips old.
     pub(crate) fn round_trip_limit(self) -> Duration {
         (self.lease() - self.heartbeat()) / 2
     }
 
-    /// How long a connection or the leader may be silent before it counts as failed.
+    /// Returns how long a connection or the leader may be silent before it counts as failed.
     pub(crate) fn silence_max(self) -> Duration {
         self.pick(1000, 1000, 2000)
     }
 
-    /// Deadline of a request to another member that may itself need a round of heartbeats or an election.
+    /// Returns the timeout of a request to another member that may itself need a round of heartbeats or an
+    /// election.
     pub(crate) fn call_timeout(self) -> Duration {
         4 * self.election_timeout_max()
     }
@@ -86,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_deadline_leaves_a_margin_at_the_supported_round_trip() {
+    fn timeouts_have_margin_at_supported_round_trip() {
         for timing in [Timing::Lan, Timing::Regional, Timing::Wan] {
             let round_trip = timing.round_trip_max();
             assert!(timing.round_trip_limit() >= round_trip * 11 / 10, "{timing:?}");
@@ -97,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_starts_an_election_within_a_second() {
+    fn default_starts_election_within_one_second() {
         let timing = Timing::default();
         let tick = timing.heartbeat_timeout() * 13 / 64;
         assert!(2 * timing.election_timeout_max() + tick < Duration::from_secs(1));

@@ -1,4 +1,4 @@
-//! Whose directory this is, and that only one process uses it.
+//! Ownership and locking of the data directory.
 
 use crate::error::OpenError;
 use crate::space::Reserve;
@@ -8,13 +8,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Version of the layout; a reader refuses another one.
+/// Version of the directory layout. Any other version is rejected.
 const LAYOUT_VERSION: u32 = 1;
 
-/// How long to wait between two tries of the lock. A killed process is gone within a second or two.
-const LOCK_RETRY: Duration = Duration::from_millis(50);
+/// Delay between attempts to take the lock. A killed process releases it within a second or two.
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A locked data directory. The lock ends when the last holder drops it.
+/// A locked data directory. The lock is released on drop.
 #[derive(Debug)]
 pub(crate) struct Directory {
     root: PathBuf,
@@ -30,7 +30,7 @@ impl Directory {
         lock_timeout: Duration,
     ) -> Result<Self, OpenError> {
         let root = data_dir.join("raft");
-        make_durably(&root)?;
+        create_dir_durably(&root)?;
         let lock = lock(&root, lock_timeout)?;
         let directory = Self { root, _lock: lock };
         for dir in [directory.log(), directory.snapshot()] {
@@ -41,19 +41,19 @@ impl Directory {
         Ok(directory)
     }
 
-    /// Where the log is.
+    /// Returns the path of the log directory.
     pub(crate) fn log(&self) -> PathBuf {
         self.root.join("log")
     }
 
-    /// Where the snapshots are.
+    /// Returns the path of the snapshot directory.
     pub(crate) fn snapshot(&self) -> PathBuf {
         self.root.join("snapshot")
     }
 
-    /// What is let go when the disk is full.
+    /// Returns the reserved space, which is released when the disk is full.
     pub(crate) fn reserve(&self) -> Reserve {
-        Reserve::of(self.root.parent().unwrap_or(&self.root))
+        Reserve::for_data_dir(self.root.parent().unwrap_or(&self.root))
     }
 
     fn claim(&self, node_id: u64, cluster_id: &str) -> Result<(), OpenError> {
@@ -74,20 +74,22 @@ impl Directory {
     }
 }
 
-/// Makes a directory with all above it that are missing. A power cut must not take away the way to what is durable inside.
-fn make_durably(dir: &Path) -> Result<(), OpenError> {
-    let missing = dir.ancestors().take_while(|above| !above.exists()).count();
+/// Creates a directory and any missing ancestors, and syncs their entries so that the path survives a power
+/// loss.
+fn create_dir_durably(dir: &Path) -> Result<(), OpenError> {
+    let missing = dir.ancestors().take_while(|ancestor| !ancestor.exists()).count();
     fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
-    // At least the nearest: somebody may have made it here before, and was killed then.
+    // Always sync the immediate parent: an earlier process may have been killed between creating the
+    // directory and syncing.
     for parent in parents(dir).take(missing.max(1)) {
         sync_dir(parent)?;
     }
     Ok(())
 }
 
-/// The directories in which a directory is, the nearest first.
+/// Returns the ancestors of a directory, nearest first.
 fn parents(dir: &Path) -> impl Iterator<Item = &Path> {
-    let named = |above| if above == Path::new("") { Path::new(".") } else { above };
+    let named = |ancestor| if ancestor == Path::new("") { Path::new(".") } else { ancestor };
     dir.ancestors().skip(1).map(named)
 }
 
@@ -96,25 +98,26 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), OpenError> {
     File::open(dir).and_then(|opened| opened.sync_all()).map_err(OpenError::io(dir))
 }
 
-/// Which node of which cluster a data directory belongs to.
+/// The node and cluster that own a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
     layout_version: u32,
-    /// The node.
+    /// The node ID.
     pub node_id: u64,
-    /// Its cluster.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// Clusters whose place this one has taken. The node's configuration may still name one of them.
+    /// IDs of the clusters that this one has replaced. The node's configuration may still name one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_cluster_ids: Vec<String>,
 }
 
 impl Owner {
-    /// The owner of a data directory; `None` if it has none yet.
+    /// Reads the owner of a data directory, or `None` if it has none yet.
     ///
     /// # Errors
-    /// If the directory cannot be read, or is of another release.
-    pub fn of(data_dir: &Path) -> Result<Option<Self>, OpenError> {
+    ///
+    /// Returns an error if the directory cannot be read or has an unsupported layout version.
+    pub fn from_data_dir(data_dir: &Path) -> Result<Option<Self>, OpenError> {
         Self::read(&data_dir.join("raft"))
     }
 
@@ -138,7 +141,8 @@ impl Owner {
             return Err(OpenError::Engine {
                 dir: root.to_owned(),
                 reason: format!(
-                    "layout version {} was written by another release; this one reads {LAYOUT_VERSION}",
+                    "layout version {} was written by another release; this release supports version \
+                     {LAYOUT_VERSION}",
                     found.layout_version
                 ),
             });
@@ -165,7 +169,9 @@ fn lock(root: &Path, timeout: Duration) -> Result<File, OpenError> {
     loop {
         match file.try_lock() {
             Ok(()) => return Ok(file),
-            Err(TryLockError::WouldBlock) if since.elapsed() < timeout => std::thread::sleep(LOCK_RETRY),
+            Err(TryLockError::WouldBlock) if since.elapsed() < timeout => {
+                std::thread::sleep(LOCK_RETRY_DELAY)
+            }
             Err(TryLockError::WouldBlock) => {
                 let waited_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
                 return Err(OpenError::Locked { dir: root.to_owned(), waited_ms });
@@ -180,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directories_are_durable_in_those_that_hold_them() {
+    fn parents_lists_ancestors_nearest_first() {
         let parents = |dir| parents(Path::new(dir)).map(|dir| dir.to_str().unwrap()).collect::<Vec<_>>();
         assert_eq!(parents("/var/barque/raft"), ["/var/barque", "/var", "/"]);
         assert_eq!(parents("barque/raft"), ["barque", "."]);

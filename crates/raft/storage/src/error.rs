@@ -1,76 +1,82 @@
-//! What can go wrong: while opening, and for good.
+//! Errors when opening storage, and fatal errors at run time.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why a data directory cannot be opened. Nothing was changed in it.
+/// An error opening a data directory. The directory is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process uses the directory, or one that was killed is not gone yet. Try again, or stop the other.
+    /// Another process holds the directory's lock. Retry, or stop that process.
     #[error(
         "{dir} is still locked by another process after {waited_ms} ms: stop that process, or choose another data directory"
     )]
     Locked {
-        /// The directory.
+        /// Path of the directory.
         dir: PathBuf,
-        /// How long the lock was tried, in milliseconds.
+        /// Time spent waiting for the lock, in milliseconds.
         waited_ms: u64,
     },
     /// The directory belongs to another node or cluster.
     #[error(
-        "{file} belongs to node {found_node_id} of cluster {found_cluster_id:?}, not to node {node_id} of cluster {cluster_id:?}: choose the right data directory, or start this master with an empty one, and it rejoins by itself"
+        "{file} belongs to node {found_node_id} of cluster {found_cluster_id:?}, not to node \
+         {node_id} of cluster {cluster_id:?}: use the correct data directory, or start this master \
+         with an empty one so that it rejoins automatically"
     )]
     Foreign {
-        /// The file that says so.
+        /// Path of the owner file.
         file: PathBuf,
-        /// Whose directory it is.
+        /// Node ID recorded in the directory.
         found_node_id: u64,
-        /// Whose directory it is.
+        /// Cluster ID recorded in the directory.
         found_cluster_id: String,
-        /// Who asked.
+        /// Configured node ID.
         node_id: u64,
-        /// Who asked.
+        /// Configured cluster ID.
         cluster_id: String,
     },
-    /// Something that had been acknowledged can no longer be read. The node must not vote or serve from it.
+    /// Acknowledged data can no longer be read. The node must not vote or serve from this directory.
     #[error(
-        "{file} is damaged at byte {offset}: {reason}. The other masters hold the data: move `raft` out of the data directory and start this master again, and it rejoins by itself; or give its place to a new master (`barque master replace`)"
+        "{file} is damaged at byte {offset}: {reason}. The other masters hold the data: move `raft` \
+         out of the data directory and restart this master so that it rejoins automatically, or \
+         replace it with a new master (`barque master replace`)"
     )]
     Corrupt {
-        /// The damaged file, or the directory if no single file can be named.
+        /// The corrupt file, or the directory if no single file can be identified.
         file: PathBuf,
-        /// Where in the file, in bytes.
+        /// Byte offset in the file.
         offset: u64,
-        /// What does not fit.
+        /// Description of the corruption.
         reason: String,
     },
-    /// The log begins after the newest readable snapshot ends.
+    /// There is a gap between the newest readable snapshot and the start of the log.
     #[error(
-        "{dir}: the log begins after entry {purged_index}, but {snapshot}. The other masters hold the data: move `raft` out of the data directory and start this master again, and it rejoins by itself; or give its place to a new master (`barque master replace`)"
+        "{dir}: the log begins after entry {purged_index}, but {snapshot}. The other masters hold the \
+         data: move `raft` out of the data directory and restart this master so that it rejoins \
+         automatically, or replace it with a new master (`barque master replace`)"
     )]
     SnapshotMissing {
         /// The snapshot directory.
         dir: PathBuf,
-        /// Index of the last entry that is no longer in the log.
+        /// Index of the last purged entry.
         purged_index: u64,
-        /// What there is instead.
+        /// Description of the available snapshots.
         snapshot: String,
     },
-    /// The file system refuses.
+    /// A file system operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// What was accessed.
+        /// The path that was accessed.
         path: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The log engine refuses for a reason of its own.
+    /// The log engine reported an error.
     #[error("{dir}: {reason}")]
     Engine {
         /// The log directory.
         dir: PathBuf,
-        /// What it says.
+        /// The engine's message.
         reason: String,
     },
 }
@@ -81,28 +87,31 @@ impl OpenError {
     }
 }
 
-/// The log could not be written or synced. What is on disk is unknown from here on: the node stops, and the process
-/// must end. Never retried, because a second fsync can succeed without having written what the first one lost.
+/// The log could not be written or synced. The on-disk state is now unknown, so the node halts and the
+/// process must exit. The operation is never retried, because a second fsync can succeed without writing what
+/// the first one lost.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("cannot write the log in {dir}: {reason}. The node has stopped; restart it when the disk is well")]
+#[error(
+    "failed to write the log in {dir}: {reason}. The node has stopped; restart it when the disk is healthy"
+)]
 pub struct Fatal {
     /// The log directory.
     pub dir: PathBuf,
-    /// What the disk said.
+    /// The underlying error message.
     pub reason: String,
 }
 
-/// The state machine cannot go on: an unknown command, a broken invariant. The node stops loudly, because skipping
-/// an entry would make it differ from its peers.
+/// The state machine cannot continue, for example after an unknown command or a broken invariant. The node
+/// halts, because skipping an entry would make it diverge from its peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Halt {
-    /// For people: what happened and what to do.
+    /// Message for the operator, with the cause and the remedy.
     pub reason: String,
 }
 
 impl Halt {
-    /// A halt with this reason.
+    /// Creates a halt with the given reason.
     pub fn new(reason: impl Into<String>) -> Self {
         Self { reason: reason.into() }
     }

@@ -1,36 +1,41 @@
-//! Barque storage: the Raft log, the vote and the snapshots of one node, on disk, behind openraft's traits.
+//! On-disk storage of one node's Raft log, vote and snapshots, implementing openraft's storage traits.
 //!
 //! ```text
 //! <data_dir>/raft/LOCK        held while a process uses the directory
-//! <data_dir>/raft/node.json   which node of which cluster this is; a foreign directory is refused
-//! <data_dir>/raft/RESERVE     room that is let go when the disk is full
-//! <data_dir>/raft/log/        raft-engine: entries, vote, committed and purged index, identity of the directory
-//! <data_dir>/raft/snapshot/   <index>-<term>.snapshot, the two newest; *.damaged were set aside; *.tmp are leftovers
-//! <data_dir>/raft-of-<id>/    what was there before a recovery: nobody reads it
+//! <data_dir>/raft/node.json   node and cluster ID; a foreign directory is rejected
+//! <data_dir>/raft/RESERVE     reserved space, released when the disk is full
+//! <data_dir>/raft/log/        raft-engine: entries, vote, committed and purged index, directory identity
+//! <data_dir>/raft/snapshot/   <index>-<term>.snapshot, the two newest; *.damaged are quarantined; *.tmp are leftovers
+//! <data_dir>/raft-of-<id>/    the data from before a recovery; never read
 //! ```
 //!
 //! # Invariants
-//! - **What is acknowledged is on disk**: openraft learns that entries or a vote are flushed only after an fdatasync
-//!   that followed their write. One sync serves all that gathered while the one before it ran.
-//! - **A failed write or sync ends the node** ([`Fatal`]) and is never retried. Only a write that found no room waits: it
-//!   has written nothing that counts.
-//! - **Damage is never read over**: a record that was acknowledged and no longer matches its checksum stops the open
-//!   ([`OpenError::Corrupt`]); only a torn record at the very end, which nobody can have been told of, is cut.
-//! - A snapshot is read back and checked before it takes its place, and again before it is used.
-//! - With a key ([`Storage::open_sealed`]) entries and snapshots are encrypted as they are written. What was written without one is
-//!   read on, until snapshots and purges have replaced it. What another master is sent is neither's disk, and under TLS.
-//! - Apply runs on its own thread, log writes on another: neither delays a timer of consensus. A simulation brings its own
-//!   [`Workers`] and its own disk ([`Storage::open_with`]).
+//! - **Acknowledged data is durable**: entries and votes are reported as flushed only after an fdatasync that
+//!   followed their write. One sync covers all writes queued during the previous one (group commit).
+//! - **A failed write or sync halts the node** ([`Fatal`]) and is never retried. The exception is a write
+//!   that finds the disk full: it has written nothing valid, so it waits for space.
+//! - **Corruption is never skipped**: an acknowledged record that fails its checksum fails the open
+//!   ([`OpenError::Corrupt`]). Only a torn record at the very end, which cannot have been acknowledged, is
+//!   truncated.
+//! - A snapshot is read back and verified before it is installed, and again before it is used.
+//! - With a key ([`Storage::open_sealed`]), entries and snapshots are encrypted on write. Earlier plaintext
+//!   stays readable until snapshots and log compaction replace it. Data sent to other masters is not
+//!   encrypted with this key; TLS protects it.
+//! - Apply and log writes each run on their own thread, so neither delays a consensus timer. Simulations
+//!   supply their own [`Workers`] and disk ([`Storage::open_with`]).
 //!
 //! # Not here
-//! What the payloads mean (`state`, `codec`), who proposes them (`consensus`), keyed data of agents (`agent`'s checkpoint).
+//! The meaning of payloads (`state`, `codec`), proposals (`consensus`), agents' keyed data (`agent`'s
+//! checkpoint).
 //!
-//! # Map
-//! [`types`] the type configuration | [`wire`] the stored and sent form | `directory` lock and owner | `log` entries and
-//! vote | `snapshot` files | [`Beginning`] a directory that begins with a state | `machine` the state machine's worker | `worker` threads | `space` room
-//! on the disk | `error`
+//! # Modules
+//! - [`types`]: the openraft type configuration. [`wire`]: its encoding on disk and on the network.
+//! - `log`: entries and vote. `snapshot`: snapshot files. `machine`: the state machine's worker.
+//! - `directory`: lock and owner. `space`: free disk space. [`ClusterSeed`]: seeds a directory from an
+//!   existing state.
+//! - `worker`: threads. `error`: errors.
 
-mod beginning;
+mod cluster_seed;
 mod directory;
 mod error;
 mod log;
@@ -41,14 +46,14 @@ pub mod types;
 pub mod wire;
 mod worker;
 
-pub use beginning::Beginning;
+pub use cluster_seed::ClusterSeed;
 pub use directory::Owner;
 pub use error::{Fatal, Halt, OpenError};
 pub use log::{LogReader, LogStore};
 pub use machine::{DurableMachine, Encode, Machine};
-/// What a [`LogStore`] can do.
+/// The trait that [`LogStore`] implements.
 pub use openraft::storage::RaftLogStorage;
-/// The file system of the log: implement [`FileSystem`] to put another disk under it.
+/// The log's file system abstraction. Implement [`FileSystem`] to use another disk.
 pub use raft_engine::env::{DefaultFileSystem, FileSystem, Handle, Permission, WriteExt};
 pub use snapshot::{IncomingSnapshot, SnapshotFile, SnapshotStore};
 pub use space::{Reserve, ReservedDisk, Space};
@@ -61,47 +66,68 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Where to store, and for whom.
+/// Location and owner of a node's storage.
 #[derive(Clone, Debug)]
 pub struct StorageConfig {
-    /// The node's data directory; `raft/` is made in it.
+    /// The node's data directory, in which `raft/` is created.
     pub data_dir: PathBuf,
-    /// This node.
+    /// This node's ID.
     pub node_id: u64,
-    /// Its cluster. A directory of another one is refused.
+    /// This node's cluster ID. A directory of another cluster is rejected.
     pub cluster_id: String,
-    /// How long to wait for a process that still holds the directory: a killed one is gone after a moment.
+    /// How long to wait for the directory lock, which a killed process may hold briefly.
     pub lock_timeout: Duration,
 }
 
 /// The open storage of a node.
 pub struct Storage<F: FileSystem + 'static = ReservedDisk> {
-    /// Log and vote.
+    /// The log and vote.
     pub log: LogStore<F>,
-    /// Snapshots.
+    /// The snapshots.
     pub snapshots: Arc<SnapshotStore>,
     workers: Arc<dyn Workers>,
 }
 
 impl Storage {
-    /// Opens or creates the storage. Blocks: checks every entry and the newest snapshot.
+    /// Opens or creates the storage. Blocks while it verifies every entry and the newest snapshot.
+    ///
+    /// # Errors
+    ///
+    /// Returns an [`OpenError`] if the directory is locked, foreign, corrupt or unreadable.
     pub fn open(config: &StorageConfig) -> Result<Self, OpenError> {
         Self::open_sealed(config, Sealer::default())
     }
 
-    /// The same, encrypted with the sealer's key, if it has one.
+    /// Like [`Storage::open`], but encrypts with the sealer's key, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Storage::open`]. Also fails if the data was encrypted with another key.
     pub fn open_sealed(config: &StorageConfig, sealer: Sealer) -> Result<Self, OpenError> {
-        Self::open_with(config, Arc::new(ReservedDisk::of(&config.data_dir)), sealer, Arc::new(Threads))
+        Self::open_with(
+            config,
+            Arc::new(ReservedDisk::for_data_dir(&config.data_dir)),
+            sealer,
+            Arc::new(Threads),
+        )
     }
 }
 
 impl<F: FileSystem + 'static> Storage<F> {
-    /// As [`Storage::open`], with the log on any file system.
+    /// Like [`Storage::open`], but keeps the log on the given file system.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Storage::open`].
     pub fn open_on(config: &StorageConfig, file_system: Arc<F>) -> Result<Self, OpenError> {
         Self::open_with(config, file_system, Sealer::default(), Arc::new(Threads))
     }
 
-    /// As [`Storage::open_sealed`], with the log on any file system, and with any workers.
+    /// Like [`Storage::open_sealed`], with the given file system and workers.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Storage::open_sealed`].
     pub fn open_with(
         config: &StorageConfig,
         file_system: Arc<F>,
@@ -116,23 +142,28 @@ impl<F: FileSystem + 'static> Storage<F> {
         if let Some(purged) = log.purged()
             && covered.is_none_or(|covered| covered.index < purged.index)
         {
-            let present = covered.map_or("there is no snapshot".to_owned(), |covered| {
+            let available = covered.map_or("there is no snapshot".to_owned(), |covered| {
                 format!("the newest readable snapshot ends at entry {}", covered.index)
             });
             let damaged = damaged.iter().map(|damaged| format!("; damaged: {damaged}"));
-            let snapshot = std::iter::once(present).chain(damaged).collect();
+            let snapshot = std::iter::once(available).chain(damaged).collect();
             return Err(OpenError::SnapshotMissing {
                 dir: directory.snapshot(),
                 purged_index: purged.index,
                 snapshot,
             });
         }
-        // Only now: with a wrong key the log has not opened either, and whoever brings the right one finds all in its place.
-        damaged.iter().try_for_each(snapshot::Damaged::set_aside)?;
+        // Quarantine only after the log has opened. With a wrong key the log fails first, so a retry with the
+        // right key finds every snapshot in place.
+        damaged.iter().try_for_each(snapshot::Damaged::quarantine)?;
         Ok(Self { log, snapshots: Arc::new(snapshots), workers })
     }
 
     /// Starts the state machine on this storage.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if its worker cannot be started.
     pub fn machine<M: Machine>(&self, machine: M) -> std::io::Result<DurableMachine> {
         DurableMachine::start(machine, Arc::clone(&self.snapshots), Arc::clone(&self.workers))
     }

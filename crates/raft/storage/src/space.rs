@@ -1,7 +1,8 @@
-//! Room on the disk: how much is left, and a reserve that keeps the log going when there is none.
+//! Free disk space, and a reserve that keeps the log writable when the disk fills up.
 //!
-//! A write that finds no room has written nothing that counts, so it may be tried again, unlike a failed sync. The log's
-//! writer lets the reserve go and tries again until there is room: the node stands still meanwhile and does not die.
+//! A write that fails because the disk is full has written nothing valid, so it can be retried, unlike a
+//! failed sync. The log writer releases the reserve and retries until space is available; the node stalls in
+//! the meantime but does not halt.
 
 use raft_engine::env::{DefaultFileSystem, FileSystem, Permission, WriteExt};
 use std::fs::{self, File};
@@ -10,39 +11,43 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Enough for a snapshot, after which old entries of the log can go, and for many reports of agents.
+/// Enough for a snapshot, which allows log compaction, and for many agent reports.
 const RESERVE_BYTES_MAX: u64 = 64 << 20;
-/// A small disk is not filled by its own reserve.
+/// The reserve takes at most this fraction (1/N) of a small disk.
 const RESERVE_SHARE: u64 = 16;
-/// Between two tries to write where there is no room.
-const PAUSE: Duration = Duration::from_millis(100);
-/// How often that is said.
-const SAY_EVERY: Duration = Duration::from_secs(10);
+/// Delay between attempts to write to a full disk.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Interval between log messages about a full disk.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 static ZEROS: [u8; 4096] = [0; 4096];
 
-/// What a file system has.
+/// The capacity and free space of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// Bytes that this process may still write.
+    /// Bytes available to this process.
     pub free_bytes: u64,
-    /// Bytes in all.
+    /// Total capacity in bytes.
     pub total_bytes: u64,
 }
 
-/// A file that takes room until the room is needed.
+/// A file that holds disk space until it is needed.
 #[derive(Debug, Clone)]
 pub struct Reserve {
     file: PathBuf,
 }
 
 impl Reserve {
-    /// The reserve of a data directory.
-    pub fn of(data_dir: &Path) -> Self {
+    /// Returns the reserve of a data directory.
+    pub fn for_data_dir(data_dir: &Path) -> Self {
         Self { file: data_dir.join("raft").join("RESERVE") }
     }
 
-    /// What the disk of the data directory has. The reserve does not count as free.
+    /// Returns the space on the data directory's disk. The reserve does not count as free.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `statvfs` fails.
     pub fn space(&self) -> io::Result<Space> {
         let dir = self.file.parent().unwrap_or(&self.file);
         let disk = rustix::fs::statvfs(dir)?;
@@ -50,53 +55,57 @@ impl Reserve {
         Ok(Space { free_bytes: bytes(disk.f_bavail), total_bytes: bytes(disk.f_blocks) })
     }
 
-    /// Takes the room again, if it was let go.
+    /// Allocates the reserve if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be created or allocated.
     pub fn fill(&self) -> io::Result<()> {
         if self.file.exists() {
             return Ok(());
         }
         let size = RESERVE_BYTES_MAX.min(self.space()?.total_bytes / RESERVE_SHARE);
         let file = File::create(&self.file)?;
-        let taken = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, size);
-        taken.map_err(|error| {
-            // Half a reserve is none: the next try begins anew.
+        let allocated = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, size);
+        allocated.map_err(|error| {
+            // Remove the partial reserve so that the next attempt starts over.
             let _ = fs::remove_file(&self.file);
             error.into()
         })
     }
 
-    /// Lets the room go. Says whether there was any.
+    /// Releases the reserved space. Returns whether there was any.
     pub fn release(&self) -> bool {
         let released = fs::remove_file(&self.file).is_ok();
         if released {
-            tracing::error!(file = %self.file.display(), "the disk is full: the reserve is let go, make room now");
+            tracing::error!(file = %self.file.display(), "the disk is full: released the reserved space, free more space now");
         }
         released
     }
 }
 
-/// Whether something was not written for lack of room.
+/// Returns whether an error means that the disk is full.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::StorageFull
 }
 
-/// The real disk, with a reserve.
+/// The host's file system, with a reserve.
 pub struct ReservedDisk {
     reserve: Reserve,
 }
 
 impl ReservedDisk {
-    /// That under a data directory.
+    /// Creates the file system for a data directory.
     #[must_use]
-    pub fn of(data_dir: &Path) -> Self {
-        Self { reserve: Reserve::of(data_dir) }
+    pub fn for_data_dir(data_dir: &Path) -> Self {
+        Self { reserve: Reserve::for_data_dir(data_dir) }
     }
 }
 
 impl FileSystem for ReservedDisk {
     type Handle = <DefaultFileSystem as FileSystem>::Handle;
     type Reader = <DefaultFileSystem as FileSystem>::Reader;
-    type Writer = PatientWriter;
+    type Writer = RetryingWriter;
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<Self::Handle> {
         DefaultFileSystem.create(path)
@@ -118,65 +127,67 @@ impl FileSystem for ReservedDisk {
         DefaultFileSystem.new_reader(handle)
     }
 
-    fn new_writer(&self, handle: Arc<Self::Handle>) -> io::Result<PatientWriter> {
-        Ok(PatientWriter { real: DefaultFileSystem.new_writer(handle)?, reserve: self.reserve.clone() })
+    fn new_writer(&self, handle: Arc<Self::Handle>) -> io::Result<RetryingWriter> {
+        Ok(RetryingWriter { inner: DefaultFileSystem.new_writer(handle)?, reserve: self.reserve.clone() })
     }
 }
 
-/// Writes, and where there is no room waits for it.
-pub struct PatientWriter {
-    real: <DefaultFileSystem as FileSystem>::Writer,
+/// A writer that waits for space when the disk is full.
+pub struct RetryingWriter {
+    inner: <DefaultFileSystem as FileSystem>::Writer,
     reserve: Reserve,
 }
 
-impl Write for PatientWriter {
+impl Write for RetryingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut said_at: Option<Instant> = None;
+        let mut logged_at: Option<Instant> = None;
         loop {
-            match self.real.write(bytes) {
+            match self.inner.write(bytes) {
                 Err(error) if is_full(&error) => {}
                 outcome => return outcome,
             }
             if self.reserve.release() {
                 continue;
             }
-            if said_at.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
+            if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
                 tracing::error!(
-                    "the disk is full and so is its reserve: this master stands still until there is room"
+                    "the disk is full and its reserve is exhausted: this master is stalled until \
+                     space is freed"
                 );
-                said_at = Some(Instant::now());
+                logged_at = Some(Instant::now());
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_DELAY);
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.real.flush()
+        self.inner.flush()
     }
 }
 
-impl Seek for PatientWriter {
+impl Seek for RetryingWriter {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.real.seek(to)
+        self.inner.seek(to)
     }
 }
 
-impl WriteExt for PatientWriter {
+impl WriteExt for RetryingWriter {
     fn truncate(&mut self, offset: usize) -> io::Result<()> {
-        self.real.truncate(offset)
+        self.inner.truncate(offset)
     }
 
-    /// Fills the room with zeros, too. Where it is only promised, each sync also has to write down that some more of it is used, which
-    /// takes as long again.
+    /// Also fills the range with zeros. With unwritten extents, each sync must also update the file's
+    /// metadata, which doubles its duration.
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        self.real.allocate(offset, size)?;
-        let position = self.real.stream_position()?;
-        self.real.seek(SeekFrom::Start(offset as u64))?;
-        // Page by page: what is written at once the kernel keeps as one piece, and goes through all of it at each sync.
+        self.inner.allocate(offset, size)?;
+        let position = self.inner.stream_position()?;
+        self.inner.seek(SeekFrom::Start(offset as u64))?;
+        // Write one page at a time: the kernel caches a large write as one folio and scans all of it on each
+        // sync.
         let filled = (0..size)
             .step_by(ZEROS.len())
-            .try_for_each(|at| self.real.write_all(&ZEROS[..ZEROS.len().min(size - at)]));
-        self.real.seek(SeekFrom::Start(position))?;
+            .try_for_each(|at| self.inner.write_all(&ZEROS[..ZEROS.len().min(size - at)]));
+        self.inner.seek(SeekFrom::Start(position))?;
         filled
     }
 }
@@ -186,9 +197,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_that_is_allocated_changes_nothing_of_what_is_written() {
+    fn allocate_preserves_contents_and_position() {
         let dir = tempfile::tempdir().unwrap();
-        let (disk, path) = (ReservedDisk::of(dir.path()), dir.path().join("log"));
+        let (disk, path) = (ReservedDisk::for_data_dir(dir.path()), dir.path().join("log"));
         let mut writer = disk.new_writer(Arc::new(disk.create(&path).unwrap())).unwrap();
         writer.write_all(b"before").unwrap();
         writer.allocate(8, 5000).unwrap();

@@ -1,4 +1,4 @@
-//! The types with which openraft is instantiated, and short names for its generic ones.
+//! The openraft type configuration and aliases for its generic types.
 
 use bytes::Bytes;
 use openraft::{OptionalSend, RaftTypeConfig, impls};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use tokio::sync::oneshot;
 
-/// Barque's instance of openraft.
+/// Barque's openraft type configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeConfig;
 
@@ -22,7 +22,7 @@ impl RaftTypeConfig for TypeConfig {
     type Entry = openraft::Entry<Self::LeaderId, Self::Payload>;
     type AsyncRuntime = impls::TokioRuntime;
     type Responder<T>
-        = Fate<T>
+        = QuietResponder<T>
     where
         T: OptionalSend + 'static;
     type Batch<T>
@@ -32,27 +32,27 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = impls::BoxedErrorSource;
 }
 
-/// Position of an entry: leadership (term, node) and index.
+/// The ID of a log entry: its leader (term and node ID) and index.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// Who was voted for, and whether a quorum did.
+/// The candidate voted for, and whether a quorum granted the vote.
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
-/// Term and node id of a leader.
+/// The term and node ID of a leader.
 pub type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
-/// One entry of the log.
+/// A log entry.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// Voters and learners.
 pub type Membership = openraft::Membership<u64, Node>;
-/// Voters and learners with the entry that set them.
+/// A membership with the ID of the entry that set it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last log entry and membership in a snapshot.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
-/// A member of the cluster: where it listens and where it stands.
+/// A cluster member's name, addresses and placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Name as people know it, for example `master-1`.
+    /// Human-readable name, for example `master-1`.
     pub name: String,
-    /// `host:port` at which the other masters reach it.
+    /// `host:port` of the Raft port, for other masters.
     pub raft_addr: String,
     /// `host:port` of the gRPC API for clients and agents.
     pub control_addr: String,
@@ -60,34 +60,35 @@ pub struct Node {
     pub aws_addr: String,
     /// Availability zone, for example `us-east-1a`.
     pub zone: String,
-    /// It never gets a vote.
+    /// Whether the member is a permanent non-voter.
     pub non_voter: bool,
-    /// The [`DirectoryIdentity::id`] of its data directory; 0 until a leader has recorded one.
+    /// The [`DirectoryIdentity::id`] of its data directory, or 0 until a leader has recorded one.
     pub directory_id: u64,
-    /// It lost its vote along with its data, and gets it back when it has caught up.
+    /// Whether the member was demoted after losing its data, and will be promoted once it has caught up.
     pub is_rejoining: bool,
 }
 
 impl Node {
-    /// Whether both describe the same master, ignoring the fields that the leader maintains.
+    /// Returns whether both describe the same master, ignoring the fields that the leader maintains.
     pub fn has_same_settings(&self, other: &Self) -> bool {
         *self == Self { directory_id: self.directory_id, is_rejoining: self.is_rejoining, ..other.clone() }
     }
 }
 
-/// Distinguishes a data directory from every other that the same master has had. It is stored in the log, so that it is lost whenever
-/// the entries and the vote are.
+/// Distinguishes a data directory from every other that the same master has had. It is stored in the log, so
+/// it is lost whenever the entries and the vote are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryIdentity {
-    /// Random, and never 0.
+    /// A random, non-zero ID.
     pub id: u64,
-    /// A committed membership has recorded the id, or the directory already held a member's data when it got the id.
+    /// Whether a committed membership has recorded the ID, or the directory already held a member's data when
+    /// the ID was assigned.
     pub is_established: bool,
 }
 
 impl DirectoryIdentity {
-    /// Whether this is the directory that a membership means by `recorded`. Memberships of earlier releases record 0, which stands for
-    /// any directory that holds a member's data.
+    /// Returns whether this directory matches the ID `recorded` in a membership. Memberships of earlier
+    /// releases record 0, which matches any established directory.
     pub const fn matches(self, recorded: u64) -> bool {
         recorded == self.id || (recorded == 0 && self.is_established)
     }
@@ -99,7 +100,7 @@ impl fmt::Display for Node {
     }
 }
 
-/// The bytes of a proposal. Storage neither reads nor changes them.
+/// The bytes of a proposal, which are opaque to storage.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payload(#[serde(with = "as_bytes")] pub Bytes);
 
@@ -115,18 +116,18 @@ impl fmt::Display for Payload {
     }
 }
 
-/// openraft's answer to a proposal. It says nothing: outcomes reach their waiters past openraft, from the state
-/// machine of the node that asked.
+/// openraft's response to a proposal. It is empty, because outcomes come directly from the proposing node's
+/// state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied;
 
-/// Tells a proposer what openraft made of his entry. Mostly he has gone by then, because his outcome has reached him past openraft:
-/// openraft's own responders would warn of that each time.
+/// A responder that ignores a dropped receiver. The proposer has usually received its outcome from the state
+/// machine already, and openraft's own responders would log a warning each time.
 #[derive(Debug)]
-pub struct Fate<T>(oneshot::Sender<T>);
+pub struct QuietResponder<T>(oneshot::Sender<T>);
 
-impl<T> Fate<T> {
-    /// One that answers through the receiver.
+impl<T> QuietResponder<T> {
+    /// Creates a responder and its receiver.
     #[must_use]
     pub fn channel() -> (Self, oneshot::Receiver<T>) {
         let (sender, receiver) = oneshot::channel();
@@ -134,13 +135,13 @@ impl<T> Fate<T> {
     }
 }
 
-impl<T: OptionalSend + 'static> openraft::raft::responder::Responder<TypeConfig, T> for Fate<T> {
+impl<T: OptionalSend + 'static> openraft::raft::responder::Responder<TypeConfig, T> for QuietResponder<T> {
     fn on_complete(self, result: T) {
         drop(self.0.send(result));
     }
 }
 
-/// openraft asks for serde on every type it carries; the real encodings are in [`crate::wire`].
+/// openraft requires serde on all of its types; the encodings actually used are in [`crate::wire`].
 mod as_bytes {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serializer};

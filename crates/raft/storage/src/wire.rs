@@ -1,44 +1,56 @@
-//! Between openraft's types and `barque.raft.v1`, the form in which they are stored and sent.
+//! Conversions between openraft's types and `barque.raft.v1`, the encoding used on disk and on the network.
 //!
-//! Decoding never trusts its input: a missing part is a [`Malformed`], not a default.
+//! Decoding never trusts its input: a missing field is a [`Malformed`] error, not a default value.
 
 use crate::types::{Entry, LeaderId, LogId, Membership, Node, Payload, SnapshotMeta, StoredMembership, Vote};
 use barque_proto::raft::v1 as proto;
 use openraft::EntryPayload;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bytes of a message that decode, but lack what they must have.
+/// A protobuf message that parses but lacks a required field or is inconsistent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {0}")]
 pub struct Malformed(pub &'static str);
 
-/// Encodes a leadership.
+/// Encodes a leader ID.
 pub fn leadership(id: &LeaderId) -> proto::Leadership {
     proto::Leadership { term: id.term, node_id: id.node_id }
 }
 
-/// Decodes a leadership.
+/// Decodes a leader ID.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if it is missing.
 pub fn read_leadership(leadership: Option<proto::Leadership>) -> Result<LeaderId, Malformed> {
     let leadership = leadership.ok_or(Malformed("leadership"))?;
     Ok(LeaderId { term: leadership.term, node_id: leadership.node_id })
 }
 
-/// Encodes a log id.
+/// Encodes a log ID.
 pub fn log_id(id: &LogId) -> proto::LogId {
     proto::LogId { leadership: Some(leadership(&id.leader_id)), index: id.index }
 }
 
-/// Encodes a log id that may be absent.
+/// Encodes an optional log ID.
 pub fn log_id_option(id: Option<&LogId>) -> Option<proto::LogId> {
     id.map(log_id)
 }
 
-/// Decodes a log id.
+/// Decodes a log ID.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the leader ID is missing.
 pub fn read_log_id(id: proto::LogId) -> Result<LogId, Malformed> {
     Ok(LogId::new(read_leadership(id.leadership)?, id.index))
 }
 
-/// Decodes a log id that may be absent.
+/// Decodes an optional log ID.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if a log ID is present without a leader ID.
 pub fn read_log_id_option(id: Option<proto::LogId>) -> Result<Option<LogId>, Malformed> {
     id.map(read_log_id).transpose()
 }
@@ -49,6 +61,10 @@ pub fn vote(vote: &Vote) -> proto::HardVote {
 }
 
 /// Decodes a vote.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the vote or its leader ID is missing.
 pub fn read_vote(vote: Option<proto::HardVote>) -> Result<Vote, Malformed> {
     let vote = vote.ok_or(Malformed("vote"))?;
     Ok(Vote { leader_id: read_leadership(vote.leadership)?, committed: vote.committed })
@@ -93,7 +109,11 @@ pub fn membership(membership: &Membership) -> proto::Membership {
     }
 }
 
-/// Decodes a membership; every voter must be a member.
+/// Decodes a membership.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if it is inconsistent, for example if a voter is not a member.
 pub fn read_membership(membership: proto::Membership) -> Result<Membership, Malformed> {
     let nodes: BTreeMap<u64, Node> =
         membership.nodes.into_iter().map(|(id, member)| (id, read_node(member))).collect();
@@ -105,7 +125,7 @@ pub fn read_membership(membership: proto::Membership) -> Result<Membership, Malf
     Membership::new(voters, nodes).map_err(|_| Malformed("membership"))
 }
 
-/// Encodes a membership with its entry.
+/// Encodes a membership with its log ID.
 pub fn stored_membership(stored: &StoredMembership) -> proto::StoredMembership {
     proto::StoredMembership {
         log_id: log_id_option(stored.log_id().as_ref()),
@@ -113,7 +133,11 @@ pub fn stored_membership(stored: &StoredMembership) -> proto::StoredMembership {
     }
 }
 
-/// Decodes a membership with its entry.
+/// Decodes a membership with its log ID.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if either is invalid.
 pub fn read_stored_membership(stored: proto::StoredMembership) -> Result<StoredMembership, Malformed> {
     let membership = read_membership(stored.membership.unwrap_or_default())?;
     Ok(StoredMembership::new(read_log_id_option(stored.log_id)?, membership))
@@ -130,6 +154,10 @@ pub fn entry(entry: &Entry) -> proto::LogEntry {
 }
 
 /// Decodes an entry.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if its log ID or membership is missing or invalid.
 pub fn read_entry(entry: proto::LogEntry) -> Result<Entry, Malformed> {
     let log_id = read_log_id(entry.id.ok_or(Malformed("log entry"))?)?;
     let payload = match entry.payload {
@@ -142,7 +170,7 @@ pub fn read_entry(entry: proto::LogEntry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
-/// Encodes what a snapshot covers.
+/// Encodes a snapshot's metadata.
 pub fn snapshot_header(cluster_id: &str, meta: &SnapshotMeta) -> proto::SnapshotHeader {
     proto::SnapshotHeader {
         frame_version: crate::snapshot::FRAME_VERSION,
@@ -153,7 +181,11 @@ pub fn snapshot_header(cluster_id: &str, meta: &SnapshotMeta) -> proto::Snapshot
     }
 }
 
-/// Decodes what a snapshot covers.
+/// Decodes a snapshot's metadata.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the membership is missing or any part is invalid.
 pub fn read_snapshot_meta(header: proto::SnapshotHeader) -> Result<SnapshotMeta, Malformed> {
     let membership = header.membership.ok_or(Malformed("snapshot membership"))?;
     Ok(SnapshotMeta {

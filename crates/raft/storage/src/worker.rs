@@ -1,4 +1,4 @@
-//! Where work runs that would hold up others.
+//! Threads and runtimes for work that must not delay other tasks.
 
 use barque_buggify::buggify;
 use futures::future::BoxFuture;
@@ -9,74 +9,80 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::oneshot;
 
-/// The `nice` value of work that nobody waits for: a tenth of what a busy thread beside it gets.
-const BEHIND: i32 = 10;
+/// The `nice` value of background work, which gets about a tenth of the CPU of a competing thread.
+const BACKGROUND_NICE: i32 = 10;
 
-/// Runs what would hold up others: on [`Threads`], as a rule. A simulation has one order of events, and brings its own.
+/// Provides threads and runtimes. Production uses [`Threads`]; simulations supply a deterministic
+/// implementation.
 pub trait Workers: Debug + Send + Sync {
-    /// Runs `work` beside everything else. Answers with its thread, if that can be waited for.
+    /// Starts a long-running task. Returns its thread, if it has one that can be joined.
     ///
     /// # Errors
-    /// If there is no thread to be had.
+    ///
+    /// Returns an error if the thread cannot be created.
     fn start(&self, name: &str, work: BoxFuture<'static, ()>) -> io::Result<Option<JoinHandle<()>>>;
 
-    /// Runs work that blocks, once.
+    /// Runs blocking work.
     fn block(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
 
-    /// The same for long work that nobody waits for: whatever else there is to do goes before it.
-    fn block_behind(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+    /// Runs long blocking work at a lower priority.
+    fn block_in_background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.block(work)
     }
 
-    /// What runs timers and connections that must wait for nothing else, and with it what ends it, if it is to be ended.
+    /// Creates a runtime for timers and connections that must not be delayed. Also returns the owned runtime
+    /// if the caller has to shut it down.
     ///
     /// # Errors
-    /// If there are no threads to be had.
+    ///
+    /// Returns an error if its threads cannot be created.
     fn runtime(&self, name: &str, threads: usize) -> io::Result<(Handle, Option<Runtime>)>;
 }
 
 impl dyn Workers {
-    /// Runs work that blocks, and answers with what came of it.
+    /// Runs blocking work and returns its result.
     ///
     /// # Errors
-    /// If the work panicked, or the runtime has ended.
+    ///
+    /// Returns an error if the work panicked or the runtime has shut down.
     pub async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        let (work, outcome) = answering(work);
+        let (work, outcome) = with_result_channel(work);
         self.block(work).await;
-        outcome.await.map_err(|_| no_end())
+        outcome.await.map_err(|_| incomplete_error())
     }
 
-    /// The same for long work that nobody waits for.
+    /// Runs long blocking work at a lower priority and returns its result.
     ///
     /// # Errors
-    /// If the work panicked, or there is no thread to be had.
-    pub async fn blocking_behind<T: Send + 'static>(
+    ///
+    /// Returns an error if the work panicked or its thread cannot be created.
+    pub async fn blocking_in_background<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        let (work, outcome) = answering(work);
-        self.block_behind(work).await;
-        outcome.await.map_err(|_| no_end())
+        let (work, outcome) = with_result_channel(work);
+        self.block_in_background(work).await;
+        outcome.await.map_err(|_| incomplete_error())
     }
 }
 
-/// Work that says what came of it.
-fn answering<T: Send + 'static>(
+/// Wraps `work` so that it sends its result to the returned receiver.
+fn with_result_channel<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> (Box<dyn FnOnce() + Send>, oneshot::Receiver<T>) {
     let (done, outcome) = oneshot::channel();
-    // Who asked may have gone away.
+    // The caller may have been dropped.
     (Box::new(move || drop(done.send(work()))), outcome)
 }
 
-fn no_end() -> io::Error {
-    io::Error::other("work on another thread came to no end")
+fn incomplete_error() -> io::Error {
+    io::Error::other("blocking work did not complete")
 }
 
-/// Threads of the operating system.
+/// Workers backed by operating system threads.
 #[derive(Debug, Clone, Copy)]
 pub struct Threads;
 
@@ -87,22 +93,22 @@ impl Workers for Threads {
     }
 
     fn block(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        // What became of the work, it tells by itself.
+        // The work reports its own result.
         Box::pin(async { drop(tokio::task::spawn_blocking(work).await) })
     }
 
-    fn block_behind(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let (done, ended) = oneshot::channel::<()>();
-        // A thread of its own: without privileges none gets its old priority back.
-        let started = std::thread::Builder::new().name("behind".to_owned()).spawn(move || {
-            // Where it may not be lowered, it works as others do. Linux keeps a priority for each thread.
-            let _ = rustix::process::setpriority_process(None, BEHIND);
+    fn block_in_background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        let (done, finished) = oneshot::channel::<()>();
+        // Use a dedicated thread, because an unprivileged thread cannot raise its priority again.
+        let started = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
+            // Linux priorities are per thread. If the priority cannot be lowered, run at the normal one.
+            let _ = rustix::process::setpriority_process(None, BACKGROUND_NICE);
             work();
             drop(done);
         });
         Box::pin(async move {
             if started.is_ok() {
-                let _ = ended.await;
+                let _ = finished.await;
             }
         })
     }
@@ -114,10 +120,10 @@ impl Workers for Threads {
     }
 }
 
-/// Told what came of a job.
+/// The channel that receives a job's result.
 pub(crate) type Done<T> = oneshot::Sender<io::Result<T>>;
 
-/// Does one job after the other. Dropping it ends it, and waits for that.
+/// Runs jobs sequentially. Dropping it stops the worker and waits for its thread.
 pub(crate) struct Worker<J> {
     name: &'static str,
     jobs: Option<Sender<J>>,
@@ -125,40 +131,41 @@ pub(crate) struct Worker<J> {
 }
 
 impl<J> Worker<J> {
-    /// Starts `work`, which ends when there are no more jobs. At most `waiting_max` of them wait.
+    /// Starts `work`, which must return when the job channel closes. At most `queue_capacity` jobs are
+    /// queued.
     pub(crate) fn start<W: Future<Output = ()> + Send + 'static>(
         workers: &dyn Workers,
         name: &'static str,
-        waiting_max: usize,
+        queue_capacity: usize,
         work: impl FnOnce(Receiver<J>) -> W,
     ) -> io::Result<Self> {
-        let (jobs, receiver) = mpsc::channel(if buggify!(NarrowQueue) { 1 } else { waiting_max });
+        let (jobs, receiver) = mpsc::channel(if buggify!(NarrowQueue) { 1 } else { queue_capacity });
         let thread = workers.start(name, Box::pin(work(receiver)))?;
         Ok(Self { name, jobs: Some(jobs), thread })
     }
 
-    /// Hands a job over, once there is room for it.
+    /// Queues a job, waiting for capacity.
     pub(crate) async fn send(&self, job: J) -> io::Result<()> {
-        let jobs = self.jobs.as_ref().ok_or_else(|| self.ended())?;
-        jobs.send(job).await.map_err(|_| self.ended())
+        let jobs = self.jobs.as_ref().ok_or_else(|| self.stopped_error())?;
+        jobs.send(job).await.map_err(|_| self.stopped_error())
     }
 
-    /// Hands a job over and waits for what comes of it.
+    /// Queues a job and waits for its result.
     pub(crate) async fn call<T>(&self, job: impl FnOnce(Done<T>) -> J) -> io::Result<T> {
         let (done, outcome) = oneshot::channel();
         self.send(job(done)).await?;
-        outcome.await.unwrap_or_else(|_| Err(self.ended()))
+        outcome.await.unwrap_or_else(|_| Err(self.stopped_error()))
     }
 
-    fn ended(&self) -> io::Error {
-        io::Error::other(format!("the {} of this node has ended", self.name))
+    fn stopped_error(&self) -> io::Error {
+        io::Error::other(format!("the {} worker of this node has stopped", self.name))
     }
 }
 
 impl<J> Drop for Worker<J> {
     fn drop(&mut self) {
         self.jobs = None;
-        // It ends within one job: nobody can ask for more.
+        // The channel is closed, so the worker exits after its remaining jobs.
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {

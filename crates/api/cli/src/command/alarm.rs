@@ -8,24 +8,24 @@ use barque_proto::control::v1::{ListAlarmsRequest, SetAlarmStateRequest};
 use barque_proto::types::v1;
 use clap::{Subcommand, ValueEnum};
 
-/// What to do with alarms.
+/// Manage alarms.
 #[derive(Debug, Subcommand)]
 pub enum Alarm {
-    /// List the alarms that somebody has told of
+    /// List the alarms that have been reported
     Ls {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// Say how an alarm is
+    /// Set the state of an alarm
     Set {
-        /// Its name
+        /// Alarm name
         name: String,
-        /// How it is
+        /// New state
         #[arg(value_enum)]
         state: State,
-        /// Why
+        /// Reason for the state
         #[arg(long, default_value = "")]
         reason: String,
         #[command(flatten)]
@@ -35,21 +35,21 @@ pub enum Alarm {
     },
 }
 
-/// How an alarm is.
+/// The state of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum State {
-    /// All is well
+    /// The alarm is not firing
     Ok,
-    /// It is on: deployments that it guards are given up
+    /// The alarm is firing; deployments that monitor it fail
     Alarm,
-    /// Nobody knows
+    /// The state is unknown
     InsufficientData,
-    /// It is not there any more
+    /// Delete the alarm
     Forgotten,
 }
 
 impl State {
-    fn word(self) -> String {
+    fn api_value(self) -> String {
         match self {
             Self::Ok => "OK".into(),
             Self::Alarm => "ALARM".into(),
@@ -71,19 +71,19 @@ impl Alarm {
                     listed.alarms.extend(page.alarms);
                     listed.next_page_token = page.next_page_token;
                 }
-                output.print(&listed, |listed| people(&listed.alarms))
+                output.print(&listed, |listed| render_table(&listed.alarms))
             }
             Self::Set { name, state, reason, target, output } => {
                 let mut client = AlarmsClient::new(target.connect().await?);
-                let request = SetAlarmStateRequest { name, state: state.word(), reason };
+                let request = SetAlarmStateRequest { name, state: state.api_value(), reason };
                 let set = client.set_alarm_state(request).await?.into_inner();
-                output.print(&set, |set| people(set.alarm.as_slice()))
+                output.print(&set, |set| render_table(set.alarm.as_slice()))
             }
         }
     }
 }
 
-fn people(alarms: &[v1::Alarm]) -> String {
+fn render_table(alarms: &[v1::Alarm]) -> String {
     let rows = alarms.iter().map(|alarm| {
         vec![alarm.name.clone(), alarm.state.clone(), age(alarm.changed_at_ms), alarm.reason.clone()]
     });

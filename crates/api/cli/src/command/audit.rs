@@ -12,22 +12,22 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use tonic::transport::Channel;
 
-const PAGE: u32 = 1000;
+const PAGE_SIZE: u32 = 1000;
 
-/// What to do with the audit trail.
+/// Export and verify the audit trail.
 #[derive(Debug, Subcommand)]
 pub enum Audit {
-    /// Print the calls that changed something or were to, the oldest first, each as a line of JSON
+    /// Print all mutating calls, including rejected ones, as JSON lines, oldest first
     Export {
-        /// Only those after this number
+        /// Only records after this number
         #[arg(long, default_value_t = 0, value_name = "NUMBER")]
         after: u64,
         #[command(flatten)]
         target: Target,
     },
-    /// Check that no call is missing or was changed, in what the master has or in an exported file
+    /// Verify that no record is missing or modified, in the master's trail or in an exported file
     Verify {
-        /// The file; - is standard input
+        /// Exported file, or - for standard input
         file: Option<PathBuf>,
         #[command(flatten)]
         target: Target,
@@ -40,8 +40,10 @@ impl Audit {
             Self::Export { after, target } => {
                 let mut trail = Trail::open(&target, after).await?;
                 while let Some(calls) = trail.next().await? {
-                    let lines: Result<Vec<String>, _> =
-                        calls.iter().map(|call| serde_json::to_string(&Line::of(call))).collect();
+                    let lines: Result<Vec<String>, _> = calls
+                        .iter()
+                        .map(|call| serde_json::to_string(&ExportedRecord::from_record(call)))
+                        .collect();
                     print(&lines.map_err(|error| Error::Input(error.to_string()))?.join("\n"))?;
                 }
                 Ok(())
@@ -52,18 +54,21 @@ impl Audit {
                 while let Some(calls) = trail.next().await? {
                     calls.iter().try_for_each(|call| chain.add(call))?;
                 }
-                chain.end(trail.head)
+                chain.finish(trail.head)
             }
             Self::Verify { file: Some(file), target } => {
                 let mut chain = Chain::default();
-                for (at, line) in crate::file::text(&file)?.lines().enumerate() {
-                    let unreadable =
-                        |why: String| Error::Input(format!("{}, line {}: {why}", file.display(), at + 1));
-                    let line: Line =
-                        serde_json::from_str(line).map_err(|error| unreadable(error.to_string()))?;
-                    chain.add(&line.call().ok_or_else(|| unreadable("it is no digest".into()))?)?;
+                for (index, line) in crate::file::text(&file)?.lines().enumerate() {
+                    let parse_error = |cause: String| {
+                        Error::Input(format!("{}, line {}: {cause}", file.display(), index + 1))
+                    };
+                    let line: ExportedRecord =
+                        serde_json::from_str(line).map_err(|error| parse_error(error.to_string()))?;
+                    chain.add(
+                        &line.call().ok_or_else(|| parse_error("`previous` is not a valid digest".into()))?,
+                    )?;
                 }
-                // What follows in the trail says what the last line of the file must have been.
+                // The next record in the master's trail holds the digest of the file's last line.
                 let last = chain.last.map_or(0, |head| head.count);
                 let mut trail = Trail::open(&target, last).await?;
                 let next = trail.next().await?.and_then(|calls| calls.into_iter().next());
@@ -71,23 +76,24 @@ impl Audit {
                     Some(next) if next.number == last + 1 => AuditHead { count: last, digest: next.previous },
                     Some(next) => {
                         let oldest = next.number;
-                        return Err(Error::Untrue(format!(
-                            "the file is whole in itself, but this master has no call before {oldest}: nobody can say whether its end is true"
+                        return Err(Error::CheckFailed(format!(
+                            "the file is internally consistent, but its end cannot be verified: this \
+                             master has no records before {oldest}"
                         )));
                     }
                     None => trail.head,
                 };
-                chain.end(expected)
+                chain.finish(expected)
             }
         }
     }
 }
 
-/// The trail of a master, page by page.
+/// A paginated reader of a master's audit trail.
 struct Trail {
     client: AuditClient<Channel>,
     after: u64,
-    /// The end of the trail, on which all masters agree.
+    /// The head of the trail, which is part of the replicated state.
     head: AuditHead,
 }
 
@@ -98,10 +104,10 @@ impl Trail {
     }
 
     async fn next(&mut self) -> Result<Option<Vec<ChainedRecord>>, Error> {
-        let request = ListCallsRequest { after_number: self.after, page_size: PAGE, stale: false };
+        let request = ListCallsRequest { after_number: self.after, page_size: PAGE_SIZE, stale: false };
         let page = self.client.list_calls(request).await?.into_inner();
         let malformed =
-            |error: DecodeError| Error::Input(format!("the master's answer cannot be read: {error}"));
+            |error: DecodeError| Error::Input(format!("failed to decode the master's response: {error}"));
         self.head = AuditHead::from_proto(page.head.unwrap_or_default()).map_err(malformed)?;
         let calls = Vec::<ChainedRecord>::from_proto(page.calls).map_err(malformed)?;
         let Some(last) = calls.last() else { return Ok(None) };
@@ -110,7 +116,7 @@ impl Trail {
     }
 }
 
-/// Records that follow each other.
+/// Verifies the hash chain of consecutive records.
 #[derive(Default)]
 struct Chain {
     first: u64,
@@ -122,10 +128,10 @@ impl Chain {
         if let Some(last) = self.last {
             if call.number != last.count + 1 {
                 let (after, before) = (last.count, call.number);
-                return Err(Error::Untrue(format!("calls are missing between {after} and {before}")));
+                return Err(Error::CheckFailed(format!("calls are missing between {after} and {before}")));
             }
             if call.previous != last.digest {
-                return Err(Error::Untrue(format!("call {} or one before it was changed", last.count)));
+                return Err(Error::CheckFailed(format!("call {} or one before it was changed", last.count)));
             }
         } else {
             self.first = call.number;
@@ -134,28 +140,30 @@ impl Chain {
         Ok(())
     }
 
-    /// Whether the last record is the one that it must be.
-    fn end(self, expected: AuditHead) -> Result<(), Error> {
+    /// Checks that the last record matches `expected`, and prints the result.
+    fn finish(self, expected: AuditHead) -> Result<(), Error> {
         let last = self.last.unwrap_or_default();
         if last.count != expected.count {
-            let message =
-                format!("the trail goes to call {}, and these end with {}", expected.count, last.count);
-            return Err(Error::Untrue(message));
+            let message = format!(
+                "the trail ends at call {}, but the verified records end at {}",
+                expected.count, last.count
+            );
+            return Err(Error::CheckFailed(message));
         }
         if last.digest != expected.digest {
-            return Err(Error::Untrue(format!("call {} or one before it was changed", last.count)));
+            return Err(Error::CheckFailed(format!("call {} or one before it was changed", last.count)));
         }
         let digest = hex::encode(last.digest);
         print(&format!(
-            "calls {} to {} are whole; the last one has the digest {digest}",
+            "calls {} to {} are intact; the last one has the digest {digest}",
             self.first, last.count
         ))
     }
 }
 
-/// A call as a line of an exported file.
+/// An audit record as one line of an export.
 #[derive(Serialize, Deserialize)]
-struct Line {
+struct ExportedRecord {
     number: u64,
     previous: String,
     at_ms: u64,
@@ -168,8 +176,8 @@ struct Line {
     count: u32,
 }
 
-impl Line {
-    fn of(call: &ChainedRecord) -> Self {
+impl ExportedRecord {
+    fn from_record(call: &ChainedRecord) -> Self {
         let AuditRecord { at, principal, source, action, resources, outcome, master, count } =
             call.record.clone();
         let (number, previous) = (call.number, hex::encode(call.previous));

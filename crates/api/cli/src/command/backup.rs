@@ -7,17 +7,17 @@ use barque_proto::control::v1::backups_client::BackupsClient;
 use barque_proto::control::v1::{Backup as Stored, CreateBackupRequest, ListBackupsRequest};
 use clap::Subcommand;
 
-/// What to do with backups. `barque restore` begins a cluster with one.
+/// Manage backups. Use `barque restore` to start a cluster from one.
 #[derive(Debug, Subcommand)]
 pub enum Backup {
-    /// Make one now, and print its name once it was read back
+    /// Create a backup, verify it and print its name
     Create {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// List those that are kept, the newest first
+    /// List retained backups, newest first
     Ls {
         #[command(flatten)]
         target: Target,
@@ -31,9 +31,9 @@ impl Backup {
         match self {
             Self::Create { target, output } => {
                 let mut client = BackupsClient::new(target.connect().await?);
-                let made = client.create_backup(CreateBackupRequest {}).await?.into_inner();
-                output.print(&made, |made| {
-                    made.backup.as_ref().map(|made| made.name.clone()).unwrap_or_default()
+                let created = client.create_backup(CreateBackupRequest {}).await?.into_inner();
+                output.print(&created, |created| {
+                    created.backup.as_ref().map(|created| created.name.clone()).unwrap_or_default()
                 })
             }
             Self::Ls { target, output } => {

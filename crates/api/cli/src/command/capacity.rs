@@ -14,48 +14,48 @@ use barque_proto::types::v1::{
 };
 use clap::{Args, Subcommand};
 
-/// What to do with capacity providers.
+/// Manage capacity providers.
 #[derive(Debug, Subcommand)]
 pub enum Capacity {
     /// List capacity providers
     Ls {
         #[command(flatten)]
-        to: To,
+        to: CommonArgs,
     },
-    /// Create a capacity provider for an instance group, and give it to a cluster
+    /// Create a capacity provider for an instance group and associate it with a cluster
     Create {
-        /// Its name
+        /// Capacity provider name
         name: String,
-        /// The instance group, as agents name it in their configuration
+        /// Instance group, as named in the agents' configuration
         #[arg(long)]
         group: String,
-        /// The cluster that gets it
+        /// Cluster to associate the provider with
         #[arg(long, default_value = "default")]
         cluster: String,
-        /// Let Barque decide how many machines the group has, so that this part of them is in use
+        /// Enable managed scaling with this target utilization
         #[arg(long, value_name = "PERCENT")]
         target: Option<u32>,
-        /// How long a new machine may take, and an idle one stays, in seconds
+        /// Seconds that a new instance may take to start, and that an idle one is kept
         #[arg(long, value_name = "SECONDS", default_value_t = 300)]
         warmup: u32,
-        /// Part of the cluster's default strategy with this weight
+        /// Add the provider to the cluster's default strategy with this weight
         #[arg(long, value_name = "WEIGHT")]
         default_weight: Option<u32>,
         #[command(flatten)]
-        to: To,
+        to: CommonArgs,
     },
-    /// Take a capacity provider from its cluster, and delete it
+    /// Remove a capacity provider from its cluster and delete it
     Rm {
-        /// Its name
+        /// Capacity provider name
         name: String,
         #[command(flatten)]
-        to: To,
+        to: CommonArgs,
     },
 }
 
-/// Whom to ask, and how to print.
+/// Connection and output options.
 #[derive(Debug, Args)]
-pub struct To {
+pub struct CommonArgs {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -87,7 +87,7 @@ impl Capacity {
                     tags: Vec::new(),
                 };
                 let mut providers = CapacityProvidersClient::new(channel.clone());
-                let made = providers.create_capacity_provider(request).await?.into_inner();
+                let created = providers.create_capacity_provider(request).await?.into_inner();
                 change(&mut ClustersClient::new(channel), &cluster, |capacity| {
                     capacity.providers.push(name.clone());
                     capacity.default_strategy.extend(default_weight.map(|weight| {
@@ -95,17 +95,17 @@ impl Capacity {
                     }));
                 })
                 .await?;
-                to.output.print(&made, |made| people(made.capacity_provider.as_slice()))
+                to.output.print(&created, |created| render_table(created.capacity_provider.as_slice()))
             }
             Self::Rm { name, to } => {
                 let channel = to.target.connect().await?;
                 let mut providers = CapacityProvidersClient::new(channel.clone());
                 let all = providers.list_capacity_providers(ListCapacityProvidersRequest::default()).await?;
-                let is_it = |view: &&CapacityProviderView| {
+                let has_name = |view: &&CapacityProviderView| {
                     view.capacity_provider.as_ref().is_some_and(|provider| provider.name == name)
                 };
                 let all = all.into_inner().capacity_providers;
-                if let Some(view) = all.iter().find(is_it).filter(|view| !view.cluster.is_empty()) {
+                if let Some(view) = all.iter().find(has_name).filter(|view| !view.cluster.is_empty()) {
                     change(&mut ClustersClient::new(channel), &view.cluster, |capacity| {
                         capacity.providers.retain(|other| *other != name);
                         capacity.default_strategy.retain(|item| item.capacity_provider != name);
@@ -113,14 +113,14 @@ impl Capacity {
                     .await?;
                 }
                 let request = DeleteCapacityProviderRequest { name };
-                let gone = providers.delete_capacity_provider(request).await?.into_inner();
-                to.output.print(&gone, |gone| people(gone.capacity_provider.as_slice()))
+                let deleted = providers.delete_capacity_provider(request).await?.into_inner();
+                to.output.print(&deleted, |deleted| render_table(deleted.capacity_provider.as_slice()))
             }
         }
     }
 }
 
-async fn list(to: To) -> Result<(), Error> {
+async fn list(to: CommonArgs) -> Result<(), Error> {
     let mut client = CapacityProvidersClient::new(to.target.connect().await?);
     let mut all = ListCapacityProvidersResponse::default();
     loop {
@@ -130,12 +130,12 @@ async fn list(to: To) -> Result<(), Error> {
         all.capacity_providers.extend(page.capacity_providers);
         all.next_page_token = page.next_page_token;
         if all.next_page_token.is_empty() {
-            return to.output.print(&all, |all| people(&all.capacity_providers));
+            return to.output.print(&all, |all| render_table(&all.capacity_providers));
         }
     }
 }
 
-/// Changes the capacity providers of a cluster.
+/// Updates a cluster's capacity providers with a read-modify-write.
 async fn change(
     client: &mut ClustersClient<tonic::transport::Channel>,
     cluster: &str,
@@ -155,7 +155,7 @@ async fn change(
     Ok(())
 }
 
-fn people(providers: &[CapacityProviderView]) -> String {
+fn render_table(providers: &[CapacityProviderView]) -> String {
     let rows = providers.iter().map(|view| {
         let provider = view.capacity_provider.clone().unwrap_or_default();
         let scaling = provider.settings.and_then(|settings| settings.managed_scaling).unwrap_or_default();

@@ -10,7 +10,7 @@ use barque_proto::control::v1::{
 };
 use clap::Subcommand;
 
-/// What to do with clusters.
+/// Manage clusters.
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
     /// List clusters
@@ -20,9 +20,9 @@ pub enum Cluster {
         #[command(flatten)]
         output: Output,
     },
-    /// Show one cluster
+    /// Show a cluster
     Show {
-        /// Its name
+        /// Cluster name
         #[arg(default_value = "default")]
         name: String,
         #[command(flatten)]
@@ -32,7 +32,7 @@ pub enum Cluster {
     },
     /// Create a cluster
     Create {
-        /// Its name
+        /// Cluster name
         name: String,
         #[command(flatten)]
         target: Target,
@@ -41,7 +41,7 @@ pub enum Cluster {
     },
     /// Delete an empty cluster
     Rm {
-        /// Its name
+        /// Cluster name
         name: String,
         #[command(flatten)]
         target: Target,
@@ -66,31 +66,31 @@ impl Cluster {
                         break;
                     }
                 }
-                output.print(&all, |all| people(&all.clusters))
+                output.print(&all, |all| render_table(&all.clusters))
             }
             Self::Show { name, target, output } => {
                 let request = GetClusterRequest { cluster: name, stale: false };
                 let found =
                     ClustersClient::new(target.connect().await?).get_cluster(request).await?.into_inner();
-                output.print(&found, |found| people(found.cluster.as_slice()))
+                output.print(&found, |found| render_table(found.cluster.as_slice()))
             }
             Self::Create { name, target, output } => {
                 let request = CreateClusterRequest { name, tags: Vec::new() };
-                let made =
+                let created =
                     ClustersClient::new(target.connect().await?).create_cluster(request).await?.into_inner();
-                output.print(&made, |made| people(made.cluster.as_slice()))
+                output.print(&created, |created| render_table(created.cluster.as_slice()))
             }
             Self::Rm { name, target, output } => {
                 let request = DeleteClusterRequest { cluster: name };
-                let gone =
+                let deleted =
                     ClustersClient::new(target.connect().await?).delete_cluster(request).await?.into_inner();
-                output.print(&gone, |gone| people(gone.cluster.as_slice()))
+                output.print(&deleted, |deleted| render_table(deleted.cluster.as_slice()))
             }
         }
     }
 }
 
-fn people(clusters: &[ClusterView]) -> String {
+fn render_table(clusters: &[ClusterView]) -> String {
     let rows = clusters.iter().map(|view| {
         let cluster = view.cluster.clone().unwrap_or_default();
         vec![

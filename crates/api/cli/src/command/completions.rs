@@ -8,7 +8,7 @@ use clap_complete::Shell;
 /// Options of `barque completions`.
 #[derive(Debug, Args)]
 pub struct Completions {
-    /// The shell
+    /// Shell to generate completions for
     #[arg(value_enum)]
     shell: Shell,
 }

@@ -1,36 +1,37 @@
 //! `barque cp`.
 
-mod aim;
+mod destination;
 mod download;
-mod place;
+mod location;
 mod upload;
 
 use crate::connection::Target;
 use crate::error::Error;
-use barque_files::Owners;
+use barque_files::Ownership;
 use barque_proto::agent::v1::File;
 use barque_proto::agent::v1::file::Kind;
 use barque_proto::control::v1::GetFileRequest;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use place::{Inside, Place};
+use location::{ContainerPath, Location};
 use tonic::transport::Channel;
 
 /// Options of `barque cp`.
 #[derive(Debug, Args)]
 pub struct Cp {
-    /// A path here, TASK:/PATH or TASK/CONTAINER:/PATH, or - for a tar on standard input
-    from: Place,
-    /// A path here, TASK:/PATH or TASK/CONTAINER:/PATH, or - for a tar on standard output
-    to: Place,
-    /// Copy what a link at the end of the source leads to, not the link
+    /// Source: a local path, TASK:/PATH, TASK/CONTAINER:/PATH, or - for a tar archive on standard input
+    from: Location,
+    /// Destination: a local path, TASK:/PATH, TASK/CONTAINER:/PATH, or - for a tar archive on standard output
+    to: Location,
+    /// If the source is a symbolic link, copy its target
     #[arg(long, short = 'L')]
     follow_link: bool,
-    /// Keep owners and all bits of modes; without, files belong to root in a container, and to you here
+    /// Preserve owners and all mode bits. By default, files are owned by root in a container and by you
+    /// locally
     #[arg(long, short = 'a')]
     archive: bool,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -40,77 +41,85 @@ pub struct Cp {
 impl Cp {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self { from, to, follow_link, archive, cluster, target } = self;
-        let owners = if archive { Owners::Kept } else { Owners::Dropped };
-        // Wrong ends are known before anybody is asked.
-        let (inside, way) = match (from, to) {
-            (Place::Inside(from), to @ (Place::Here(_) | Place::Stream)) => (from, Way::Out(to)),
-            (from @ (Place::Here(_) | Place::Stream), Place::Inside(to)) => (to, Way::In(from)),
-            (Place::Inside(_), Place::Inside(_)) => {
-                let message = "both ends are in containers: copy to here first, and from here then";
+        let owners = if archive { Ownership::Kept } else { Ownership::Dropped };
+        // Validate the arguments before connecting.
+        let (container_path, direction) = match (from, to) {
+            (Location::Container(from), to @ (Location::Local(_) | Location::Stream)) => {
+                (from, Direction::Out(to))
+            }
+            (from @ (Location::Local(_) | Location::Stream), Location::Container(to)) => {
+                (to, Direction::In(from))
+            }
+            (Location::Container(_), Location::Container(_)) => {
+                let message =
+                    "both paths are in containers; copy to a local path first, then into the other container";
                 return Err(Error::Input(message.into()));
             }
-            (Place::Here(_) | Place::Stream, Place::Here(_) | Place::Stream) => {
-                return Err(Error::Input("neither end is in a container: say TASK:/PATH for one".into()));
+            (Location::Local(_) | Location::Stream, Location::Local(_) | Location::Stream) => {
+                return Err(Error::Input("neither path is in a container; specify one as TASK:/PATH".into()));
             }
         };
         let client = TasksClient::new(target.connect().await?);
-        let mut remote = Remote { client, cluster, inside, progress: progress() };
-        match way {
-            Way::Out(Place::Here(to)) => remote.download(&to, follow_link, owners).await,
-            Way::Out(_) => remote.print(follow_link).await,
-            Way::In(Place::Here(from)) => remote.upload(&from, follow_link, owners).await,
-            Way::In(_) => remote.unpack_input().await,
+        let mut remote = Remote { client, cluster, container_path, progress: progress() };
+        match direction {
+            Direction::Out(Location::Local(to)) => remote.download(&to, follow_link, owners).await,
+            Direction::Out(_) => remote.print(follow_link).await,
+            Direction::In(Location::Local(from)) => remote.upload(&from, follow_link, owners).await,
+            Direction::In(_) => remote.unpack_input().await,
         }
     }
 }
 
-enum Way {
-    In(Place),
-    Out(Place),
+enum Direction {
+    In(Location),
+    Out(Location),
 }
 
-/// The end that is in a container.
+/// The container side of a copy.
 struct Remote {
     client: TasksClient<Channel>,
     cluster: String,
-    inside: Inside,
+    container_path: ContainerPath,
     progress: ProgressBar,
 }
 
 impl Remote {
-    /// What stands at a path there.
-    async fn look(&mut self, path: &str) -> Result<Option<File>, Error> {
+    /// Returns the metadata of a path in the container, if it exists.
+    async fn stat(&mut self, path: &str) -> Result<Option<File>, Error> {
         let request = GetFileRequest {
             cluster: self.cluster.clone(),
-            task: self.inside.name.task.clone(),
-            container: self.inside.name.container.clone(),
+            task: self.container_path.name.task.clone(),
+            container: self.container_path.name.container.clone(),
             path: path.into(),
         };
         Ok(self.client.get_file(request).await?.into_inner().file)
     }
 
-    /// What stands where a path leads, and where that is.
-    async fn follow(&mut self, path: &str) -> Result<(String, Option<File>), Error> {
-        match self.look(path).await? {
+    /// Resolves a symbolic link, and returns the resulting path and its metadata.
+    async fn stat_following_link(&mut self, path: &str) -> Result<(String, Option<File>), Error> {
+        match self.stat(path).await? {
             Some(link) if link.kind() == Kind::Link => {
-                let found = self.look(&link.target).await?;
+                let found = self.stat(&link.target).await?;
                 Ok((link.target, found))
             }
             found => Ok((path.into(), found)),
         }
     }
 
-    /// The source, as it is to be copied, and whether it is a directory.
+    /// Returns the source path to copy and whether it is a directory.
     async fn source(&mut self, follow_link: bool) -> Result<(String, bool), Error> {
-        let path = self.inside.path.clone();
-        let (path, found) =
-            if follow_link { self.follow(&path).await? } else { (path.clone(), self.look(&path).await?) };
-        let found = found.ok_or_else(|| Error::Input(format!("{path} is not there in the container")))?;
+        let path = self.container_path.path.clone();
+        let (path, found) = if follow_link {
+            self.stat_following_link(&path).await?
+        } else {
+            (path.clone(), self.stat(&path).await?)
+        };
+        let found = found.ok_or_else(|| Error::Input(format!("{path} does not exist in the container")))?;
         Ok((path, found.kind() == Kind::Directory))
     }
 }
 
-/// Says how much there was, to people only.
+/// Creates the progress indicator, which is shown only on a terminal.
 fn progress() -> ProgressBar {
     let bar = ProgressBar::no_length();
     if let Ok(style) = ProgressStyle::with_template("{spinner} {bytes} ({bytes_per_sec})") {

@@ -14,18 +14,18 @@ use tonic::transport::Channel;
 /// Options of `barque events`.
 #[derive(Debug, Args)]
 pub struct Events {
-    /// Only what concerns this: a service, a task, an instance or a task definition
+    /// Only events about this service, task, instance or task definition
     about: Option<String>,
-    /// Go on with what happens from now on
+    /// Keep printing new events
     #[arg(long, short = 'f', conflicts_with = "format")]
     follow: bool,
-    /// Everything since then: 5m, 2h, or a time such as 2026-11-23T10:00:00Z
+    /// Show all events since a duration ago (5m, 2h) or a time (2026-11-23T10:00:00Z)
     #[arg(long, value_parser = super::logs::since)]
     since: Option<u64>,
-    /// The last so many, unless --since is given
+    /// Number of recent events to show, unless --since is set
     #[arg(long, short = 'n', default_value_t = 50, value_name = "EVENTS")]
     tail: usize,
-    /// Only of this cluster
+    /// Only events of this cluster
     #[arg(long)]
     cluster: Option<String>,
     #[command(flatten)]
@@ -43,7 +43,7 @@ impl Events {
             since_ms: self.since.unwrap_or_default(),
             ..ListPastEventsRequest::default()
         };
-        // Before the list: nothing may happen between the two.
+        // Start the watch before listing, so that no event is missed in between.
         let mut changes = if self.follow {
             let watch = WatchRequest { cluster: request.cluster.clone(), after_index: 0 };
             Some(client.watch(watch).await?.into_inner())
@@ -52,18 +52,23 @@ impl Events {
         };
         let events_max = if self.since.is_some() { usize::MAX } else { self.tail };
         let listed = list(&mut client, request.clone(), events_max).await?;
-        let mut told = listed.events.last().map_or((0, request.since_ms), |event| (event.index, event.at_ms));
+        let mut last_printed =
+            listed.events.last().map_or((0, request.since_ms), |event| (event.index, event.at_ms));
         self.output.print(&listed, |listed| lines(&listed.events))?;
         while let Some(changes) = &mut changes {
             let Some(change) = changes.message().await? else { return Ok(()) };
-            if change.changes.is_empty() || change.index <= told.0 {
+            if change.changes.is_empty() || change.index <= last_printed.0 {
                 continue;
             }
-            // By time it is found, by index it is told apart.
-            let newer = ListPastEventsRequest { after_index: told.0, since_ms: told.1, ..request.clone() };
+            // The time narrows the search, and the index excludes events that were already printed.
+            let newer = ListPastEventsRequest {
+                after_index: last_printed.0,
+                since_ms: last_printed.1,
+                ..request.clone()
+            };
             let newer = list(&mut client, newer, usize::MAX).await?;
             if let Some(last) = newer.events.last() {
-                told = (last.index, last.at_ms);
+                last_printed = (last.index, last.at_ms);
                 output::print(&lines(&newer.events))?;
             }
         }
@@ -71,7 +76,7 @@ impl Events {
     }
 }
 
-/// The newest so many, the oldest of them first.
+/// Returns the newest `events_max` events, oldest first.
 async fn list(
     client: &mut WatchesClient<Channel>,
     mut request: ListPastEventsRequest,
@@ -95,13 +100,15 @@ fn lines(events: &[PastEvent]) -> String {
     events.iter().map(|event| line(event, &zone)).collect::<Vec<_>>().join("\n")
 }
 
-/// Time, what happened, and who did it if that was no part of Barque.
+/// Formats an event's time and message, plus its principal unless that is an internal component.
 fn line(event: &PastEvent, zone: &TimeZone) -> String {
     let at = i64::try_from(event.at_ms).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
     let at = at.map_or_else(|| "-".into(), |at| at.to_zoned(zone.clone()).strftime("%F %T%.3f").to_string());
-    let who = Some(event.principal.as_str()).filter(|who| !who.starts_with("barque:"));
-    let who = who.map(|who| format!("  by {}", who.rsplit(':').next().unwrap_or(who))).unwrap_or_default();
-    format!("{at}  {}{who}", event.message)
+    let principal = Some(event.principal.as_str()).filter(|principal| !principal.starts_with("barque:"));
+    let principal = principal
+        .map(|principal| format!("  by {}", principal.rsplit(':').next().unwrap_or(principal)))
+        .unwrap_or_default();
+    format!("{at}  {}{principal}", event.message)
 }
 
 #[cfg(test)]
@@ -109,16 +116,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_names_people_and_not_the_parts_of_barque() {
+    fn line_omits_internal_principals() {
         let event = |principal: &str| PastEvent {
             at_ms: 1_796_900_000_123,
             principal: principal.into(),
             message: "cluster default was created".into(),
             ..PastEvent::default()
         };
-        let by_person = line(&event("arn:aws:iam::000000000000:user/ann"), &TimeZone::UTC);
-        assert_eq!(by_person, "2026-12-10 10:53:20.123  cluster default was created  by user/ann");
-        let by_itself = line(&event("barque:controller"), &TimeZone::UTC);
-        assert_eq!(by_itself, "2026-12-10 10:53:20.123  cluster default was created");
+        let by_user = line(&event("arn:aws:iam::000000000000:user/ann"), &TimeZone::UTC);
+        assert_eq!(by_user, "2026-12-10 10:53:20.123  cluster default was created  by user/ann");
+        let by_controller = line(&event("barque:controller"), &TimeZone::UTC);
+        assert_eq!(by_controller, "2026-12-10 10:53:20.123  cluster default was created");
     }
 }

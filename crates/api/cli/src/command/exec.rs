@@ -18,37 +18,38 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// How long a command may go on whose terminal is gone, or who else stands for it here: nobody can ask it to end a second time.
-const LEFT_ALONE_MAX: Duration = Duration::from_secs(10);
+/// How long to wait for the command after a hangup. With the terminal gone, the user cannot send a second
+/// signal.
+const HANGUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Options of `barque exec`.
 #[derive(Debug, Args)]
 pub struct Exec {
-    /// TASK or TASK/CONTAINER: the task's id, a unique beginning of it, or its ARN
+    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix or an ARN
     task: ContainerName,
-    /// The container; the first essential one if none is named
+    /// Container name; defaults to the first essential container
     #[arg(long, short = 'c', default_value = "")]
     container: String,
     /// Send standard input to the command
     #[arg(long, short = 'i')]
     interactive: bool,
-    /// Give the command a terminal
+    /// Allocate a terminal for the command
     #[arg(long, short = 't')]
     tty: bool,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
     target: Target,
-    /// Program and arguments
+    /// Command and arguments
     #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
 impl Exec {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        if self.tty && !RawTerminal::is_there() {
-            return Err(Error::Input("-t needs a terminal: leave it out in scripts".into()));
+        if self.tty && !RawTerminal::is_available() {
+            return Err(Error::Input("-t requires a terminal; omit it in scripts".into()));
         }
         let mut client = TasksClient::new(self.target.connect().await?);
         let (requests, rx) = mpsc::channel(64);
@@ -77,25 +78,26 @@ impl Exec {
         let mut resized = signal(SignalKind::window_change())?;
         let mut signals = Signals::listen()?;
         let mut is_signalled = false;
-        let mut ends_at = None;
+        let mut deadline = None;
         loop {
             let response = tokio::select! {
                 response = responses.message() => response?,
-                () = until(ends_at) => return Ok(exit_code(128 + HANGUP)),
+                () = sleep_until_opt(deadline) => return Ok(exit_code(128 + HANGUP)),
                 number = signals.next() => {
                     let request = ExecRequest { message: Some(Request::Signal(number)) };
-                    // Whoever says it twice, or behind input that nobody takes, does not want to wait: the command dies with its session.
+                    // On a second signal, or if unread input blocks the channel, exit immediately. The
+                    // command is killed when its session closes.
                     if std::mem::replace(&mut is_signalled, true) || requests.try_send(request).is_err() {
                         return Ok(exit_code(128 + number));
                     }
                     if number == HANGUP {
-                        ends_at = Some(Instant::now() + LEFT_ALONE_MAX);
+                        deadline = Some(Instant::now() + HANGUP_GRACE_PERIOD);
                     }
                     continue;
                 }
                 _ = resized.recv(), if self.tty => {
                     let (columns, rows) = terminal::size();
-                    // Behind input that nobody takes, a size does not matter.
+                    // If unread input blocks the channel, dropping a resize is harmless.
                     let _ = requests.try_send(ExecRequest { message: Some(Request::Resize(Resize { columns, rows })) });
                     continue;
                 }
@@ -105,24 +107,28 @@ impl Exec {
                 Some(Response::Output(output)) => write(std::io::stdout(), &output.data)?,
                 Some(Response::End(end)) if end.error.is_empty() => return Ok(exit_code(end.exit_code)),
                 Some(Response::End(end)) => return Err(Error::NotReached(end.error)),
-                None => return Err(Error::NotReached("the connection ended before the command".into())),
+                None => {
+                    return Err(Error::NotReached(
+                        "the connection was closed before the command finished".into(),
+                    ));
+                }
             }
         }
     }
 }
 
-/// The signal that says that a terminal is gone.
+/// The number of `SIGHUP`.
 const HANGUP: i32 = SignalKind::hangup().as_raw_value();
 
-async fn until(at: Option<Instant>) {
+async fn sleep_until_opt(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,
         None => std::future::pending().await,
     }
 }
 
-/// Signals to this process that are meant for the command. In a terminal, keys are not among them: the terminal of the command turns
-/// those into signals.
+/// Signals that are forwarded to the command. With a TTY, keys such as Ctrl-C are sent as input instead, and
+/// the remote terminal turns them into signals.
 struct Signals([(SignalKind, Signal); 4]);
 
 impl Signals {
@@ -133,24 +139,24 @@ impl Signals {
         Ok(Self([listen(hangup)?, listen(interrupt)?, listen(quit)?, listen(terminate)?]))
     }
 
-    /// The number of the next one.
+    /// Waits for a signal and returns its number.
     async fn next(&mut self) -> i32 {
-        let each = self.0.iter_mut().map(|(kind, signal)| {
+        let waits = self.0.iter_mut().map(|(kind, signal)| {
             Box::pin(async move {
                 signal.recv().await;
                 kind.as_raw_value()
             })
         });
-        futures::future::select_all(each).await.0
+        futures::future::select_all(waits).await.0
     }
 }
 
 async fn send(requests: &mpsc::Sender<ExecRequest>, message: Request) {
-    // Once nobody takes requests any more, the answer says why.
+    // If the stream is closed, the response carries the reason.
     let _ = requests.send(ExecRequest { message: Some(message) }).await;
 }
 
-/// Reads standard input on a thread of its own: nothing else can wait for a terminal.
+/// Forwards standard input. Runs on a dedicated thread because terminal reads block.
 fn pump_input(requests: &mpsc::Sender<ExecRequest>) {
     let mut input = std::io::stdin();
     let mut buffer = [0_u8; 4096];
@@ -166,12 +172,12 @@ fn pump_input(requests: &mpsc::Sender<ExecRequest>) {
     }
 }
 
-fn write(mut to: impl Write, data: &[u8]) -> Result<(), Error> {
-    to.write_all(data)?;
-    Ok(to.flush()?)
+fn write(mut writer: impl Write, data: &[u8]) -> Result<(), Error> {
+    writer.write_all(data)?;
+    Ok(writer.flush()?)
 }
 
-/// The command's code as this process's own, as far as a process can have it. One that nobody knows is no success.
+/// Converts the command's exit code to this process's. An unknown or out-of-range code becomes 255.
 fn exit_code(code: i32) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
 }

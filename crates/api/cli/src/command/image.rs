@@ -14,29 +14,29 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tonic::transport::Channel;
 
-/// What to do with images.
+/// Manage images on instances.
 #[derive(Debug, Subcommand)]
 pub enum Image {
-    /// Load an archive (`docker save` or OCI layout) onto instances; no registry is needed
+    /// Load an image archive (`docker save` or OCI layout) onto instances, without a registry
     Load {
-        /// The archive: a tar, compressed or not
+        /// Tar archive, optionally compressed
         file: PathBuf,
-        /// Only onto this instance; onto all of the cluster if unset
+        /// Load only onto this instance; defaults to all connected instances of the cluster
         #[arg(long)]
         instance: Option<String>,
-        /// The cluster
+        /// Cluster name
         #[arg(long, default_value = "default")]
         cluster: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Let instances pull an image before tasks need it
+    /// Pull an image onto instances before tasks need it
     Pull {
-        /// The image, such as docker.io/library/nginx:1.27
+        /// Image reference, such as docker.io/library/nginx:1.27
         image: String,
         #[command(flatten)]
         selection: Selection,
-        /// On how many instances at a time: a registry has to bear it
+        /// Number of instances that pull concurrently; limits the load on the registry
         #[arg(long, value_name = "COUNT", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
         parallel: u16,
         #[command(flatten)]
@@ -45,7 +45,7 @@ pub enum Image {
 }
 
 impl Image {
-    /// Does it; the exit code is 0 if it is done on all instances.
+    /// Runs the command. The exit code is 0 if it succeeded on all instances.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         match self {
             Self::Load { file, instance, cluster, target } => {
@@ -119,7 +119,7 @@ async fn pull(
 ) -> Result<ImageLoaded, Error> {
     let request =
         PullImageRequest { cluster: cluster.into(), instance: selection::id(view), reference: image.into() };
-    let mut answers = InstancesClient::new(channel).pull_image(request).await?.into_inner();
-    let pulled = answers.message().await?.and_then(|answer| answer.image);
-    pulled.ok_or_else(|| Error::NotReached("the connection ended before the image was there".into()))
+    let mut responses = InstancesClient::new(channel).pull_image(request).await?.into_inner();
+    let pulled = responses.message().await?.and_then(|response| response.image);
+    pulled.ok_or_else(|| Error::NotReached("the connection was closed before the pull finished".into()))
 }

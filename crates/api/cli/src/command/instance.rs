@@ -9,7 +9,7 @@ pub(super) use update_agent::UpdateAgent;
 
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{Output, facts, short, table, time};
+use crate::output::{Output, key_values, short, table, time};
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, DeregisterInstanceRequest, GetInstanceRequest, InstanceView,
@@ -19,52 +19,52 @@ use barque_proto::types::v1::Attribute;
 use clap::{Args, Subcommand};
 use std::process::ExitCode;
 
-/// What to do with container instances.
+/// Manage container instances.
 #[derive(Debug, Subcommand)]
 pub enum Instance {
     /// List instances
     Ls {
-        /// Only those that match this expression, such as 'attribute:ecs.availability-zone == us-east-1a'
+        /// Only instances that match this expression, such as 'attribute:ecs.availability-zone == us-east-1a'
         #[arg(long, default_value = "")]
         filter: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Show one instance
-    Show(One),
-    /// Move service tasks away and place none here any more
-    Drain(One),
-    /// Place tasks here again
-    Activate(One),
-    /// Run a command on the machines of instances, not in containers, and see what all of them say
+    /// Show an instance
+    Show(InstanceArgs),
+    /// Move service tasks off an instance and stop placing tasks on it
+    Drain(InstanceArgs),
+    /// Resume placing tasks on an instance
+    Activate(InstanceArgs),
+    /// Run a command on the hosts of instances, outside containers, and show their output
     Run(run::Run),
-    /// Put another program in the place of agents, some at a time; their tasks run on
+    /// Replace the agents' binary in batches, without stopping their tasks
     UpdateAgent(UpdateAgent),
-    /// Show custom and built-in attributes of an instance, and change custom ones
+    /// Show an instance's attributes, and set or remove custom ones
     Attributes {
         #[command(flatten)]
-        one: One,
-        /// Set this one, as name=value or name; may be repeated
+        one: InstanceArgs,
+        /// Set an attribute, as name=value or name; may be repeated
         #[arg(long, value_name = "ATTRIBUTE")]
         set: Vec<String>,
-        /// Remove this one; may be repeated
+        /// Remove an attribute; may be repeated
         #[arg(long, value_name = "NAME")]
         remove: Vec<String>,
     },
-    /// Take an instance out of its cluster
+    /// Remove an instance from its cluster
     Deregister {
         #[command(flatten)]
-        one: One,
-        /// Even with tasks: they count as stopped
+        one: InstanceArgs,
+        /// Deregister even if the instance has tasks, which are then marked as stopped
         #[arg(long)]
         force: bool,
     },
 }
 
-/// Where, and how to print.
+/// Cluster, connection and output options.
 #[derive(Debug, Args)]
-pub struct Scope {
-    /// The cluster
+pub struct CommonArgs {
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -73,43 +73,47 @@ pub struct Scope {
     output: Output,
 }
 
-/// One instance.
+/// Arguments that identify one instance.
 #[derive(Debug, Args)]
-pub struct One {
-    /// Its id, a unique beginning of it, its ARN or the name of its machine
+pub struct InstanceArgs {
+    /// Instance ID, unique ID prefix, ARN or host name
     instance: String,
     #[command(flatten)]
-    scope: Scope,
+    scope: CommonArgs,
 }
 
 impl Instance {
-    /// Does it; the exit code is 0 if everything asked for was done.
+    /// Runs the command. The exit code is 0 if everything requested succeeded.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let done = match self {
+        let result = match self {
             Self::Run(run) => return run.run().await,
             Self::UpdateAgent(update) => update.run().await,
             Self::Ls { filter, scope } => list(filter, scope).await,
-            Self::Show(One { instance, scope }) => {
+            Self::Show(InstanceArgs { instance, scope }) => {
                 let request = GetInstanceRequest { cluster: scope.cluster, instance, stale: false };
                 let mut client = InstancesClient::new(scope.target.connect().await?);
                 let found = client.get_instance(request).await?.into_inner();
-                scope.output.print(&found, |found| found.instance.as_ref().map(show).unwrap_or_default())
+                scope
+                    .output
+                    .print(&found, |found| found.instance.as_ref().map(render_details).unwrap_or_default())
             }
             Self::Drain(one) => set_status(one, "DRAINING").await,
             Self::Activate(one) => set_status(one, "ACTIVE").await,
             Self::Attributes { one, set, remove } => attributes(one, set, remove).await,
-            Self::Deregister { one: One { instance, scope }, force } => {
+            Self::Deregister { one: InstanceArgs { instance, scope }, force } => {
                 let request = DeregisterInstanceRequest { cluster: scope.cluster, instance, force };
                 let mut client = InstancesClient::new(scope.target.connect().await?);
-                let gone = client.deregister_instance(request).await?.into_inner();
-                scope.output.print(&gone, |gone| people(gone.instance.as_slice()))
+                let deregistered = client.deregister_instance(request).await?.into_inner();
+                scope
+                    .output
+                    .print(&deregistered, |deregistered| render_table(deregistered.instance.as_slice()))
             }
         };
-        done.map(|()| ExitCode::SUCCESS)
+        result.map(|()| ExitCode::SUCCESS)
     }
 }
 
-async fn list(filter: String, scope: Scope) -> Result<(), Error> {
+async fn list(filter: String, scope: CommonArgs) -> Result<(), Error> {
     let mut client = InstancesClient::new(scope.target.connect().await?);
     let mut all = ListInstancesResponse::default();
     loop {
@@ -123,20 +127,20 @@ async fn list(filter: String, scope: Scope) -> Result<(), Error> {
         all.instances.extend(page.instances);
         all.next_page_token = page.next_page_token;
         if all.next_page_token.is_empty() {
-            return scope.output.print(&all, |all| people(&all.instances));
+            return scope.output.print(&all, |all| render_table(&all.instances));
         }
     }
 }
 
-async fn set_status(One { instance, scope }: One, status: &str) -> Result<(), Error> {
+async fn set_status(InstanceArgs { instance, scope }: InstanceArgs, status: &str) -> Result<(), Error> {
     let request = SetInstanceStatusRequest { cluster: scope.cluster, instance, status: status.into() };
     let mut client = InstancesClient::new(scope.target.connect().await?);
     let changed = client.set_instance_status(request).await?.into_inner();
-    scope.output.print(&changed, |changed| people(changed.instance.as_slice()))
+    scope.output.print(&changed, |changed| render_table(changed.instance.as_slice()))
 }
 
 async fn attributes(
-    One { instance, scope }: One,
+    InstanceArgs { instance, scope }: InstanceArgs,
     set: Vec<String>,
     remove: Vec<String>,
 ) -> Result<(), Error> {
@@ -147,10 +151,10 @@ async fn attributes(
     let set = set.into_iter().map(attribute).collect();
     let request = ChangeAttributesRequest { cluster: scope.cluster, instance, set, remove };
     let mut client = InstancesClient::new(scope.target.connect().await?);
-    let now = client.change_attributes(request).await?.into_inner();
-    scope.output.print(&now, |now| {
+    let updated = client.change_attributes(request).await?.into_inner();
+    scope.output.print(&updated, |updated| {
         let attributes =
-            now.instance.iter().filter_map(|view| view.instance.as_ref()).flat_map(|i| &i.attributes);
+            updated.instance.iter().filter_map(|view| view.instance.as_ref()).flat_map(|i| &i.attributes);
         let row = |attribute: &Attribute| {
             vec![attribute.name.clone(), attribute.value.clone().unwrap_or_else(|| "-".into())]
         };
@@ -158,10 +162,10 @@ async fn attributes(
     })
 }
 
-fn people(instances: &[InstanceView]) -> String {
+fn render_table(instances: &[InstanceView]) -> String {
     let rows = instances.iter().map(|view| {
         let instance = view.instance.clone().unwrap_or_default();
-        let (registered, left) =
+        let (registered, remaining) =
             (instance.registered.unwrap_or_default(), view.remaining.unwrap_or_default());
         vec![
             short(&instance.id),
@@ -171,12 +175,12 @@ fn people(instances: &[InstanceView]) -> String {
             if instance.connected { "yes".into() } else { "NO".into() },
             format!(
                 "{}/{}",
-                registered.cpu_units - left.cpu_units.min(registered.cpu_units),
+                registered.cpu_units - remaining.cpu_units.min(registered.cpu_units),
                 registered.cpu_units
             ),
             format!(
                 "{}/{}",
-                registered.memory_mib - left.memory_mib.min(registered.memory_mib),
+                registered.memory_mib - remaining.memory_mib.min(registered.memory_mib),
                 registered.memory_mib
             ),
             view.running_task_count.to_string(),
@@ -186,9 +190,9 @@ fn people(instances: &[InstanceView]) -> String {
     table(&["instance", "name", "zone", "status", "agent", "cpu", "memory", "running", "pending"], rows)
 }
 
-fn show(view: &InstanceView) -> String {
+fn render_details(view: &InstanceView) -> String {
     let instance = view.instance.clone().unwrap_or_default();
-    let left = view.remaining.unwrap_or_default();
+    let remaining = view.remaining.unwrap_or_default();
     let attributes: Vec<String> = instance
         .attributes
         .iter()
@@ -197,7 +201,7 @@ fn show(view: &InstanceView) -> String {
             None => attribute.name.clone(),
         })
         .collect();
-    facts(&[
+    key_values(&[
         ("instance", instance.id.clone()),
         ("arn", view.arn.clone()),
         ("name", instance.name.clone()),
@@ -205,7 +209,7 @@ fn show(view: &InstanceView) -> String {
         ("status", instance.status.clone()),
         ("agent", if instance.connected { "connected".into() } else { "NOT connected".into() }),
         ("since", time(instance.connectivity_changed_at_ms)),
-        ("free", format!("{} CPU units, {} MiB", left.cpu_units, left.memory_mib)),
+        ("free", format!("{} CPU units, {} MiB", remaining.cpu_units, remaining.memory_mib)),
         ("tasks", format!("{} running, {} pending", view.running_task_count, view.pending_task_count)),
         ("versions", format!("agent {}, {}", instance.agent_version, instance.runtime_version)),
         ("registered", time(instance.registered_at_ms)),
@@ -213,7 +217,7 @@ fn show(view: &InstanceView) -> String {
     ])
 }
 
-/// No more tasks are placed there.
+/// Returns whether the instance reports a full disk, which excludes it from placement.
 fn has_full_disk(view: &InstanceView) -> bool {
     let mut attributes = view.instance.iter().flat_map(|instance| &instance.attributes);
     attributes.any(|attribute| attribute.name == "barque.full-disk")

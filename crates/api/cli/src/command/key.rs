@@ -1,6 +1,6 @@
 //! `barque key`.
 
-use super::scope::Scope;
+use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::{age, table};
 use barque_proto::control::v1::users_client::UsersClient;
@@ -9,96 +9,96 @@ use barque_proto::control::v1::{
 };
 use clap::Subcommand;
 
-/// What to do with access keys.
+/// Manage access keys.
 #[derive(Debug, Subcommand)]
 pub enum Key {
-    /// Make an access key for a user, and print its secret this once
+    /// Create an access key for a user and print its secret, which is shown only once
     Create {
-        /// The user
+        /// User name
         user: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
     /// List access keys
     Ls {
-        /// Only those of this user
+        /// Only the keys of this user
         user: Option<String>,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Let an access key be used again
+    /// Activate an access key
     Activate {
-        /// Its id
+        /// Access key ID
         id: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Let an access key not be used for now
+    /// Deactivate an access key without deleting it
     Deactivate {
-        /// Its id
+        /// Access key ID
         id: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
     /// Delete an access key
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its id
+        /// Access key ID
         id: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
 }
 
 impl Key {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Create { user, scope: Scope { target, output } } => {
+            Self::Create { user, scope: CommonArgs { target, output } } => {
                 let mut client = UsersClient::new(target.connect().await?);
-                let made = client.create_access_key(CreateAccessKeyRequest { user }).await?.into_inner();
-                // For a shell: what is printed can be pasted.
-                output.print(&made, |made| {
+                let created = client.create_access_key(CreateAccessKeyRequest { user }).await?.into_inner();
+                // The output can be pasted into a shell.
+                output.print(&created, |created| {
                     format!(
                         "export AWS_ACCESS_KEY_ID={}\nexport AWS_SECRET_ACCESS_KEY={}",
-                        made.access_key_id, made.secret_access_key
+                        created.access_key_id, created.secret_access_key
                     )
                 })?;
-                eprintln!("Nobody can show the secret again: keep it.");
+                eprintln!("Store the secret now. It cannot be shown again.");
                 Ok(())
             }
-            Self::Ls { user, scope: Scope { target, output } } => {
+            Self::Ls { user, scope: CommonArgs { target, output } } => {
                 let mut listed = super::user::all(&target).await?;
-                listed.users.retain(|known| user.as_ref().is_none_or(|user| known.name == *user));
-                output.print(&listed, |listed| people(&listed.users))
+                listed.users.retain(|candidate| user.as_ref().is_none_or(|user| candidate.name == *user));
+                output.print(&listed, |listed| render_table(&listed.users))
             }
             Self::Activate { id, scope } => set(id, true, scope).await,
             Self::Deactivate { id, scope } => set(id, false, scope).await,
-            Self::Delete { id, scope: Scope { target, output } } => {
+            Self::Delete { id, scope: CommonArgs { target, output } } => {
                 let mut client = UsersClient::new(target.connect().await?);
                 let request = DeleteAccessKeyRequest { access_key_id: id.clone() };
-                let gone = client.delete_access_key(request).await?.into_inner();
-                output.print(&gone, |_| format!("access key {id} is deleted"))
+                let deleted = client.delete_access_key(request).await?.into_inner();
+                output.print(&deleted, |_| format!("access key {id} is deleted"))
             }
         }
     }
 }
 
-async fn set(id: String, is_active: bool, Scope { target, output }: Scope) -> Result<(), Error> {
+async fn set(id: String, is_active: bool, CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
     let mut client = UsersClient::new(target.connect().await?);
     let request = SetAccessKeyStatusRequest { access_key_id: id.clone(), is_active };
     let set = client.set_access_key_status(request).await?.into_inner();
-    output.print(&set, |_| format!("access key {id} is {}", word(is_active)))
+    output.print(&set, |_| format!("access key {id} is {}", status_label(is_active)))
 }
 
-/// The keys of these users.
-pub(super) fn people<'u>(users: impl IntoIterator<Item = &'u UserView>) -> String {
+/// Renders the access keys of these users as a table.
+pub(super) fn render_table<'u>(users: impl IntoIterator<Item = &'u UserView>) -> String {
     let keys = users.into_iter().flat_map(|user| user.access_keys.iter().map(move |key| (user, key)));
     let row = |(user, key): (&UserView, &barque_proto::control::v1::AccessKeyView)| {
-        vec![key.id.clone(), user.name.clone(), word(key.is_active).into(), age(key.created_at_ms)]
+        vec![key.id.clone(), user.name.clone(), status_label(key.is_active).into(), age(key.created_at_ms)]
     };
     table(&["access key", "user", "status", "age"], keys.map(row))
 }
 
-fn word(is_active: bool) -> &'static str {
+fn status_label(is_active: bool) -> &'static str {
     if is_active { "active" } else { "inactive" }
 }

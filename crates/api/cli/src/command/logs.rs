@@ -18,28 +18,28 @@ use tonic::transport::Channel;
 /// Options of `barque logs`.
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// Tasks: their ids, unique beginnings of them, or ARNs. TASK/CONTAINER is one of its containers
+    /// Task IDs, unique ID prefixes or ARNs. Use TASK/CONTAINER to select one container
     #[arg(value_name = "TASK", required_unless_present = "service")]
     tasks: Vec<ContainerName>,
-    /// All tasks of this service; with -f those that run, and those that come
+    /// All tasks of this service; with -f, its running tasks and any that start later
     #[arg(long, conflicts_with = "tasks")]
     service: Option<String>,
-    /// Only of this container
+    /// Only this container
     #[arg(long, short = 'c', default_value = "")]
     container: String,
-    /// Go on with new lines until the containers end
+    /// Keep printing new lines until the containers exit
     #[arg(long, short = 'f')]
     follow: bool,
-    /// Only lines since then: 5m, 2h, or a time such as 2026-11-23T10:00:00Z
+    /// Only lines since a duration ago (5m, 2h) or a time (2026-11-23T10:00:00Z)
     #[arg(long, value_parser = since)]
     since: Option<u64>,
-    /// Only the last so many lines of each container
+    /// Only this many of the most recent lines of each container
     #[arg(long, default_value_t = 0, value_name = "LINES")]
     tail: u32,
-    /// Begin each line with its time
+    /// Prefix each line with its timestamp
     #[arg(long, short = 't')]
     timestamps: bool,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -48,11 +48,11 @@ pub struct Logs {
 
 /// The log of a task, or of one of its containers.
 struct Log {
-    /// What the task is called before its lines.
+    /// The task label used in line prefixes.
     task: String,
-    /// Its containers that are wanted.
+    /// The selected containers.
     containers: Vec<String>,
-    /// As ECS says it.
+    /// The task's `lastStatus`.
     last_status: String,
     request: LogsRequest,
 }
@@ -62,12 +62,12 @@ impl Logs {
         let channel = self.target.connect().await?;
         let mut client = TasksClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let logs = match &self.service {
-            Some(service) => self.of_service(&mut client, service).await?,
-            None => self.named(&mut client).await?,
+            Some(service) => self.service_logs(&mut client, service).await?,
+            None => self.task_logs(&mut client).await?,
         };
-        let is_one =
+        let is_single_container =
             self.service.is_none() && logs.iter().map(|log| log.containers.len()).sum::<usize>() == 1;
-        let printer = Printer::new(self.timestamps, !is_one, &logs);
+        let printer = Printer::new(self.timestamps, !is_single_container, &logs);
         if self.follow {
             follow::run(&self, client, logs, printer).await
         } else {
@@ -75,7 +75,7 @@ impl Logs {
         }
     }
 
-    async fn named(&self, client: &mut TasksClient<Channel>) -> Result<Vec<Log>, Error> {
+    async fn task_logs(&self, client: &mut TasksClient<Channel>) -> Result<Vec<Log>, Error> {
         let mut logs = Vec::new();
         for ContainerName { task, container } in &self.tasks {
             let container = if container.is_empty() { &self.container } else { container };
@@ -85,9 +85,13 @@ impl Logs {
         Ok(logs)
     }
 
-    /// The tasks of a service, also those that have stopped lately.
-    async fn of_service(&self, client: &mut TasksClient<Channel>, service: &str) -> Result<Vec<Log>, Error> {
-        let tasks = super::task::of_service(client, &self.cluster, service).await?;
+    /// Returns the logs of a service's tasks, including recently stopped ones.
+    async fn service_logs(
+        &self,
+        client: &mut TasksClient<Channel>,
+        service: &str,
+    ) -> Result<Vec<Log>, Error> {
+        let tasks = super::task::list_service_tasks(client, &self.cluster, service).await?;
         Ok(tasks.iter().map(|task| self.log(task, &self.container)).collect())
     }
 
@@ -96,7 +100,7 @@ impl Logs {
         let all = task.containers.into_iter().map(|container| container.name);
         Log {
             task: crate::output::short(&task.id),
-            // One that is not there is refused by the agent, which names those that are.
+            // The agent rejects an unknown container name and lists the valid ones.
             containers: if container.is_empty() { all.collect() } else { vec![container.to_owned()] },
             last_status: task.last_status,
             request: LogsRequest {
@@ -111,7 +115,7 @@ impl Logs {
     }
 }
 
-/// A point in time, or how long ago.
+/// Parses a timestamp or a duration ago into milliseconds since the Unix epoch.
 pub(super) fn since(text: &str) -> Result<u64, ArgumentError> {
     let out_of_range = || ArgumentError::TimeOutOfRange(text.to_owned());
     let at = match text.parse::<Timestamp>() {

@@ -9,72 +9,72 @@ use barque_proto::control::v1::{
 };
 use clap::{Args, Subcommand};
 
-/// What to do with Raft members. `barque status` lists them.
+/// Manage Raft members. Use `barque status` to list them.
 #[derive(Debug, Subcommand)]
 pub enum Master {
-    /// Add a master, already started, as a learner
+    /// Add a running master as a learner
     Add {
         #[command(flatten)]
-        new: New,
+        new: NewMaster,
         #[command(flatten)]
         target: Target,
     },
-    /// Give a learner a vote
+    /// Promote a learner to a voter
     Promote {
-        /// Its name
+        /// Master name
         name: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Take a master out
+    /// Remove a master
     Rm {
-        /// Its name
+        /// Master name
         name: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Put a new master in the place of an old one
+    /// Replace a master with a new one
     Replace {
-        /// Name of the old one
+        /// Name of the master to replace
         #[arg(long)]
         old: String,
         #[command(flatten)]
-        new: New,
+        new: NewMaster,
         #[command(flatten)]
         target: Target,
     },
-    /// Hand leadership to another master
+    /// Transfer leadership to another master
     Lead {
-        /// Its name; whichever is furthest if unset
+        /// Master name; defaults to the most up-to-date voter
         name: Option<String>,
         #[command(flatten)]
         target: Target,
     },
 }
 
-/// A new master, as in its configuration file.
+/// The settings of a new master, matching its configuration file.
 #[derive(Debug, Args)]
-pub struct New {
-    /// Its name, never used before
+pub struct NewMaster {
+    /// Name of the new master; must never have been used before
     name: String,
-    /// Its availability zone
+    /// Availability zone
     #[arg(long)]
     zone: String,
-    /// Where the other masters reach it
+    /// Address for Raft traffic from other masters
     #[arg(long)]
     raft_addr: String,
-    /// Where gRPC clients and agents reach it
+    /// Address for gRPC clients and agents
     #[arg(long)]
     control_addr: String,
-    /// Where AWS clients reach it
+    /// Address for AWS clients
     #[arg(long)]
     aws_addr: String,
-    /// It is there to be read from, and never gets a vote
+    /// Serve reads only and never become a voter
     #[arg(long)]
     non_voter: bool,
 }
 
-impl New {
+impl NewMaster {
     fn member(self) -> Member {
         Member {
             name: self.name,

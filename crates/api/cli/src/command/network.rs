@@ -1,4 +1,4 @@
-//! `barque network`, and how other commands name subnets.
+//! `barque network`, and the network options shared with other commands.
 
 use crate::connection::Target;
 use crate::error::Error;
@@ -8,19 +8,19 @@ use barque_proto::control::v1::{GetNetworkRequest, NetworkView, SetNetworkRangeR
 use barque_proto::types::v1::NetworkConfiguration;
 use clap::{Args, Subcommand};
 
-/// What to do with the network of tasks in mode awsvpc.
+/// Manage the network of tasks in network mode awsvpc.
 #[derive(Debug, Subcommand)]
 pub enum Network {
-    /// List its subnets, one per zone
+    /// List the subnets, one per zone
     Ls {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// Give it other addresses, while no task has one
+    /// Change the address range; possible only while no task has an address
     Range {
-        /// A /8 to /24, such as 10.178.0.0/16
+        /// CIDR block from /8 to /24, such as 10.178.0.0/16
         range: String,
         #[command(flatten)]
         target: Target,
@@ -35,21 +35,21 @@ impl Network {
             Self::Ls { target, output } => {
                 let mut client = NetworksClient::new(target.connect().await?);
                 let found = client.get_network(GetNetworkRequest::default()).await?.into_inner();
-                output.print(&found, |found| people(found.network.as_ref()))
+                output.print(&found, |found| render_table(found.network.as_ref()))
             }
             Self::Range { range, target, output } => {
                 let mut client = NetworksClient::new(target.connect().await?);
                 let set = client.set_network_range(SetNetworkRangeRequest { range }).await?.into_inner();
-                output.print(&set, |set| people(set.network.as_ref()))
+                output.print(&set, |set| render_table(set.network.as_ref()))
             }
         }
     }
 }
 
-fn people(network: Option<&NetworkView>) -> String {
+fn render_table(network: Option<&NetworkView>) -> String {
     let Some(network) = network else { return String::new() };
     if network.subnets.is_empty() {
-        return format!("{}: no subnets yet, as no instance has come", network.range);
+        return format!("{}: no subnets yet, because no instance has registered", network.range);
     }
     let rows = network.subnets.iter().map(|subnet| {
         let zone = if subnet.zone.is_empty() { "-".into() } else { subnet.zone.clone() };
@@ -58,20 +58,20 @@ fn people(network: Option<&NetworkView>) -> String {
     table(&["subnet", "zone", "range", "taken"], rows)
 }
 
-/// Where the interfaces of tasks belong.
+/// The network configuration options of tasks.
 #[derive(Debug, Args)]
-pub struct Interfaces {
-    /// In network mode awsvpc, a subnet that tasks may be in, as `barque network ls` shows it; may be repeated
-    /// [default: all]
+pub struct NetworkArgs {
+    /// Subnet for tasks in network mode awsvpc, as listed by `barque network ls`; may be repeated [default:
+    /// all]
     #[arg(long = "subnet", value_name = "SUBNET")]
     subnets: Vec<String>,
-    /// In network mode awsvpc, a security group by name or id; may be repeated
+    /// Security group name or ID for tasks in network mode awsvpc; may be repeated
     #[arg(long = "security-group", value_name = "GROUP")]
     security_groups: Vec<String>,
 }
 
-impl Interfaces {
-    /// `None` if nothing was said.
+impl NetworkArgs {
+    /// Returns `None` if no option was given.
     pub(super) fn configuration(&self) -> Option<NetworkConfiguration> {
         let configuration = NetworkConfiguration {
             subnets: self.subnets.clone(),

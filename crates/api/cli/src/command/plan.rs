@@ -1,4 +1,4 @@
-//! `barque plan` and `barque explain`: where tasks would go, and why not elsewhere.
+//! `barque plan` and `barque explain`, which simulate task placement.
 
 use crate::connection::Target;
 use crate::error::Error;
@@ -12,8 +12,8 @@ use std::process::ExitCode;
 #[derive(Debug, Args)]
 pub struct Plan {
     #[command(flatten)]
-    question: Question,
-    /// How many tasks
+    question: PlanArgs,
+    /// Number of tasks
     #[arg(long, default_value_t = 1)]
     count: u32,
 }
@@ -22,19 +22,19 @@ pub struct Plan {
 #[derive(Debug, Args)]
 pub struct Explain {
     #[command(flatten)]
-    question: Question,
+    question: PlanArgs,
 }
 
-/// What is asked about.
+/// The tasks to simulate.
 #[derive(Debug, Args)]
-struct Question {
-    /// family or family:revision; or say --service
+struct PlanArgs {
+    /// Task definition, as family or family:revision; required unless --service is set
     #[arg(required_unless_present = "service")]
     taskdef: Option<String>,
-    /// As tasks of this service, under its constraints and strategies
+    /// Place as tasks of this service, with its constraints and strategies
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -43,8 +43,8 @@ struct Question {
     output: Output,
 }
 
-impl Question {
-    async fn ask(self, count: u32) -> Result<(PlanTasksResponse, Output), Error> {
+impl PlanArgs {
+    async fn fetch_plan(self, count: u32) -> Result<(PlanTasksResponse, Output), Error> {
         let request = PlanTasksRequest {
             cluster: self.cluster,
             task_definition: self.taskdef.unwrap_or_default(),
@@ -54,47 +54,47 @@ impl Question {
         };
         let mut client = PlacementsClient::new(self.target.connect().await?);
         let mut messages = client.plan_tasks(request).await?.into_inner();
-        let mut answer = messages.message().await?.unwrap_or_default();
+        let mut plan = messages.message().await?.unwrap_or_default();
         while let Some(more) = messages.message().await? {
-            answer.findings.extend(more.findings);
+            plan.findings.extend(more.findings);
         }
-        Ok((answer, self.output))
+        Ok((plan, self.output))
     }
 }
 
 impl Plan {
-    /// The exit code says whether all tasks would find a place.
+    /// Runs the command. The exit code is 0 if all tasks can be placed.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let (answer, output) = self.question.ask(self.count).await?;
-        output.print(&answer, places)?;
-        if answer.unplaced == 0 {
+        let (plan, output) = self.question.fetch_plan(self.count).await?;
+        output.print(&plan, render_placements)?;
+        if plan.unplaced == 0 {
             return Ok(ExitCode::SUCCESS);
         }
-        eprintln!("barque: {} would find no place: {}", answer.unplaced, answer.summary);
+        eprintln!("barque: {} could not be placed: {}", plan.unplaced, plan.summary);
         Ok(ExitCode::FAILURE)
     }
 }
 
 impl Explain {
-    /// The exit code says whether one more task would find a place.
+    /// Runs the command. The exit code is 0 if one more task can be placed.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let (answer, output) = self.question.ask(1).await?;
-        output.print(&answer, findings)?;
-        Ok(if answer.unplaced == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        let (plan, output) = self.question.fetch_plan(1).await?;
+        output.print(&plan, findings)?;
+        Ok(if plan.unplaced == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
 
-/// The instances that would get tasks.
-fn places(answer: &PlanTasksResponse) -> String {
-    let rows = answer.findings.iter().filter(|finding| finding.tasks > 0).map(|finding| {
+/// Renders the instances that would receive tasks.
+fn render_placements(plan: &PlanTasksResponse) -> String {
+    let rows = plan.findings.iter().filter(|finding| finding.tasks > 0).map(|finding| {
         vec![short(&finding.instance), finding.name.clone(), finding.zone.clone(), finding.tasks.to_string()]
     });
     table(&["instance", "machine", "zone", "tasks"], rows)
 }
 
-/// Every instance, those that would take a task first.
-fn findings(answer: &PlanTasksResponse) -> String {
-    let mut findings: Vec<_> = answer.findings.iter().collect();
+/// Renders every instance, eligible ones first.
+fn findings(plan: &PlanTasksResponse) -> String {
+    let mut findings: Vec<_> = plan.findings.iter().collect();
     findings.sort_by_key(|finding| (!finding.reason.is_empty(), &finding.reason));
     let rows = findings.into_iter().map(|finding| {
         let fits = if finding.reason.is_empty() { "yes" } else { "no" };
@@ -106,8 +106,7 @@ fn findings(answer: &PlanTasksResponse) -> String {
             finding.detail.clone(),
         ]
     });
-    let summary =
-        if answer.summary.is_empty() { "One more task would find a place." } else { &answer.summary };
+    let summary = if plan.summary.is_empty() { "One more task can be placed." } else { &plan.summary };
     format!("{}\n{summary}", table(&["instance", "machine", "zone", "fits", "why not"], rows))
 }
 
@@ -117,20 +116,20 @@ mod tests {
     use barque_proto::control::v1::PlacementFinding;
 
     #[test]
-    fn instances_that_fit_come_first_and_the_others_say_why_not() {
+    fn lists_eligible_instances_first_with_reasons_for_others() {
         let finding = |instance: &str, reason: &str, detail: &str| PlacementFinding {
             instance: instance.into(),
             reason: reason.into(),
             detail: detail.into(),
             ..PlacementFinding::default()
         };
-        let answer = PlanTasksResponse {
-            findings: vec![finding("aaaa", "AGENT", "its agent is not connected"), finding("bbbb", "", "")],
+        let plan = PlanTasksResponse {
+            findings: vec![finding("aaaa", "AGENT", "agent is not connected"), finding("bbbb", "", "")],
             ..PlanTasksResponse::default()
         };
-        let text = findings(&answer);
+        let text = findings(&plan);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[1].contains("bbbb") && lines[1].contains("yes"), "{text}");
-        assert!(lines[2].contains("aaaa") && lines[2].ends_with("its agent is not connected"), "{text}");
+        assert!(lines[2].contains("aaaa") && lines[2].ends_with("agent is not connected"), "{text}");
     }
 }

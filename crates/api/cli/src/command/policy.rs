@@ -1,8 +1,8 @@
 //! `barque policy`.
 
-use super::scope::Scope;
+use super::scope::CommonArgs;
 use crate::error::Error;
-use crate::output::{age, facts, table, time};
+use crate::output::{age, key_values, table, time};
 use barque_proto::control::v1::policies_client::PoliciesClient;
 use barque_proto::control::v1::users_client::UsersClient;
 use barque_proto::control::v1::{
@@ -13,74 +13,74 @@ use barque_proto::types::v1;
 use clap::Subcommand;
 use std::path::PathBuf;
 
-/// What to do with policies.
+/// Manage policies.
 #[derive(Debug, Subcommand)]
 pub enum Policy {
-    /// Put a policy document (JSON, as IAM has it) under a name
+    /// Create or replace a policy from an IAM JSON document
     Put {
-        /// The name
+        /// Policy name
         name: String,
-        /// The document's file; - is standard input
+        /// Policy document file, or - for standard input
         file: PathBuf,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
     /// List policies
     Ls {
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Show a policy, and who has it
+    /// Show a policy and the users it is attached to
     Show {
-        /// Its name
+        /// Policy name
         name: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Give a user policies: he may do what any of them allows and none denies
+    /// Attach policies to a user, who may then do what any policy allows and none denies
     Attach {
-        /// The user
+        /// User name
         user: String,
-        /// Names of policies
+        /// Policy names
         #[arg(required = true, value_name = "POLICY")]
         policies: Vec<String>,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Take policies from a user
+    /// Detach policies from a user
     Detach {
-        /// The user
+        /// User name
         user: String,
-        /// Names of policies
+        /// Policy names
         #[arg(required = true, value_name = "POLICY")]
         policies: Vec<String>,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Delete a policy that no user has
+    /// Delete a policy that is not attached to any user
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Policy name
         name: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
 }
 
 impl Policy {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Put { name, file, scope: Scope { target, output } } => {
+            Self::Put { name, file, scope: CommonArgs { target, output } } => {
                 let document = crate::file::text(&file)?;
                 let mut client = PoliciesClient::new(target.connect().await?);
                 let put = client.put_policy(PutPolicyRequest { name, document }).await?.into_inner();
-                output.print(&put, |put| people(put.policy.as_slice()))
+                output.print(&put, |put| render_table(put.policy.as_slice()))
             }
             Self::Ls { scope } => list(scope).await,
-            Self::Show { name, scope: Scope { target, output } } => {
+            Self::Show { name, scope: CommonArgs { target, output } } => {
                 let mut client = PoliciesClient::new(target.connect().await?);
                 let found = client.get_policy(GetPolicyRequest { name, stale: false }).await?.into_inner();
-                output.print(&found, show)
+                output.print(&found, render_details)
             }
             Self::Attach { user, policies, scope } => {
                 let request = ChangeUserPoliciesRequest { user, attached: policies, detached: Vec::new() };
@@ -90,23 +90,26 @@ impl Policy {
                 let request = ChangeUserPoliciesRequest { user, attached: Vec::new(), detached: policies };
                 change(request, scope).await
             }
-            Self::Delete { name, scope: Scope { target, output } } => {
+            Self::Delete { name, scope: CommonArgs { target, output } } => {
                 let mut client = PoliciesClient::new(target.connect().await?);
                 let request = DeletePolicyRequest { name: name.clone() };
-                let gone = client.delete_policy(request).await?.into_inner();
-                output.print(&gone, |_| format!("policy {name} is deleted"))
+                let deleted = client.delete_policy(request).await?.into_inner();
+                output.print(&deleted, |_| format!("policy {name} is deleted"))
             }
         }
     }
 }
 
-async fn change(request: ChangeUserPoliciesRequest, Scope { target, output }: Scope) -> Result<(), Error> {
+async fn change(
+    request: ChangeUserPoliciesRequest,
+    CommonArgs { target, output }: CommonArgs,
+) -> Result<(), Error> {
     let mut client = UsersClient::new(target.connect().await?);
     let changed = client.change_user_policies(request).await?.into_inner();
-    output.print(&changed, |changed| super::user::people(changed.user.as_slice()))
+    output.print(&changed, |changed| super::user::render_table(changed.user.as_slice()))
 }
 
-async fn list(Scope { target, output }: Scope) -> Result<(), Error> {
+async fn list(CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
     let mut client = PoliciesClient::new(target.connect().await?);
     let mut all = ListPoliciesResponse::default();
     loop {
@@ -116,24 +119,24 @@ async fn list(Scope { target, output }: Scope) -> Result<(), Error> {
         all.policies.extend(page.policies);
         all.next_page_token = page.next_page_token;
         if all.next_page_token.is_empty() {
-            return output.print(&all, |all| people(&all.policies));
+            return output.print(&all, |all| render_table(&all.policies));
         }
     }
 }
 
-fn people(policies: &[v1::Policy]) -> String {
+fn render_table(policies: &[v1::Policy]) -> String {
     let row =
         |policy: &v1::Policy| vec![policy.name.clone(), age(policy.created_at_ms), age(policy.updated_at_ms)];
     table(&["policy", "age", "changed"], policies.iter().map(row))
 }
 
-fn show(found: &GetPolicyResponse) -> String {
+fn render_details(found: &GetPolicyResponse) -> String {
     let Some(policy) = &found.policy else { return String::new() };
-    let about = facts(&[
+    let header = key_values(&[
         ("name", policy.name.clone()),
         ("created", time(policy.created_at_ms)),
         ("changed", time(policy.updated_at_ms)),
         ("users", found.users.join(", ")),
     ]);
-    format!("{about}\n{}", policy.document)
+    format!("{header}\n{}", policy.document)
 }

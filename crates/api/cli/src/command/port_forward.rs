@@ -22,54 +22,55 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// Connections under way for each port at most: as many as an agent serves.
+/// Maximum concurrent connections per port, which matches the agent's limit.
 const CONNECTIONS_MAX: usize = 256;
-/// Bytes read at once.
+/// Size of the read buffer.
 const READ_BYTES: usize = 32 * 1024;
-/// Pieces that may wait for the master: a slow container slows its client down.
-const PIECES_MAX: usize = 8;
-/// Before a connection is accepted that could not be.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
-/// How often the task is looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Maximum chunks queued for the master, so that a slow container applies backpressure to its client.
+const QUEUED_CHUNKS_MAX: usize = 8;
+/// Retry backoff after a failed `accept`.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
+/// Interval at which the task's status is polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options of `barque port-forward`.
 #[derive(Debug, Args)]
 pub struct PortForward {
-    /// TASK or TASK/CONTAINER: the task's id, a unique beginning of it, or its ARN; the first essential container if none is named
+    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix or an ARN; defaults to the first
+    /// essential container
     container: ContainerName,
-    /// [HERE:]THERE: a port of this machine, for this machine only, and the port in the container, published or not. `:80` takes any free
-    /// one
+    /// [LOCAL:]REMOTE: a local port, bound to localhost, and a container port, whether published or not.
+    /// `:80` picks a free local port
     #[arg(required = true, value_name = "PORT")]
-    ports: Vec<Ports>,
-    /// The cluster
+    ports: Vec<PortPair>,
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
     target: Target,
 }
 
-/// A port here and the one it leads to.
+/// A local port and the container port that it forwards to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Ports {
-    /// 0 for any.
-    here: u16,
-    there: u16,
+struct PortPair {
+    /// 0 picks a free port.
+    local: u16,
+    remote: u16,
 }
 
-impl FromStr for Ports {
+impl FromStr for PortPair {
     type Err = ArgumentError;
 
     fn from_str(text: &str) -> Result<Self, ArgumentError> {
-        let (here, there) = text.split_once(':').unwrap_or((text, text));
+        let (local, remote) = text.split_once(':').unwrap_or((text, text));
         let port = |text: &str| text.parse().ok().filter(|port| *port > 0);
-        let here = if here.is_empty() { Some(0) } else { port(here) };
-        let ports = here.zip(port(there)).map(|(here, there)| Self { here, there });
+        let local = if local.is_empty() { Some(0) } else { port(local) };
+        let ports = local.zip(port(remote)).map(|(local, remote)| Self { local, remote });
         ports.ok_or_else(|| ArgumentError::PortPair(text.to_owned()))
     }
 }
 
-/// Where connections lead.
+/// The container that connections are forwarded to.
 struct Container {
     target: Target,
     cluster: String,
@@ -77,37 +78,38 @@ struct Container {
 }
 
 impl PortForward {
-    /// Ends only with an error, at the latest when the task has stopped.
+    /// Runs until an error occurs or the task stops, which is also reported as an error.
     pub(super) async fn run(self) -> Result<(), Error> {
         let container =
             Arc::new(Container { target: self.target, cluster: self.cluster, name: self.container });
-        if let Some(why) = stopped(&container.task().await?) {
-            return Err(Error::NotReached(why));
+        if let Some(message) = stop_message(&container.task().await?) {
+            return Err(Error::NotReached(message));
         }
         let mut forwarding = JoinSet::new();
-        for Ports { here, there } in self.ports {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, here)).await.map_err(|error| {
+        for PortPair { local, remote } in self.ports {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, local)).await.map_err(|error| {
                 Error::Input(format!(
-                    "cannot listen on port {here} here: {error}; `:{there}` takes a free one"
+                    "failed to listen on local port {local}: {error}; use `:{remote}` to pick a free port"
                 ))
             })?;
-            print(&format!("{} -> {there}", listener.local_addr()?))?;
-            forwarding.spawn(forward(listener, Arc::clone(&container), there));
+            print(&format!("{} -> {remote}", listener.local_addr()?))?;
+            forwarding.spawn(forward(listener, Arc::clone(&container), remote));
         }
         loop {
-            // Whichever master answers: this ends neither with one that dies, nor with one that knows no leader.
+            // Poll any master and ignore errors, so that forwarding survives a master failure or the loss of
+            // the leader.
             if let Ok(task) = container.task().await
-                && let Some(why) = stopped(&task)
+                && let Some(message) = stop_message(&task)
             {
-                return Err(Error::NotReached(why));
+                return Err(Error::NotReached(message));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Why a task takes no connections any more.
-fn stopped(task: &Task) -> Option<String> {
+/// Returns an error message if the task has stopped.
+fn stop_message(task: &Task) -> Option<String> {
     let has_ended = matches!(task.last_status.as_str(), "DEPROVISIONING" | "STOPPED");
     let reason = Some(&task.stopped_reason).filter(|reason| !reason.is_empty());
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -122,10 +124,11 @@ impl Container {
         Ok(found.task.and_then(|view| view.task).unwrap_or_default())
     }
 
-    /// Carries one connection to its end. It has one of its own to a master, too: none waits for another.
-    async fn carry(&self, port: u16, peer: TcpStream) -> Result<(), Error> {
+    /// Relays one connection until it closes. Each uses its own connection to a master, so that none blocks
+    /// another.
+    async fn relay(&self, port: u16, peer: TcpStream) -> Result<(), Error> {
         let mut client = TasksClient::new(self.target.connect().await?);
-        let (requests, rx) = mpsc::channel(PIECES_MAX);
+        let (requests, rx) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let first = ConnectPortRequest {
             cluster: self.cluster.clone(),
             task: self.name.task.clone(),
@@ -133,12 +136,12 @@ impl Container {
             port: port.into(),
             ..ConnectPortRequest::default()
         };
-        // There is room for the first.
+        // The new channel has capacity for the first message.
         let _ = requests.try_send(first);
         let mut responses = client.connect_port(ReceiverStream::new(rx)).await?.into_inner();
         peer.set_nodelay(true)?;
         let (from_peer, mut to_peer) = peer.into_split();
-        let heard = async {
+        let receiving = async {
             while let Some(response) = responses.message().await? {
                 match response.message {
                     Some(Response::Output(data)) => to_peer.write_all(&data).await?,
@@ -149,31 +152,31 @@ impl Container {
             Ok(())
         };
         tokio::select! {
-            ended = heard => ended,
-            Err(error) = say(from_peer, requests) => Err(error.into()),
+            result = receiving => result,
+            Err(error) = forward_input(from_peer, requests) => Err(error.into()),
         }
     }
 }
 
-/// Takes connections to a port of this machine, for ever.
+/// Accepts and forwards connections to a local port indefinitely.
 async fn forward(listener: TcpListener, container: Arc<Container>, port: u16) -> Infallible {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept(), if places.available_permits() > 0 => accepted,
+            accepted = listener.accept(), if slots.available_permits() > 0 => accepted,
             Some(_) = connections.join_next() => continue,
         };
         let Ok((peer, _)) = accepted else {
-            // Out of descriptors: some will be free again.
-            tokio::time::sleep(ACCEPT_PAUSE).await;
+            // Probably out of file descriptors; wait for some to be released.
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (container, place) = (Arc::clone(&container), Arc::clone(&places).try_acquire_owned());
+        let (container, permit) = (Arc::clone(&container), Arc::clone(&slots).try_acquire_owned());
         connections.spawn(async move {
-            let _place = place;
-            match container.carry(port, peer).await {
-                // That a program here breaks off is its own affair.
+            let _permit = permit;
+            match container.relay(port, peer).await {
+                // An I/O error means that the local client disconnected, which is not worth reporting.
                 Ok(()) | Err(Error::Io(_)) => {}
                 Err(error) => eprintln!("barque: {error}"),
             }
@@ -181,8 +184,8 @@ async fn forward(listener: TcpListener, container: Arc<Container>, port: u16) ->
     }
 }
 
-/// What a program here says, until it has no more to say.
-async fn say(
+/// Forwards the local client's data until it closes its side.
+async fn forward_input(
     mut from_peer: OwnedReadHalf,
     requests: mpsc::Sender<ConnectPortRequest>,
 ) -> std::io::Result<()> {
@@ -191,7 +194,7 @@ async fn say(
         let count = from_peer.read(&mut buffer).await?;
         let input = buffer[..count].to_vec().into();
         let request = ConnectPortRequest { input, ..ConnectPortRequest::default() };
-        // To drop the sender says that there is no more.
+        // Dropping the sender signals the end of input.
         if count == 0 || requests.send(request).await.is_err() {
             return Ok(());
         }
@@ -203,12 +206,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_one_or_two() {
-        for (text, here, there) in [("80", 80, 80), ("8080:80", 8080, 80), (":80", 0, 80)] {
-            assert_eq!(text.parse(), Ok(Ports { here, there }));
+    fn parses_port_or_port_pair() {
+        for (text, local, remote) in [("80", 80, 80), ("8080:80", 8080, 80), (":80", 0, 80)] {
+            assert_eq!(text.parse(), Ok(PortPair { local, remote }));
         }
-        for wrong in ["", ":", "80:", "0", "8080:0", "1:2:3", "70000", "http"] {
-            assert!(wrong.parse::<Ports>().is_err(), "{wrong}");
+        for invalid in ["", ":", "80:", "0", "8080:0", "1:2:3", "70000", "http"] {
+            assert!(invalid.parse::<PortPair>().is_err(), "{invalid}");
         }
     }
 }

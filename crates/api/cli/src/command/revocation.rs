@@ -1,6 +1,6 @@
-//! What `barque authority` asks the masters.
+//! The `barque authority` subcommands that call the masters.
 
-use super::scope::Scope;
+use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::{age, table};
 use barque_proto::control::v1::identities_client::IdentitiesClient;
@@ -9,54 +9,55 @@ use barque_proto::types::v1;
 use clap::Subcommand;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// What to do about lost keys.
+/// Manage certificate revocations.
 #[derive(Debug, Subcommand)]
 pub enum Revocation {
-    /// Revoke the certificates that somebody has now; all masters cut him off at once
+    /// Revoke all current certificates of an identity; the masters disconnect it immediately
     Revoke {
-        /// Whose: operator/NAME, agent/INSTANCE or master/NAME
+        /// Identity: operator/NAME, agent/INSTANCE or master/NAME
         whose: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// List whose certificates were revoked
+    /// List revoked identities
     Revoked {
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
 }
 
 impl Revocation {
     pub(crate) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Revoke { whose, scope: Scope { target, output } } => {
+            Self::Revoke { whose, scope: CommonArgs { target, output } } => {
                 let mut client = IdentitiesClient::new(target.connect().await?);
                 let request = RevokeIdentityRequest { identity: whose };
                 let revoked = client.revoke_identity(request).await?.into_inner();
-                // Certificates know the second they were made in: one that is made after this returns must be younger.
-                tokio::time::sleep(left_of_second()).await;
-                output.print(&revoked, |revoked| people(revoked.revocation.as_slice()))
+                // Certificate timestamps have one-second resolution. Wait so that a certificate issued after
+                // this returns is newer than the revocation.
+                tokio::time::sleep(until_next_second()).await;
+                output.print(&revoked, |revoked| render_table(revoked.revocation.as_slice()))
             }
-            Self::Revoked { scope: Scope { target, output } } => {
+            Self::Revoked { scope: CommonArgs { target, output } } => {
                 let mut client = IdentitiesClient::new(target.connect().await?);
                 let listed = client.list_revocations(ListRevocationsRequest::default()).await?.into_inner();
-                output.print(&listed, |listed| people(&listed.revocations))
+                output.print(&listed, |listed| render_table(&listed.revocations))
             }
         }
     }
 }
 
-fn left_of_second() -> Duration {
+fn until_next_second() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Duration::from_secs(now.as_secs() + 1).saturating_sub(now)
 }
 
-fn people(revocations: &[v1::Revocation]) -> String {
+fn render_table(revocations: &[v1::Revocation]) -> String {
     let row = |revocation: &v1::Revocation| {
         let afterwards = if revocation.identity.starts_with("operator/") {
-            "new certificates count"
+            "new certificates are accepted"
         } else {
-            "nothing counts"
+            "no certificate is accepted"
         };
         vec![revocation.identity.clone(), age(revocation.revoked_at_ms), afterwards.into()]
     };

@@ -1,6 +1,6 @@
 //! `barque run`.
 
-use super::network::Interfaces;
+use super::network::NetworkArgs;
 use super::task;
 use crate::connection::Target;
 use crate::error::Error;
@@ -19,10 +19,10 @@ use tonic::transport::Channel;
 /// Options of `barque run`.
 #[derive(Debug, Args)]
 pub struct Run {
-    /// family or family:revision; or say --image
+    /// Task definition, as family or family:revision; required unless --image is set
     #[arg(required_unless_present = "image", conflicts_with = "image")]
     taskdef: Option<String>,
-    /// Run this image: registers a task definition named after it first
+    /// Run this image, after registering a task definition named after it
     #[arg(long)]
     image: Option<String>,
     /// Memory of the container, in MiB
@@ -35,30 +35,30 @@ pub struct Run {
     #[arg(long, default_value = "bridge", requires = "image", value_name = "MODE")]
     network: String,
     #[command(flatten)]
-    interfaces: Interfaces,
-    /// On a machine that Barque provides for it: launch type FARGATE, in network mode awsvpc
+    interfaces: NetworkArgs,
+    /// Use launch type FARGATE and network mode awsvpc, on an instance that Barque provisions
     #[arg(long)]
     fargate: bool,
-    /// How many tasks
+    /// Number of tasks
     #[arg(long, default_value_t = 1)]
     count: u32,
-    /// On this instance, by its id or the name of its machine; may be repeated, for one task on each
+    /// Run on this instance, by ID or host name; may be repeated to run one task on each
     #[arg(long, value_name = "INSTANCE", conflicts_with_all = ["count", "fargate"])]
     on: Vec<String>,
-    /// Wait until they run
+    /// Wait until the tasks are running
     #[arg(long)]
     wait: bool,
-    /// Seconds to wait at most
+    /// Maximum seconds to wait
     #[arg(long, default_value_t = 120, value_name = "SECONDS")]
     timeout: u64,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
     output: Output,
-    /// Replaces the command of the image
+    /// Override the image's command
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -69,23 +69,23 @@ impl Run {
         let task_definition = match (&self.taskdef, &self.image) {
             (Some(_), _) if !self.command.is_empty() => {
                 return Err(Error::Input(
-                    "a command goes with --image; a task definition has its own".into(),
+                    "a command requires --image; a task definition specifies its own command".into(),
                 ));
             }
             (Some(named), _) => named.clone(),
             (None, Some(image)) => self.register(channel.clone(), image).await?,
-            (None, None) => return Err(Error::Input("say which task definition or image to run".into())),
+            (None, None) => return Err(Error::Input("specify a task definition or --image".into())),
         };
         let mut client = TasksClient::new(channel);
-        let mut answer = self.start(&mut client, task_definition).await?;
-        if self.wait && answer.failures.is_empty() {
-            self.until_running(&mut client, &mut answer).await?;
+        let mut response = self.start(&mut client, task_definition).await?;
+        if self.wait && response.failures.is_empty() {
+            self.until_running(&mut client, &mut response).await?;
         }
-        self.output.print(&answer, |answer| task::people(&answer.tasks))?;
-        for failure in &answer.failures {
+        self.output.print(&response, |response| task::render_table(&response.tasks))?;
+        for failure in &response.failures {
             eprintln!("barque: not placed: {} {} {}", failure.reason, failure.detail, failure.arn);
         }
-        Ok(if answer.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        Ok(if response.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
     async fn start(
@@ -138,29 +138,33 @@ impl Run {
             (spec.cpu_units, spec.memory_mib) = (Some(cpu_units), Some(memory_mib));
         }
         let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
-        let made = TaskDefinitionsClient::new(channel).register_task_definition(request).await?.into_inner();
-        Ok(made.arn)
+        let registered =
+            TaskDefinitionsClient::new(channel).register_task_definition(request).await?.into_inner();
+        Ok(registered.arn)
     }
 
     async fn until_running(
         &self,
         client: &mut TasksClient<Channel>,
-        answer: &mut RunTaskResponse,
+        response: &mut RunTaskResponse,
     ) -> Result<(), Error> {
-        answer.tasks = wait::until(self.timeout, self.output.is_json(), async || {
+        response.tasks = wait::until(self.timeout, self.output.is_json(), async || {
             let mut views = Vec::new();
-            for view in &answer.tasks {
+            for view in &response.tasks {
                 let found = task::get(client, &self.cluster, &task::id(Some(view))).await?;
                 views.extend(found.task);
             }
-            if let Some(ended) = views.iter().find(|view| task::last_status(Some(view)) == "STOPPED") {
-                return Err(Error::NotReached(format!("a task has stopped:\n{}", task::show(ended))));
+            if let Some(stopped) = views.iter().find(|view| task::last_status(Some(view)) == "STOPPED") {
+                return Err(Error::NotReached(format!(
+                    "a task has stopped:\n{}",
+                    task::render_details(stopped)
+                )));
             }
             let running = views.iter().filter(|view| task::last_status(Some(view)) == "RUNNING").count();
             if running == views.len() {
                 Ok(Progress::Reached(views))
             } else {
-                Ok(Progress::NotYet(format!("{running} of {} tasks run", views.len())))
+                Ok(Progress::NotYet(format!("{running} of {} tasks are running", views.len())))
             }
         })
         .await?;
@@ -168,23 +172,23 @@ impl Run {
     }
 }
 
-/// `ghcr.io/team/web:1.2` gives `web`.
+/// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `web`.
 fn family_of(image: &str) -> String {
     let last = image.rsplit('/').next().unwrap_or(image);
     let name = last.split([':', '@']).next().unwrap_or(last);
     name.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' || c == '_' { c } else { '-' }).collect()
 }
 
-/// The smallest size of Fargate with so much memory.
+/// Returns the smallest Fargate size with at least this much memory.
 fn fargate_size(memory_mib: u32) -> (u32, u32) {
     let sizes = [(256, 512), (256, 1024), (256, 2048), (512, 4096), (1024, 8192), (2048, 16384)];
-    sizes.into_iter().find(|(_, most)| memory_mib <= *most).unwrap_or((4096, 30720))
+    sizes.into_iter().find(|(_, max_memory)| memory_mib <= *max_memory).unwrap_or((4096, 30720))
 }
 
 fn port(text: &str) -> Result<PortMapping, Error> {
-    let wrong = || Error::Input(format!("'{text}' is not a port: write 80, or 8080:80"));
+    let invalid = || Error::Input(format!("'{text}' is not a valid port; use a form such as 80 or 8080:80"));
     let (host, container) = text.split_once(':').unwrap_or(("0", text));
-    let number = |text: &str| text.parse::<u16>().map(u32::from).map_err(|_| wrong());
+    let number = |text: &str| text.parse::<u16>().map(u32::from).map_err(|_| invalid());
     Ok(PortMapping {
         host_port: number(host)?,
         container_port: number(container)?,
@@ -198,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_family_is_named_after_the_image() {
+    fn derives_family_from_image() {
         assert_eq!(family_of("registry.example:5000/team/web.app:1.2"), "web-app");
         assert_eq!(family_of("busybox@sha256:abc"), "busybox");
     }

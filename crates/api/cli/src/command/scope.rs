@@ -1,12 +1,12 @@
-//! What most commands take besides.
+//! Options shared by most commands.
 
 use crate::connection::Target;
 use crate::output::Output;
 use clap::Args;
 
-/// Where, and how to print.
+/// Connection and output options.
 #[derive(Debug, Args)]
-pub struct Scope {
+pub struct CommonArgs {
     #[command(flatten)]
     pub(super) target: Target,
     #[command(flatten)]

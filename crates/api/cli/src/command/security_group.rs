@@ -14,7 +14,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-/// What to do with security groups.
+/// Manage security groups.
 #[derive(Debug, Subcommand)]
 pub enum SecurityGroup {
     /// List security groups
@@ -24,11 +24,11 @@ pub enum SecurityGroup {
         #[command(flatten)]
         output: Output,
     },
-    /// Make a security group: its tasks reach everybody, and nobody reaches them yet
+    /// Create a security group that allows all outbound and no inbound traffic
     Create {
-        /// Its name
+        /// Group name
         name: String,
-        /// What it is for
+        /// Description of the group
         #[arg(long, default_value = "")]
         description: String,
         #[command(flatten)]
@@ -36,42 +36,42 @@ pub enum SecurityGroup {
         #[command(flatten)]
         output: Output,
     },
-    /// Show what a security group allows
+    /// Show the rules of a security group
     Show {
-        /// Its name or id
+        /// Group name or ID
         group: String,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// Allow traffic, for the tasks that run already too
+    /// Allow traffic; also applies to running tasks
     Allow(Rules),
-    /// Take away what was allowed, from connections that are open too
+    /// Revoke rules; also applies to open connections
     Revoke(Rules),
-    /// Delete a security group that nothing uses
+    /// Delete an unused security group
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name or id
+        /// Group name or ID
         group: String,
         #[command(flatten)]
         target: Target,
     },
 }
 
-/// What is allowed, with whom.
+/// The traffic and peers of the rules to add or remove.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("peer").required(true).multiple(true))]
 pub struct Rules {
-    /// Name or id of the group
+    /// Group name or ID
     group: String,
     /// tcp:80, tcp:8000-8080, udp:53, tcp, udp, icmp or all
     #[arg(required = true)]
     traffic: Vec<Traffic>,
-    /// Who reaches the tasks of the group: addresses such as 10.0.0.0/8, or another group; may be repeated
+    /// Inbound source: a CIDR block such as 10.0.0.0/8, or a security group; may be repeated
     #[arg(long, value_name = "PEER", group = "peer")]
     from: Vec<String>,
-    /// Whom the tasks of the group reach; may be repeated
+    /// Outbound destination: a CIDR block or a security group; may be repeated
     #[arg(long, value_name = "PEER", group = "peer")]
     to: Vec<String>,
     #[command(flatten)]
@@ -80,7 +80,7 @@ pub struct Rules {
     output: Output,
 }
 
-/// A protocol with its ports.
+/// A protocol and port range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Traffic {
     protocol: String,
@@ -108,7 +108,7 @@ impl FromStr for Traffic {
 }
 
 impl Rules {
-    /// Each kind of traffic with each peer.
+    /// Returns one rule for each combination of traffic and peer.
     fn rules(&self) -> Vec<v1::SecurityGroupRule> {
         let peers = self.from.iter().map(|peer| (false, peer)).chain(self.to.iter().map(|peer| (true, peer)));
         let rules = peers.flat_map(|(egress, peer)| {
@@ -140,20 +140,20 @@ impl SecurityGroup {
             Self::Ls { target, output } => {
                 let mut client = SecurityGroupsClient::new(target.connect().await?);
                 let listed = list(&mut client).await?;
-                output.print(&listed, |listed| people(&listed.groups))
+                output.print(&listed, |listed| render_table(&listed.groups))
             }
             Self::Create { name, description, target, output } => {
                 let mut client = SecurityGroupsClient::new(target.connect().await?);
                 let request = CreateSecurityGroupRequest { name, description };
                 let created = client.create_security_group(request).await?.into_inner();
-                output.print(&created, |created| people(created.group.as_slice()))
+                output.print(&created, |created| render_table(created.group.as_slice()))
             }
             Self::Show { group, target, output } => {
                 let mut client = SecurityGroupsClient::new(target.connect().await?);
                 let all = list(&mut client).await?.groups;
-                let found = all.iter().find(|known| known.name == group || known.id == group);
+                let found = all.iter().find(|candidate| candidate.name == group || candidate.id == group);
                 let found =
-                    found.ok_or_else(|| Error::Input(format!("there is no security group {group}")))?;
+                    found.ok_or_else(|| Error::Input(format!("security group {group} does not exist")))?;
                 output.print(found, |found| rules(Some(found), &all))
             }
             Self::Allow(rules) => rules.change(true).await,
@@ -183,17 +183,17 @@ async fn list(
     }
 }
 
-fn people(groups: &[v1::SecurityGroup]) -> String {
+fn render_table(groups: &[v1::SecurityGroup]) -> String {
     let rows = groups.iter().map(|group| {
         let count = |egress| group.rules.iter().filter(|rule| rule.egress == egress).count().to_string();
-        let made = if group.created_at_ms == 0 { "-".to_owned() } else { age(group.created_at_ms) };
+        let created = if group.created_at_ms == 0 { "-".to_owned() } else { age(group.created_at_ms) };
         let (name, id) = (group.name.clone(), group.id.clone());
-        vec![name, id, count(false), count(true), made, group.description.clone()]
+        vec![name, id, count(false), count(true), created, group.description.clone()]
     });
     table(&["group", "id", "in", "out", "age", "description"], rows)
 }
 
-/// What a group allows, with the names of the groups in its rules.
+/// Renders a group's rules, showing peer groups by name.
 fn rules(group: Option<&v1::SecurityGroup>, all: &[v1::SecurityGroup]) -> String {
     let names: BTreeMap<&str, &str> =
         all.iter().map(|group| (group.id.as_str(), group.name.as_str())).collect();
@@ -216,12 +216,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn traffic_is_written_as_people_say_it() {
-        let read = |text: &str| text.parse::<Traffic>().map(|traffic| (traffic.protocol, traffic.ports));
-        assert_eq!(read("tcp:80"), Ok(("tcp".to_owned(), (80, 80))));
-        assert_eq!(read("udp:5000-5010"), Ok(("udp".to_owned(), (5000, 5010))));
-        assert_eq!(read("tcp"), Ok(("tcp".to_owned(), (0, 65_535))));
-        assert_eq!(read("all"), Ok(("all".to_owned(), (0, 0))));
-        assert_eq!(read("tcp:http"), Err(ArgumentError::Port("http".to_owned())));
+    fn parses_protocol_and_ports() {
+        let parse = |text: &str| text.parse::<Traffic>().map(|traffic| (traffic.protocol, traffic.ports));
+        assert_eq!(parse("tcp:80"), Ok(("tcp".to_owned(), (80, 80))));
+        assert_eq!(parse("udp:5000-5010"), Ok(("udp".to_owned(), (5000, 5010))));
+        assert_eq!(parse("tcp"), Ok(("tcp".to_owned(), (0, 65_535))));
+        assert_eq!(parse("all"), Ok(("all".to_owned(), (0, 0))));
+        assert_eq!(parse("tcp:http"), Err(ArgumentError::Port("http".to_owned())));
     }
 }

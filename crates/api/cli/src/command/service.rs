@@ -2,12 +2,12 @@
 
 mod balance;
 mod deployment;
-mod placing;
+mod placement;
 
-use super::network::Interfaces;
+use super::network::NetworkArgs;
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{Output, age, facts, table, time};
+use crate::output::{Output, age, key_values, table, time};
 use crate::wait::{self, Progress};
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tags_client::TagsClient;
@@ -17,104 +17,104 @@ use barque_proto::control::v1::{
 };
 use barque_proto::types::v1::{DeploymentConfiguration, ServiceSettings, Tag};
 use clap::{Args, Subcommand};
-use deployment::{How, OnFailure};
-use placing::Placing;
+use deployment::{OnFailure, Strategy};
+use placement::PlacementArgs;
 use tonic::transport::Channel;
 
-/// What to do with services.
+/// Manage services.
 #[derive(Debug, Subcommand)]
 pub enum Service {
     /// List services
-    Ls(Scope),
-    /// Show one service with its events
-    Show(One),
+    Ls(CommonArgs),
+    /// Show a service and its events
+    Show(ServiceArgs),
     /// Create a service
     Create {
         #[command(flatten)]
-        one: One,
-        /// family or family:revision
+        one: ServiceArgs,
+        /// Task definition, as family or family:revision
         #[arg(long, required_unless_present = "external")]
         taskdef: Option<String>,
-        /// Leave the deployments to another program, or to `barque taskset`
+        /// Use an external deployment controller, such as `barque taskset`
         #[arg(long, conflicts_with_all = ["taskdef", "daemon"])]
         external: bool,
-        /// How many tasks [default: 1]
+        /// Number of tasks [default: 1]
         #[arg(long, conflicts_with = "daemon")]
         count: Option<u32>,
-        /// One task on each instance, also on those that come later
+        /// Run one task on each instance, including instances that register later
         #[arg(long)]
         daemon: bool,
         #[command(flatten)]
-        placing: Placing,
+        placing: PlacementArgs,
         #[command(flatten)]
-        interfaces: Interfaces,
-        /// On machines that Barque provides for them: launch type FARGATE
+        interfaces: NetworkArgs,
+        /// Use launch type FARGATE, on instances that Barque provisions
         #[arg(long, conflicts_with_all = ["daemon", "distinct", "member_of", "strategy"])]
         fargate: bool,
         #[command(flatten)]
         rollout: Rollout,
     },
-    /// Change a service: its count, its definition, or both
+    /// Update a service's task count, task definition or settings
     Update {
         #[command(flatten)]
-        one: One,
-        /// family or family:revision
+        one: ServiceArgs,
+        /// Task definition, as family or family:revision
         #[arg(long)]
         taskdef: Option<String>,
-        /// How many tasks
+        /// Number of tasks
         #[arg(long)]
         count: Option<u32>,
         /// Replace all tasks even if nothing changes
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        placing: Placing,
-        /// Forget the constraints and strategies that it had, but for those given here
+        placing: PlacementArgs,
+        /// Clear the existing constraints and strategies, keeping only those given here
         #[arg(long)]
         place_anew: bool,
         #[command(flatten)]
-        interfaces: Interfaces,
+        interfaces: NetworkArgs,
         #[command(flatten)]
         rollout: Rollout,
     },
-    /// Show the moves that would spread a service evenly over zones and instances; nothing changes
-    Balance(One),
-    /// List what became of the deployments of a service
-    Deployments(One),
-    /// Let a deployment go on that paused at a lifecycle hook, or take it back
+    /// Show the moves that would spread a service evenly across zones and instances, without making them
+    Balance(ServiceArgs),
+    /// List a service's deployments and their outcomes
+    Deployments(ServiceArgs),
+    /// Continue or roll back a deployment that is paused at a lifecycle hook
     Continue {
         #[command(flatten)]
-        one: One,
-        /// Take it back
+        one: ServiceArgs,
+        /// Roll back instead of continuing
         #[arg(long)]
         rollback: bool,
     },
-    /// Take a service back to a former revision
+    /// Roll a service back to an earlier revision
     Rollback {
         #[command(flatten)]
-        one: One,
-        /// Revision as `barque service deployments` shows it [default: the last that was completed]
+        one: ServiceArgs,
+        /// Revision, as listed by `barque service deployments` [default: the last completed one]
         #[arg(long, value_name = "REVISION")]
         to: Option<String>,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitArgs,
     },
     /// Delete a service
     Rm {
         #[command(flatten)]
-        one: One,
-        /// Even if it should have tasks
+        one: ServiceArgs,
+        /// Delete even if the desired count is above 0
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitArgs,
     },
 }
 
-/// Where, and how to print.
+/// Cluster, connection and output options.
 #[derive(Debug, Args)]
-pub struct Scope {
-    /// The cluster
+pub struct CommonArgs {
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -123,62 +123,64 @@ pub struct Scope {
     output: Output,
 }
 
-/// One service.
+/// Arguments that identify one service.
 #[derive(Debug, Args)]
-pub struct One {
-    /// Its name
+pub struct ServiceArgs {
+    /// Service name
     service: String,
     #[command(flatten)]
-    scope: Scope,
+    scope: CommonArgs,
 }
 
-/// How deployments go, and whether to wait for this one.
+/// Deployment options, and whether to wait for the deployment.
 #[derive(Debug, Args)]
 pub struct Rollout {
-    /// Fewest healthy tasks during a deployment, in percent [default: 100, of daemons 0]
+    /// Minimum healthy tasks during a deployment, in percent [default: 100, or 0 for daemons]
     #[arg(long, value_name = "PERCENT")]
     min_healthy: Option<u32>,
-    /// Most tasks during a deployment, in percent [default: 200, of daemons 100]
+    /// Maximum tasks during a deployment, in percent [default: 200, or 100 for daemons]
     #[arg(long, value_name = "PERCENT")]
     max: Option<u32>,
-    /// What to do when its tasks fail again and again
+    /// Action when the deployment's tasks fail repeatedly
     #[arg(long, value_enum)]
     on_failure: Option<OnFailure>,
-    /// How new tasks take over from old ones [default: rolling]
+    /// Deployment strategy [default: rolling]
     #[arg(long, value_enum, value_name = "HOW")]
-    rollout: Option<How>,
-    /// Percent of the new tasks that must be well for a deployment to count as done, while the rest still comes [default: 100]
+    rollout: Option<Strategy>,
+    /// Percentage of new tasks that must be healthy for the deployment to complete early [default: 100]
     #[arg(long, value_name = "PERCENT")]
     done_at: Option<u32>,
-    /// Minutes that the old tasks stay after that
+    /// Bake time: minutes to keep the old tasks after the new ones take over
     #[arg(long, value_name = "MINUTES")]
     bake: Option<u32>,
     /// Lifecycle stage to pause at, such as POST_SCALE_UP; may be repeated
     #[arg(long, value_name = "STAGE")]
     pause: Vec<String>,
-    /// Alarm that takes a deployment back; may be repeated
+    /// Alarm that rolls back a deployment; may be repeated
     #[arg(long, value_name = "ALARM")]
     alarm: Vec<String>,
     /// Seconds that a task without a health check must have run to count as healthy
     #[arg(long, value_name = "SECONDS")]
     healthy_after: Option<u32>,
-    /// Move tasks when they have come to stand unevenly over zones or instances [default: true, where it is possible]
+    /// Move tasks when they are unevenly spread across zones or instances [default: true, if the service is
+    /// eligible]
     #[arg(long, value_name = "BOOL")]
     rebalance: Option<bool>,
-    /// What becomes of tasks whose agent is silent: keep, replace, replace:SECONDS, fence or fence:SECONDS [default: replace]
+    /// Policy for tasks whose agent is disconnected: keep, replace, replace:SECONDS, fence or fence:SECONDS
+    /// [default: replace]
     #[arg(long, value_name = "POLICY")]
     on_disconnect: Option<String>,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitArgs,
 }
 
-/// Whether to wait.
+/// Options for waiting.
 #[derive(Debug, Args)]
-pub struct Waiting {
-    /// Wait until it is done
+pub struct WaitArgs {
+    /// Wait until the operation completes
     #[arg(long)]
     wait: bool,
-    /// Seconds to wait at most
+    /// Maximum seconds to wait
     #[arg(long, default_value_t = 300, value_name = "SECONDS")]
     timeout: u64,
 }
@@ -195,7 +197,7 @@ impl Rollout {
         (configuration != DeploymentConfiguration::default()).then_some(configuration)
     }
 
-    /// The policy is a tag, so that clients of ECS can set it too.
+    /// The disconnect policy is stored as a tag, so that ECS clients can set it too.
     fn tags(&self) -> Vec<Tag> {
         let policy = self.on_disconnect.iter();
         policy.map(|value| Tag { key: "barque:on-disconnect".into(), value: value.clone() }).collect()
@@ -268,7 +270,7 @@ impl Service {
     }
 }
 
-async fn remove(one: One, force: bool, waiting: &Waiting) -> Result<(), Error> {
+async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(), Error> {
     let mut client = ServicesClient::new(one.scope.target.connect().await?);
     let (cluster, service) = (one.scope.cluster.clone(), one.service.clone());
     let view =
@@ -276,7 +278,7 @@ async fn remove(one: One, force: bool, waiting: &Waiting) -> Result<(), Error> {
     finish(&mut client, &one, view, waiting).await
 }
 
-async fn update(one: One, request: UpdateServiceRequest, rollout: &Rollout) -> Result<(), Error> {
+async fn update(one: ServiceArgs, request: UpdateServiceRequest, rollout: &Rollout) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
     let mut client = ServicesClient::new(channel.clone());
     let view = client.update_service(request).await?.into_inner().service;
@@ -288,14 +290,14 @@ async fn update(one: One, request: UpdateServiceRequest, rollout: &Rollout) -> R
     finish(&mut client, &one, view, &rollout.waiting).await
 }
 
-async fn show_one(One { service, scope }: One) -> Result<(), Error> {
+async fn show_one(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
     let mut client = ServicesClient::new(scope.target.connect().await?);
     let request = GetServiceRequest { cluster: scope.cluster.clone(), service, stale: false };
     let found = client.get_service(request).await?.into_inner();
-    scope.output.print(&found, |found| found.service.as_ref().map(show).unwrap_or_default())
+    scope.output.print(&found, |found| found.service.as_ref().map(render_details).unwrap_or_default())
 }
 
-async fn list(scope: Scope) -> Result<(), Error> {
+async fn list(scope: CommonArgs) -> Result<(), Error> {
     let mut client = ServicesClient::new(scope.target.connect().await?);
     let mut all = ListServicesResponse::default();
     loop {
@@ -308,17 +310,17 @@ async fn list(scope: Scope) -> Result<(), Error> {
         all.services.extend(page.services);
         all.next_page_token = page.next_page_token;
         if all.next_page_token.is_empty() {
-            return scope.output.print(&all, |all| people(&all.services));
+            return scope.output.print(&all, |all| render_table(&all.services));
         }
     }
 }
 
-/// Prints the service; with `--wait` after it has become steady, or is gone.
+/// Prints the service. With `--wait`, first waits until it is steady or deleted.
 async fn finish(
     client: &mut ServicesClient<Channel>,
-    one: &One,
+    one: &ServiceArgs,
     view: Option<ServiceView>,
-    waiting: &Waiting,
+    waiting: &WaitArgs,
 ) -> Result<(), Error> {
     let mut last = barque_proto::control::v1::GetServiceResponse { service: view };
     if waiting.wait {
@@ -329,29 +331,29 @@ async fn finish(
         };
         last = wait::until(waiting.timeout, one.scope.output.is_json(), async || {
             let found = client.get_service(request.clone()).await?.into_inner();
-            let progress = found.service.as_ref().and_then(not_steady);
+            let progress = found.service.as_ref().and_then(pending_progress);
             Ok(progress.map_or_else(|| Progress::Reached(found.clone()), Progress::NotYet))
         })
         .await?;
     }
-    one.scope.output.print(&last, |last| people(last.service.as_slice()))
+    one.scope.output.print(&last, |last| render_table(last.service.as_slice()))
 }
 
-/// What is missing to a steady service, or to a deleted one.
-fn not_steady(view: &ServiceView) -> Option<String> {
+/// Returns a progress message, or `None` if the service is steady or deleted.
+fn pending_progress(view: &ServiceView) -> Option<String> {
     let service = view.service.clone().unwrap_or_default();
     if service.status == "INACTIVE" {
         return None;
     }
-    // Another program may keep several task sets for as long as it likes.
-    let is_steered = service.controller == "EXTERNAL";
+    // An external controller may keep several task sets indefinitely.
+    let is_external = service.controller == "EXTERNAL";
     let steady = service.status == "ACTIVE"
-        && (is_steered || service.deployments.len() == 1)
+        && (is_external || service.deployments.len() == 1)
         && view.running_count == service.desired_count;
-    let last_word = service.events.first().map(|event| event.message.clone()).unwrap_or_default();
+    let last_event = service.events.first().map(|event| event.message.clone()).unwrap_or_default();
     (!steady).then(|| {
         format!(
-            "{} of {} running, {} pending, {} deployments. {last_word}",
+            "{} of {} running, {} pending, {} deployments. {last_event}",
             view.running_count,
             service.desired_count,
             view.pending_count,
@@ -360,12 +362,12 @@ fn not_steady(view: &ServiceView) -> Option<String> {
     })
 }
 
-/// A service that another program deploys may have none yet.
+/// Formats a task definition. A service with an external controller may not have one yet.
 fn definition(family: &str, revision: u32) -> String {
     if family.is_empty() { "-".into() } else { format!("{family}:{revision}") }
 }
 
-fn people(services: &[ServiceView]) -> String {
+fn render_table(services: &[ServiceView]) -> String {
     let rows = services.iter().map(|view| {
         let service = view.service.clone().unwrap_or_default();
         let rollout =
@@ -384,10 +386,10 @@ fn people(services: &[ServiceView]) -> String {
     table(&["service", "status", "definition", "desired", "running", "pending", "rollout", "age"], rows)
 }
 
-fn show(view: &ServiceView) -> String {
+fn render_details(view: &ServiceView) -> String {
     let service = view.service.clone().unwrap_or_default();
     let configuration = service.deployment_configuration.unwrap_or_default();
-    let head = facts(&[
+    let head = key_values(&[
         ("service", service.name.clone()),
         ("arn", view.arn.clone()),
         ("status", service.status.clone()),

@@ -8,12 +8,12 @@ use barque_proto::control::v1::{ListAccountSettingsRequest, SetAccountSettingReq
 use barque_proto::types::v1::AccountSetting;
 use clap::Subcommand;
 
-/// What to do with account settings.
+/// Manage account settings.
 #[derive(Debug, Subcommand)]
 pub enum Setting {
-    /// List what is in force
+    /// List the effective settings
     Ls {
-        /// For whom: the ARN of a user or role
+        /// ARN of a user or role; defaults to the whole account
         #[arg(long, default_value = "")]
         principal: String,
         #[command(flatten)]
@@ -21,13 +21,13 @@ pub enum Setting {
         #[command(flatten)]
         output: Output,
     },
-    /// Set one; without a value the default is in force again
+    /// Change a setting, or reset it to its default if no value is given
     Set {
-        /// Its name, such as taskLongArnFormat
+        /// Setting name, such as taskLongArnFormat
         name: String,
-        /// Its value
+        /// New value
         value: Option<String>,
-        /// For whom: the ARN of a user or role
+        /// ARN of a user or role; defaults to the whole account
         #[arg(long, default_value = "")]
         principal: String,
         #[command(flatten)]
@@ -44,18 +44,21 @@ impl Setting {
                 let request = ListAccountSettingsRequest { principal, effective: true, stale: false };
                 let mut client = AccountSettingsClient::new(target.connect().await?);
                 let listed = client.list_account_settings(request).await?.into_inner();
-                output.print(&listed, |listed| people(&listed.settings))
+                output.print(&listed, |listed| render_table(&listed.settings))
             }
             Self::Set { name, value, principal, target, output } => {
                 let request = SetAccountSettingRequest { name, principal, value };
                 let mut client = AccountSettingsClient::new(target.connect().await?);
                 let set = client.set_account_setting(request).await?.into_inner();
-                output.print(&set, |set| people(set.setting.as_slice()))
+                output.print(&set, |set| render_table(set.setting.as_slice()))
             }
         }
     }
 }
 
-fn people(settings: &[AccountSetting]) -> String {
-    table(&["setting", "value"], settings.iter().map(|it| vec![it.name.clone(), it.value.clone()]))
+fn render_table(settings: &[AccountSetting]) -> String {
+    table(
+        &["setting", "value"],
+        settings.iter().map(|setting| vec![setting.name.clone(), setting.value.clone()]),
+    )
 }

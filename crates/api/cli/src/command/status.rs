@@ -2,7 +2,7 @@
 
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{Output, facts, table};
+use crate::output::{Output, key_values, table};
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
 use clap::Args;
@@ -14,7 +14,7 @@ pub struct Status {
     target: Target,
     #[command(flatten)]
     output: Output,
-    /// Answer from what the asked master knows, even without a leader
+    /// Use the master's local state, which works even without a leader
     #[arg(long)]
     stale: bool,
 }
@@ -23,14 +23,14 @@ impl Status {
     pub(super) async fn run(self) -> Result<(), Error> {
         let mut client = MastersClient::new(self.target.connect().await?);
         let status = client.get_status(GetStatusRequest { stale: self.stale }).await?.into_inner();
-        self.output.print(&status, people)
+        self.output.print(&status, render_status)
     }
 }
 
-fn people(status: &GetStatusResponse) -> String {
+fn render_status(status: &GetStatusResponse) -> String {
     let leader = if status.leader.is_empty() { "none" } else { &status.leader };
     let mut text: String = status.alarms.iter().map(|alarm| format!("ALARM: {alarm}\n")).collect();
-    text += &facts(&[
+    text += &key_values(&[
         ("leader", format!("{leader} (term {})", status.term)),
         ("log", format!("index {}, applied {}", status.last_log_index, status.applied_index)),
         ("clusters", status.cluster_count.to_string()),

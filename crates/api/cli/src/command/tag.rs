@@ -8,23 +8,23 @@ use barque_proto::control::v1::{ChangeTagsRequest, ListTagsRequest};
 use barque_proto::types::v1::Tag as WireTag;
 use clap::Subcommand;
 
-/// What to do with tags.
+/// Manage tags.
 #[derive(Debug, Subcommand)]
 pub enum Tag {
-    /// List the tags of something
+    /// List the tags of a resource
     Ls {
-        /// Its ARN
+        /// Resource ARN
         arn: String,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// Add tags, or give them another value
+    /// Add or update tags
     Set {
-        /// The ARN of what carries them
+        /// Resource ARN
         arn: String,
-        /// Tags
+        /// Tags to set
         #[arg(required = true, value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
@@ -32,11 +32,11 @@ pub enum Tag {
         #[command(flatten)]
         output: Output,
     },
-    /// Take tags away
+    /// Remove tags
     Rm {
-        /// The ARN of what carries them
+        /// Resource ARN
         arn: String,
-        /// Keys
+        /// Keys of the tags to remove
         #[arg(required = true, value_name = "KEY")]
         keys: Vec<String>,
         #[command(flatten)]
@@ -52,7 +52,7 @@ impl Tag {
             Self::Ls { arn, target, output } => {
                 let request = ListTagsRequest { arn, stale: false };
                 let listed = TagsClient::new(target.connect().await?).list_tags(request).await?.into_inner();
-                output.print(&listed, |listed| people(&listed.tags))
+                output.print(&listed, |listed| render_table(&listed.tags))
             }
             Self::Set { arn, tags, target, output } => {
                 let set = tags.iter().map(|text| tag(text)).collect();
@@ -67,15 +67,15 @@ impl Tag {
 
 async fn change(request: ChangeTagsRequest, target: &Target, output: Output) -> Result<(), Error> {
     let changed = TagsClient::new(target.connect().await?).change_tags(request).await?.into_inner();
-    output.print(&changed, |changed| people(&changed.tags))
+    output.print(&changed, |changed| render_table(&changed.tags))
 }
 
-/// `KEY=VALUE`, or a key with an empty value.
+/// Parses `KEY=VALUE`. A bare key gets an empty value.
 pub(super) fn tag(text: &str) -> WireTag {
     let (key, value) = text.split_once('=').unwrap_or((text, ""));
     WireTag { key: key.into(), value: value.into() }
 }
 
-fn people(tags: &[WireTag]) -> String {
+fn render_table(tags: &[WireTag]) -> String {
     table(&["key", "value"], tags.iter().map(|tag| vec![tag.key.clone(), tag.value.clone()]))
 }

@@ -2,7 +2,7 @@
 
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
-use crate::output::{Output, age, facts, left, short, table, time};
+use crate::output::{Output, age, key_values, short, table, time, time_left};
 use crate::wait::{self, Progress};
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{
@@ -12,62 +12,63 @@ use barque_proto::control::v1::{
 use clap::{Args, Subcommand};
 use tonic::transport::Channel;
 
-/// What to do with tasks.
+/// Manage tasks.
 #[derive(Debug, Subcommand)]
 pub enum Task {
     /// List tasks
     Ls {
-        /// Only of this service
+        /// Only tasks of this service
         #[arg(long, default_value = "")]
         service: String,
-        /// Only of this family
+        /// Only tasks of this family
         #[arg(long, default_value = "")]
         family: String,
-        /// Only on this instance
+        /// Only tasks on this instance
         #[arg(long, default_value = "")]
         instance: String,
-        /// Stopped ones instead of running ones
+        /// List stopped tasks instead of running ones
         #[arg(long, conflicts_with = "all")]
         stopped: bool,
-        /// With --stopped: also those that stopped long ago, since then: 2d, 3h, or a time such as 2026-11-23T10:00:00Z
+        /// With --stopped: include archived tasks that stopped since a duration ago (2d, 3h) or a time
+        /// (2026-11-23T10:00:00Z)
         #[arg(long, requires = "stopped", conflicts_with = "instance", value_parser = super::logs::since)]
         since: Option<u64>,
-        /// Running and stopped ones
+        /// List both running and stopped tasks
         #[arg(long, short = 'a')]
         all: bool,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Show one task
-    Show(One),
-    /// Protect a task of a service from scaling in and from deployments
+    /// Show a task
+    Show(TaskArgs),
+    /// Protect a service task from scale-in and deployments
     Protect {
         #[command(flatten)]
-        one: One,
-        /// Minutes from now on; 0 ends it
+        one: TaskArgs,
+        /// Duration of the protection in minutes; 0 removes it
         #[arg(long, default_value_t = 120)]
         minutes: u32,
     },
     /// Stop a task
     Stop {
         #[command(flatten)]
-        one: One,
-        /// Why, for those who look later
+        one: TaskArgs,
+        /// Stop reason to record on the task
         #[arg(long, default_value = "")]
         reason: String,
-        /// Wait until it has stopped
+        /// Wait until the task has stopped
         #[arg(long)]
         wait: bool,
-        /// Seconds to wait at most
+        /// Maximum seconds to wait
         #[arg(long, default_value_t = 120, value_name = "SECONDS")]
         timeout: u64,
     },
 }
 
-/// Where, and how to print.
+/// Cluster, connection and output options.
 #[derive(Debug, Args)]
-pub struct Scope {
-    /// The cluster
+pub struct CommonArgs {
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -76,13 +77,13 @@ pub struct Scope {
     output: Output,
 }
 
-/// One task.
+/// Arguments that identify one task.
 #[derive(Debug, Args)]
-pub struct One {
-    /// Its id, a unique beginning of it, or its ARN
+pub struct TaskArgs {
+    /// Task ID, unique ID prefix or ARN
     task: String,
     #[command(flatten)]
-    scope: Scope,
+    scope: CommonArgs,
 }
 
 impl Task {
@@ -93,7 +94,7 @@ impl Task {
                 let request =
                     ListStoppedTasksRequest { cluster, service, family, since_ms, ..Default::default() };
                 let listed = list_stopped(&mut client(&scope.target).await?, request).await?;
-                scope.output.print(&listed, |listed| history(&listed.tasks))
+                scope.output.print(&listed, |listed| render_stopped(&listed.tasks))
             }
             Self::Ls { service, family, instance, stopped, all, scope, since: None } => {
                 let desired_status = if all {
@@ -113,14 +114,16 @@ impl Task {
                 };
                 let mut client = client(&scope.target).await?;
                 let listed = list(&mut client, request).await?;
-                scope.output.print(&listed, |listed| people(&listed.tasks))
+                scope.output.print(&listed, |listed| render_table(&listed.tasks))
             }
-            Self::Show(One { task, scope }) => {
+            Self::Show(TaskArgs { task, scope }) => {
                 let mut client = client(&scope.target).await?;
                 let found = get(&mut client, &scope.cluster, &task).await?;
-                scope.output.print(&found, |found| found.task.as_ref().map(show).unwrap_or_default())
+                scope
+                    .output
+                    .print(&found, |found| found.task.as_ref().map(render_details).unwrap_or_default())
             }
-            Self::Protect { one: One { task, scope }, minutes } => {
+            Self::Protect { one: TaskArgs { task, scope }, minutes } => {
                 let mut client = client(&scope.target).await?;
                 let found = get(&mut client, &scope.cluster, &task).await?;
                 let tasks = vec![id(found.task.as_ref())];
@@ -129,9 +132,9 @@ impl Task {
                 if let Some(failure) = protected.failures.first() {
                     return Err(Error::Input(failure.detail.clone()));
                 }
-                scope.output.print(&protected, |protected| people(&protected.tasks))
+                scope.output.print(&protected, |protected| render_table(&protected.tasks))
             }
-            Self::Stop { one: One { task, scope }, reason, wait, timeout } => {
+            Self::Stop { one: TaskArgs { task, scope }, reason, wait, timeout } => {
                 let mut client = client(&scope.target).await?;
                 let request = StopTaskRequest { cluster: scope.cluster.clone(), task, reason };
                 let mut stopped = client.stop_task(request).await?.into_inner();
@@ -139,7 +142,7 @@ impl Task {
                     let id = id(stopped.task.as_ref());
                     stopped.task = until_stopped(&mut client, &scope, &id, timeout).await?.task;
                 }
-                scope.output.print(&stopped, |stopped| people(stopped.task.as_slice()))
+                scope.output.print(&stopped, |stopped| render_table(stopped.task.as_slice()))
             }
         }
     }
@@ -181,8 +184,8 @@ async fn list_stopped(
     }
 }
 
-/// The tasks of a service, also those that have stopped lately.
-pub(super) async fn of_service(
+/// Lists a service's tasks, including recently stopped ones.
+pub(super) async fn list_service_tasks(
     client: &mut TasksClient<Channel>,
     cluster: &str,
     service: &str,
@@ -196,7 +199,7 @@ pub(super) async fn of_service(
     Ok(list(client, request).await?.tasks)
 }
 
-/// One task as it is now.
+/// Fetches a task with a linearizable read.
 pub(super) async fn get(
     client: &mut TasksClient<Channel>,
     cluster: &str,
@@ -208,7 +211,7 @@ pub(super) async fn get(
 
 async fn until_stopped(
     client: &mut TasksClient<Channel>,
-    scope: &Scope,
+    scope: &CommonArgs,
     id: &str,
     timeout_s: u64,
 ) -> Result<GetTaskResponse, Error> {
@@ -224,18 +227,18 @@ async fn until_stopped(
     .await
 }
 
-/// Id of a task.
+/// Returns the task's ID.
 pub(super) fn id(view: Option<&TaskView>) -> String {
     view.and_then(|view| view.task.as_ref()).map(|task| task.id.clone()).unwrap_or_default()
 }
 
-/// Where a task is.
+/// Returns the task's `lastStatus`.
 pub(super) fn last_status(view: Option<&TaskView>) -> String {
     view.and_then(|view| view.task.as_ref()).map(|task| task.last_status.clone()).unwrap_or_default()
 }
 
-/// A table of tasks.
-pub(super) fn people(tasks: &[TaskView]) -> String {
+/// Renders tasks as a table.
+pub(super) fn render_table(tasks: &[TaskView]) -> String {
     let rows = tasks.iter().map(|view| {
         let task = view.task.clone().unwrap_or_default();
         let service = if task.service.is_empty() { "-".into() } else { task.service.clone() };
@@ -253,8 +256,8 @@ pub(super) fn people(tasks: &[TaskView]) -> String {
     table(&["task", "definition", "service", "status", "instance", "zone", "ports", "age"], rows)
 }
 
-/// A table of tasks that are over: when and why.
-fn history(tasks: &[TaskView]) -> String {
+/// Renders stopped tasks as a table, with their stop time and reason.
+fn render_stopped(tasks: &[TaskView]) -> String {
     let rows = tasks.iter().map(|view| {
         let task = view.task.clone().unwrap_or_default();
         let exits = task.containers.iter().filter_map(|container| container.exit_code);
@@ -275,8 +278,8 @@ fn history(tasks: &[TaskView]) -> String {
 fn status(view: &TaskView) -> String {
     let task = view.task.clone().unwrap_or_default();
     let has_agent = !task.instance.is_empty() && task.last_status != "STOPPED";
-    let doubt = if has_agent && !view.connected { " (agent away)" } else { "" };
-    format!("{}{doubt}", task.last_status)
+    let suffix = if has_agent && !view.connected { " (agent disconnected)" } else { "" };
+    format!("{}{suffix}", task.last_status)
 }
 
 fn ports(view: &TaskView) -> String {
@@ -293,15 +296,15 @@ fn ports(view: &TaskView) -> String {
     if ports.is_empty() { "-".into() } else { ports.join(", ") }
 }
 
-/// Everything about one task.
-pub(super) fn show(view: &TaskView) -> String {
+/// Renders the details of one task.
+pub(super) fn render_details(view: &TaskView) -> String {
     let task = view.task.clone().unwrap_or_default();
     let mut lines = vec![
         ("task", task.id.clone()),
         ("arn", view.arn.clone()),
         ("definition", format!("{}:{}", task.family, task.revision)),
         ("group", task.group.clone()),
-        ("status", format!("{}, should be {}", status(view), task.desired_status)),
+        ("status", format!("{}, desired {}", status(view), task.desired_status)),
         ("health", task.health.clone()),
         ("instance", format!("{} ({}) in {}", view.instance_name, short(&task.instance), view.zone)),
         ("created", time(task.created_at_ms)),
@@ -311,7 +314,7 @@ pub(super) fn show(view: &TaskView) -> String {
         lines.push(("address", interface.address.clone()));
     }
     if task.protected_until_ms != 0 {
-        lines.push(("protected for", left(task.protected_until_ms)));
+        lines.push(("protected for", time_left(task.protected_until_ms)));
     }
     if !task.stop_code.is_empty() {
         lines.push(("stopped", time(task.stopped_at_ms)));
@@ -331,7 +334,7 @@ pub(super) fn show(view: &TaskView) -> String {
     });
     format!(
         "{}\n{}",
-        facts(&lines),
+        key_values(&lines),
         table(&["container", "status", "exit", "restarts", "health", "image", "reason"], rows)
     )
 }

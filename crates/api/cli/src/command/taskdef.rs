@@ -1,9 +1,9 @@
 //! `barque taskdef`.
 
-use super::scope::Scope;
+use super::scope::CommonArgs;
 use super::taskdef_file;
 use crate::error::Error;
-use crate::output::{age, facts, table, time};
+use crate::output::{age, key_values, table, time};
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeregisterTaskDefinitionRequest, GetTaskDefinitionRequest,
@@ -14,56 +14,57 @@ use barque_proto::types::v1::TaskDefinition;
 use clap::Subcommand;
 use std::path::PathBuf;
 
-/// What to do with task definitions.
+/// Manage task definitions.
 #[derive(Debug, Subcommand)]
 pub enum Taskdef {
     /// List revisions
     Ls {
-        /// Only of this family
+        /// Only revisions of this family
         #[arg(long, default_value = "")]
         family: String,
-        /// INACTIVE ones instead of ACTIVE ones
+        /// List INACTIVE revisions instead of ACTIVE ones
         #[arg(long)]
         inactive: bool,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Show one revision
+    /// Show a revision
     Show {
-        /// family (its newest ACTIVE revision) or family:revision
+        /// family:revision, or family for its latest ACTIVE revision
         taskdef: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Register a revision from a file: the JSON that `aws ecs register-task-definition --cli-input-json` takes
+    /// Register a revision from a JSON file, in the format of `aws ecs register-task-definition
+    /// --cli-input-json`
     Register {
-        /// The file; - for standard input
+        /// JSON file, or - for standard input
         file: PathBuf,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Make a revision INACTIVE: what uses it goes on, nothing new may
+    /// Mark a revision INACTIVE; existing tasks and services keep running, but new ones cannot use it
     Deregister {
-        /// family:revision
+        /// Revision, as family:revision
         taskdef: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Let INACTIVE revisions go, as soon as nothing uses them any more
+    /// Delete INACTIVE revisions once nothing uses them
     Delete {
-        /// family:revision, up to 10
+        /// Up to 10 revisions, as family:revision
         #[arg(required = true)]
         taskdefs: Vec<String>,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
     /// List families
     Families {
-        /// Only names that begin so
+        /// Only families with this name prefix
         #[arg(default_value = "")]
         prefix: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
 }
 
@@ -85,7 +86,7 @@ impl Taskdef {
                     all.task_definitions.extend(page.task_definitions);
                     all.next_page_token = page.next_page_token;
                     if all.next_page_token.is_empty() {
-                        return scope.output.print(&all, |all| people(&all.task_definitions));
+                        return scope.output.print(&all, |all| render_table(&all.task_definitions));
                     }
                 }
             }
@@ -93,27 +94,29 @@ impl Taskdef {
                 let request = GetTaskDefinitionRequest { task_definition: taskdef, stale: false };
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
                 let found = client.get_task_definition(request).await?.into_inner();
-                scope.output.print(&found, show)
+                scope.output.print(&found, render_details)
             }
             Self::Register { file, scope } => {
                 let spec = taskdef_file::read(&file)?;
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
                 let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
-                let made = client.register_task_definition(request).await?.into_inner();
-                scope.output.print(&made, |made| people(made.task_definition.as_slice()))
+                let registered = client.register_task_definition(request).await?.into_inner();
+                scope
+                    .output
+                    .print(&registered, |registered| render_table(registered.task_definition.as_slice()))
             }
             Self::Deregister { taskdef, scope } => {
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
                 let request = DeregisterTaskDefinitionRequest { task_definition: taskdef };
-                let gone = client.deregister_task_definition(request).await?.into_inner();
-                scope.output.print(&gone, |gone| people(gone.task_definition.as_slice()))
+                let removed = client.deregister_task_definition(request).await?.into_inner();
+                scope.output.print(&removed, |removed| render_table(removed.task_definition.as_slice()))
             }
             Self::Delete { taskdefs, scope } => {
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
                 let request = DeleteTaskDefinitionsRequest { task_definitions: taskdefs };
-                let gone = client.delete_task_definitions(request).await?.into_inner();
-                scope.output.print(&gone, |gone| people(&gone.task_definitions))?;
-                match gone.failures.first() {
+                let removed = client.delete_task_definitions(request).await?.into_inner();
+                scope.output.print(&removed, |removed| render_table(&removed.task_definitions))?;
+                match removed.failures.first() {
                     Some(failure) => Err(Error::Input(format!("{}: {}", failure.arn, failure.reason))),
                     None => Ok(()),
                 }
@@ -123,7 +126,7 @@ impl Taskdef {
     }
 }
 
-async fn families(prefix: String, scope: Scope) -> Result<(), Error> {
+async fn families(prefix: String, scope: CommonArgs) -> Result<(), Error> {
     let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
     let mut all = ListTaskDefinitionFamiliesResponse::default();
     loop {
@@ -144,7 +147,7 @@ async fn families(prefix: String, scope: Scope) -> Result<(), Error> {
     }
 }
 
-fn people(definitions: &[TaskDefinition]) -> String {
+fn render_table(definitions: &[TaskDefinition]) -> String {
     let rows = definitions.iter().map(|definition| {
         let spec = definition.spec.clone().unwrap_or_default();
         let images: Vec<String> = spec.containers.iter().map(|container| container.image.clone()).collect();
@@ -159,10 +162,10 @@ fn people(definitions: &[TaskDefinition]) -> String {
     table(&["definition", "status", "network", "images", "age"], rows)
 }
 
-fn show(found: &GetTaskDefinitionResponse) -> String {
+fn render_details(found: &GetTaskDefinitionResponse) -> String {
     let definition = found.task_definition.clone().unwrap_or_default();
     let spec = definition.spec.unwrap_or_default();
-    let head = facts(&[
+    let header = key_values(&[
         ("definition", format!("{}:{}", definition.family, definition.revision)),
         ("arn", found.arn.clone()),
         ("status", definition.status),
@@ -190,5 +193,5 @@ fn show(found: &GetTaskDefinitionResponse) -> String {
         ]
     });
     let containers = table(&["container", "image", "cpu", "memory", "essential", "ports", "command"], rows);
-    format!("{head}\n{containers}")
+    format!("{header}\n{containers}")
 }

@@ -1,4 +1,4 @@
-//! Task definitions in files, in the JSON of the AWS API.
+//! Parses task definition files in the JSON format of the AWS API.
 
 mod container;
 mod volume;
@@ -18,10 +18,10 @@ enum ParseError {
     Amount { name: &'static str, text: String },
 }
 
-/// Reads a file; `-` is standard input.
+/// Reads a task definition from a file, or from standard input for `-`.
 pub(super) fn read(file: &Path) -> Result<types::TaskDefinitionSpec, Error> {
     let text = crate::file::text(file)?;
-    parse(&text).map_err(|why| Error::Input(format!("{}: {why}", file.display())))
+    parse(&text).map_err(|cause| Error::Input(format!("{}: {cause}", file.display())))
 }
 
 fn parse(text: &str) -> Result<types::TaskDefinitionSpec, ParseError> {
@@ -67,7 +67,7 @@ struct Tag {
     value: String,
 }
 
-/// `name` and `value`, as AWS writes tables.
+/// A `name` and `value` pair, which is how AWS encodes maps.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Pair {
@@ -76,7 +76,7 @@ struct Pair {
     value: String,
 }
 
-fn table(pairs: Vec<Pair>) -> BTreeMap<String, String> {
+fn to_map(pairs: Vec<Pair>) -> BTreeMap<String, String> {
     pairs.into_iter().map(|pair| (pair.name, pair.value)).collect()
 }
 
@@ -115,16 +115,16 @@ struct Platform {
 impl Definition {
     fn spec(self) -> Result<types::TaskDefinitionSpec, ParseError> {
         let containers = self.container_definitions.into_iter().map(container::Container::definition);
-        let constraint = |each: Constraint| types::PlacementConstraint {
-            r#type: each.r#type,
-            expression: each.expression,
+        let constraint = |constraint_input: Constraint| types::PlacementConstraint {
+            r#type: constraint_input.r#type,
+            expression: constraint_input.expression,
         };
         Ok(types::TaskDefinitionSpec {
             family: self.family,
             network_mode_given: self.network_mode.is_some(),
             network_mode: self.network_mode.unwrap_or_else(|| "bridge".into()),
-            cpu_units: amount("cpu", self.cpu, "vcpu")?,
-            memory_mib: amount("memory", self.memory, "gb")?,
+            cpu_units: parse_size("cpu", self.cpu, "vcpu")?,
+            memory_mib: parse_size("memory", self.memory, "gb")?,
             task_role_arn: self.task_role_arn,
             execution_role_arn: self.execution_role_arn,
             placement_constraints: self.placement_constraints.into_iter().map(constraint).collect(),
@@ -136,7 +136,7 @@ impl Definition {
             ipc_mode: self.ipc_mode,
             proxy_configuration: self.proxy_configuration.map(|proxy| types::ProxyConfiguration {
                 container_name: proxy.container_name,
-                properties: table(proxy.properties),
+                properties: to_map(proxy.properties),
             }),
             ephemeral_storage_gib: self.ephemeral_storage.map(|storage| storage.size_gib),
             runtime_platform: self.runtime_platform.map(|platform| types::RuntimePlatform {
@@ -149,8 +149,9 @@ impl Definition {
     }
 }
 
-/// `256`, or in larger units that are 1024 of the small ones: `1 vCPU`, `2GB`.
-fn amount(name: &'static str, text: Option<String>, unit: &str) -> Result<Option<u32>, ParseError> {
+/// Parses a CPU or memory size: a plain number such as `256`, or one with a unit worth 1024, such as `1 vCPU`
+/// or `2GB`.
+fn parse_size(name: &'static str, text: Option<String>, unit: &str) -> Result<Option<u32>, ParseError> {
     let Some(text) = text else { return Ok(None) };
     let lower = text.trim().to_ascii_lowercase();
     let (number, scale) = lower.strip_suffix(unit).map_or((lower.as_str(), 1), |rest| (rest.trim(), 1024));
@@ -163,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_definition_is_read_with_the_defaults_of_aws() {
+    fn applies_aws_defaults() {
         let text = r#"{"family": "web", "containerDefinitions": [
             {"name": "a", "image": "i", "memory": 64, "portMappings": [{"containerPort": 80}]}]}"#;
         let spec = parse(text).unwrap();
@@ -173,9 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_is_named_with_its_place() {
+    fn reports_unknown_key_with_line() {
         let text = "{\"family\": \"web\",\n \"containerDefinitons\": []}";
-        let why = parse(text).unwrap_err().to_string();
-        assert!(why.contains("unknown field `containerDefinitons`") && why.contains("line 2"), "{why}");
+        let cause = parse(text).unwrap_err().to_string();
+        assert!(cause.contains("unknown field `containerDefinitons`") && cause.contains("line 2"), "{cause}");
     }
 }

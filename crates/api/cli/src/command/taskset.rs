@@ -10,51 +10,51 @@ use barque_proto::control::v1::{
 };
 use clap::{Args, Subcommand};
 
-/// What to do with task sets.
+/// Manage task sets.
 #[derive(Debug, Subcommand)]
 pub enum Taskset {
     /// List the task sets of a service
-    Ls(Of),
+    Ls(ServiceArgs),
     /// Create a task set
     Create {
         #[command(flatten)]
-        of: Of,
-        /// family or family:revision
+        of: ServiceArgs,
+        /// Task definition, as family or family:revision
         #[arg(long)]
         taskdef: String,
-        /// Which part of the service's count it has
+        /// Share of the service's desired count
         #[arg(long, value_name = "PERCENT", default_value_t = 100.0)]
         scale: f64,
-        /// A name of your own
+        /// Your own identifier for the task set
         #[arg(long, default_value = "")]
         external_id: String,
     },
-    /// Give a task set another part of the service's count
+    /// Change a task set's share of the service's desired count
     Scale {
         #[command(flatten)]
-        one: One,
-        /// Which part
+        one: TaskSetArgs,
+        /// New share
         #[arg(long, value_name = "PERCENT")]
         scale: f64,
     },
-    /// Make a task set the primary one of its service
-    Promote(One),
+    /// Make a task set the primary task set of its service
+    Promote(TaskSetArgs),
     /// Delete a task set
     Rm {
         #[command(flatten)]
-        one: One,
-        /// Even if it should have tasks
+        one: TaskSetArgs,
+        /// Delete even if its scale is above 0
         #[arg(long)]
         force: bool,
     },
 }
 
-/// A service, and how to print.
+/// Arguments that identify a service, with connection and output options.
 #[derive(Debug, Args)]
-pub struct Of {
-    /// The service
+pub struct ServiceArgs {
+    /// Service name
     service: String,
-    /// The cluster
+    /// Cluster name
     #[arg(long, default_value = "default")]
     cluster: String,
     #[command(flatten)]
@@ -63,25 +63,30 @@ pub struct Of {
     output: Output,
 }
 
-/// One task set.
+/// Arguments that identify one task set.
 #[derive(Debug, Args)]
-pub struct One {
+pub struct TaskSetArgs {
     #[command(flatten)]
-    of: Of,
-    /// The task set, as `barque taskset ls` shows it
+    of: ServiceArgs,
+    /// Task set ID, as listed by `barque taskset ls`
     task_set: String,
 }
 
 impl Taskset {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Ls(Of { service, cluster, target, output }) => {
+            Self::Ls(ServiceArgs { service, cluster, target, output }) => {
                 let mut client = TaskSetsClient::new(target.connect().await?);
                 let request = ListTaskSetsRequest { cluster, service, stale: false };
                 let listed = client.list_task_sets(request).await?.into_inner();
-                output.print(&listed, |listed| people(&listed.task_sets))
+                output.print(&listed, |listed| render_table(&listed.task_sets))
             }
-            Self::Create { of: Of { service, cluster, target, output }, taskdef, scale, external_id } => {
+            Self::Create {
+                of: ServiceArgs { service, cluster, target, output },
+                taskdef,
+                scale,
+                external_id,
+            } => {
                 let mut client = TaskSetsClient::new(target.connect().await?);
                 let request = CreateTaskSetRequest {
                     cluster,
@@ -92,28 +97,28 @@ impl Taskset {
                     ..CreateTaskSetRequest::default()
                 };
                 let created = client.create_task_set(request).await?.into_inner();
-                output.print(&created, |created| people(created.task_set.as_slice()))
+                output.print(&created, |created| render_table(created.task_set.as_slice()))
             }
-            Self::Scale { one: One { of, task_set }, scale } => {
+            Self::Scale { one: TaskSetArgs { of, task_set }, scale } => {
                 let mut client = TaskSetsClient::new(of.target.connect().await?);
                 let (cluster, service) = (of.cluster, of.service);
                 let scale_thousandths = thousandths(scale)?;
                 let request = ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths };
                 let scaled = client.scale_task_set(request).await?.into_inner();
-                of.output.print(&scaled, |scaled| people(scaled.task_set.as_slice()))
+                of.output.print(&scaled, |scaled| render_table(scaled.task_set.as_slice()))
             }
-            Self::Promote(One { of, task_set }) => {
+            Self::Promote(TaskSetArgs { of, task_set }) => {
                 let mut client = TaskSetsClient::new(of.target.connect().await?);
                 let request = PromoteTaskSetRequest { cluster: of.cluster, service: of.service, task_set };
                 let promoted = client.promote_task_set(request).await?.into_inner();
-                of.output.print(&promoted, |promoted| people(promoted.task_set.as_slice()))
+                of.output.print(&promoted, |promoted| render_table(promoted.task_set.as_slice()))
             }
-            Self::Rm { one: One { of, task_set }, force } => {
+            Self::Rm { one: TaskSetArgs { of, task_set }, force } => {
                 let mut client = TaskSetsClient::new(of.target.connect().await?);
                 let request =
                     DeleteTaskSetRequest { cluster: of.cluster, service: of.service, task_set, force };
                 let deleted = client.delete_task_set(request).await?.into_inner();
-                of.output.print(&deleted, |deleted| people(deleted.task_set.as_slice()))
+                of.output.print(&deleted, |deleted| render_table(deleted.task_set.as_slice()))
             }
         }
     }
@@ -123,29 +128,33 @@ fn thousandths(percent: f64) -> Result<u32, Error> {
     if !(0.0..=100.0).contains(&percent) {
         return Err(Error::Input(format!("{percent} is not between 0 and 100 percent")));
     }
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is within 0 to 100 000")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the value is between 0 and 100,000"
+    )]
     let thousandths = (percent * 1000.0).round() as u32;
     Ok(thousandths)
 }
 
-fn people(task_sets: &[TaskSetView]) -> String {
+fn render_table(task_sets: &[TaskSetView]) -> String {
     let rows = task_sets.iter().map(|view| {
-        let known = view.deployment.clone().unwrap_or_default();
-        let told = known.task_set.unwrap_or_default();
+        let deployment = view.deployment.clone().unwrap_or_default();
+        let task_set = deployment.task_set.unwrap_or_default();
         vec![
-            format!("ecs-svc/{:019}", known.id),
-            if told.external_id.is_empty() { "-".into() } else { told.external_id },
-            known.status,
-            format!("{}:{}", known.family, known.revision),
-            format!("{} %", f64::from(told.scale_thousandths) / 1000.0),
-            known.desired_count.to_string(),
+            format!("ecs-svc/{:019}", deployment.id),
+            if task_set.external_id.is_empty() { "-".into() } else { task_set.external_id },
+            deployment.status,
+            format!("{}:{}", deployment.family, deployment.revision),
+            format!("{} %", f64::from(task_set.scale_thousandths) / 1000.0),
+            deployment.desired_count.to_string(),
             view.running_count.to_string(),
             view.pending_count.to_string(),
             view.stability_status.clone(),
-            age(known.created_at_ms),
+            age(deployment.created_at_ms),
         ]
     });
-    let head = [
+    let header = [
         "task set",
         "name",
         "status",
@@ -157,5 +166,5 @@ fn people(task_sets: &[TaskSetView]) -> String {
         "stability",
         "age",
     ];
-    table(&head, rows)
+    table(&header, rows)
 }

@@ -9,20 +9,20 @@ use clap::Args;
 use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
 
-/// How often the screen is drawn anew. Agents tell what is new every ten seconds.
-const EVERY: Duration = Duration::from_secs(2);
-/// Goes to the upper left corner and clears what is below.
-const ANEW: &str = "\x1b[H\x1b[J";
+/// Screen refresh interval. Agents report usage every ten seconds.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+/// Moves the cursor to the top left and clears the screen.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
 
 /// Options of `barque top`.
 #[derive(Debug, Args)]
 pub struct Top {
-    /// Only the tasks of this service
+    /// Only tasks of this service
     service: Option<String>,
-    /// Their cluster
+    /// Cluster name
     #[arg(long)]
     cluster: Option<String>,
-    /// Print it once, as always where there is no terminal
+    /// Print once and exit; this is the default if the output is not a terminal
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -42,26 +42,26 @@ impl Top {
         loop {
             let usage = client.get_usage(request.clone()).await?.into_inner();
             if !is_live {
-                return self.output.print(&usage, people);
+                return self.output.print(&usage, render_usage);
             }
-            output::print(&format!("{ANEW}{}", people(&usage)))?;
-            tokio::time::sleep(EVERY).await;
+            output::print(&format!("{CLEAR_SCREEN}{}", render_usage(&usage)))?;
+            tokio::time::sleep(REFRESH_INTERVAL).await;
         }
     }
 }
 
-fn people(usage: &GetUsageResponse) -> String {
+fn render_usage(usage: &GetUsageResponse) -> String {
     let reserved = format!(
         "reserved: {} % of the CPU units, {} % of the memory of all instances",
         usage.cpu_reservation_percent, usage.memory_reservation_percent
     );
-    let head =
+    let header =
         ["task", "service", "instance", "cpu", "memory", "", "received/s", "sent/s", "read/s", "written/s"];
     let omitted = match usage.omitted_task_count {
         0 => String::new(),
         count => format!("{count} more tasks use less CPU and are not shown: select a service to see them\n"),
     };
-    format!("{reserved}\n\n{}{omitted}", table(&head, usage.tasks.iter().map(row)))
+    format!("{reserved}\n\n{}{omitted}", table(&header, usage.tasks.iter().map(row)))
 }
 
 fn row(task: &TaskUsage) -> Vec<String> {
@@ -81,21 +81,21 @@ fn row(task: &TaskUsage) -> Vec<String> {
     ]
 }
 
-/// `12.5 %`.
+/// Formats thousandths as a percentage, such as `12.5 %`.
 fn percent(thousandths: u32) -> String {
     format!("{}.{} %", thousandths / 10, thousandths % 10)
 }
 
-/// Bytes in the largest unit that leaves a number.
+/// Formats a byte count, switching to the next unit at 10,240.
 fn size(bytes: u64) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut left = bytes;
-    let mut at = 0;
-    while left >= 10_240 && at + 1 < units.len() {
-        left /= 1024;
-        at += 1;
+    let mut value = bytes;
+    let mut unit = 0;
+    while value >= 10_240 && unit + 1 < units.len() {
+        value /= 1024;
+        unit += 1;
     }
-    format!("{left} {}", units.get(at).copied().unwrap_or_default())
+    format!("{value} {}", units.get(unit).copied().unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_are_short() {
+    fn formats_sizes_and_percentages() {
         assert_eq!(
             [0, 10_239, 10_240, 3 << 20, 20 << 30].map(size),
             ["0 B", "10239 B", "10 KiB", "3072 KiB", "20 GiB"]

@@ -1,52 +1,55 @@
-//! `barque upgrade`: another program for a whole installation.
+//! `barque upgrade`: a rolling upgrade of a whole installation.
 //!
 //! ```text
-//! agents in waves -> followers one after the other -> the leader, once it has handed over -> some day: the feature level
-//!                    each is back, votes and has all entries before the next one goes        no way back after that
+//! agents, in waves -> followers, one at a time -> the leader, after a leadership transfer -> later: the feature level
+//!                     each must rejoin and catch up before the next one restarts              (irreversible)
 //! ```
-//! It looks at the masters before each step and remembers nothing: interrupted, it goes on where it was when it is called again.
+//!
+//! The command is stateless and inspects the masters before each step, so running it again resumes an
+//! interrupted upgrade.
 
 mod agents;
+mod binary;
 mod masters;
 mod plan;
-mod program;
 
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::print;
 use barque_proto::control::v1::RaiseFeatureLevelRequest;
 use barque_proto::control::v1::masters_client::MastersClient;
+use binary::Binary;
 use clap::Args;
 use masters::Masters;
-use plan::Seen;
-use program::Program;
+use plan::MastersSnapshot;
 use std::path::PathBuf;
 
 /// Options of `barque upgrade`.
 #[derive(Debug, Args)]
 pub struct Upgrade {
-    /// Only these masters, and no agents
+    /// Upgrade only these masters, and no agents
     #[arg(value_name = "MASTER")]
     masters: Vec<String>,
-    /// The new program, a `barque`; the one that runs this command if unset
+    /// New `barque` binary; defaults to the one running this command
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// Say what would be done, and do nothing
+    /// Print the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Leave the masters' programs to you, or to packages: say when to replace which, wait for it and check it
+    /// Replace the masters' binaries yourself, for example with packages; the command prompts for each master
+    /// and verifies it
     #[arg(long)]
     by_hand: bool,
-    /// Leave the agents as they are
+    /// Do not upgrade agents
     #[arg(long)]
     skip_agents: bool,
-    /// How many agents at a time
+    /// Number of agents to upgrade at a time
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     wave: u16,
-    /// How long a master or an agent may take to be back; if one takes longer, no other is touched
+    /// Seconds to wait for a master or agent to reconnect; on timeout, the upgrade stops
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     timeout: u64,
-    /// Allow what is new in the release that all masters run. There is no way back to the one before
+    /// Enable the new features of the release that all masters run. This prevents downgrading
     #[arg(long, conflicts_with_all = ["masters", "binary", "dry_run", "by_hand", "skip_agents"])]
     finalize: bool,
     #[command(flatten)]
@@ -58,48 +61,49 @@ impl Upgrade {
         if self.finalize {
             let mut client = MastersClient::new(self.target.connect().await?);
             let raised = client.raise_feature_level(RaiseFeatureLevelRequest {}).await?.into_inner();
-            return print(&format!("feature level {} is in force", raised.feature_level));
+            return print(&format!("feature level {} is active", raised.feature_level));
         }
-        let program = Program::read(self.binary.as_deref()).await?;
+        let program = Binary::read(self.binary.as_deref()).await?;
         let mut masters = Masters::new(self.target.clone(), self.timeout, self.by_hand);
-        let seen = masters.look_twice().await?;
-        let steps =
-            plan::steps(&seen, &program, &self.masters).map_err(|error| Error::Untrue(error.to_string()))?;
+        let view = masters.stable_snapshot().await?;
+        let steps = plan::steps(&view, &program, &self.masters)
+            .map_err(|error| Error::CheckFailed(error.to_string()))?;
         let agents = if self.skip_agents || !self.masters.is_empty() {
             Vec::new()
         } else {
             agents::outdated(self.target.connect().await?, &program.release.version).await?
         };
         if self.dry_run {
-            return print(&plan::words(&seen, &program, &agents::words(&agents), &steps));
+            return print(&plan::render(&view, &program, &agents::describe(&agents), &steps));
         }
         for cluster in agents {
             cluster.update(&program, self.wave, self.timeout, &self.target).await?;
         }
         for name in &steps {
-            print(&masters.renew(name, &program).await?)?;
+            print(&masters.upgrade(name, &program).await?)?;
         }
-        print(&verdict(&masters.look_twice().await?, &program))
+        print(&summary(&masters.stable_snapshot().await?, &program))
     }
 }
 
-/// What is so now, and what may come next.
-fn verdict(seen: &Seen, program: &Program) -> String {
+/// Summarizes the result and the possible next steps.
+fn summary(view: &MastersSnapshot, program: &Binary) -> String {
     let version = &program.release.version;
-    let others = seen.masters.iter().filter(|master| !master.runs(program)).count();
-    if others > 0 {
+    let outdated_count = view.masters.iter().filter(|master| !master.runs(program)).count();
+    if outdated_count > 0 {
         return format!(
-            "{others} masters are not of release {version} yet; `barque upgrade` goes on with them"
+            "{outdated_count} masters do not run release {version} yet; run `barque upgrade` again to \
+             upgrade them"
         );
     }
     let highest = *program.release.levels.end();
-    let done = format!("all masters are of release {version}");
-    if highest <= seen.level {
+    let done = format!("all masters run release {version}");
+    if highest <= view.level {
         return done;
     }
     format!(
-        "{done}, at feature level {}\nuntil `barque upgrade --finalize` raises it to {highest}, what needs that is refused, and there is a way \
-         back: `barque upgrade --binary OLD`",
-        seen.level
+        "{done}, at feature level {}\nuntil `barque upgrade --finalize` raises it to {highest}, \
+         features that need it are rejected and you can downgrade with `barque upgrade --binary OLD`",
+        view.level
     )
 }

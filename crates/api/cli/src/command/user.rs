@@ -1,77 +1,78 @@
 //! `barque user`.
 
-use super::scope::Scope;
+use super::scope::CommonArgs;
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{age, facts, table, time};
+use crate::output::{age, key_values, table, time};
 use barque_proto::control::v1::users_client::UsersClient;
 use barque_proto::control::v1::{
     CreateUserRequest, DeleteUserRequest, GetUserRequest, ListUsersRequest, ListUsersResponse, UserView,
 };
 use clap::Subcommand;
 
-/// What to do with users.
+/// Manage users.
 #[derive(Debug, Subcommand)]
 pub enum User {
-    /// Create a user: he may do nothing until he has a policy (`barque policy attach`)
+    /// Create a user, who has no permissions until a policy is attached (`barque policy attach`)
     Create {
-        /// His name; an operator whose certificate has it is the same person
+        /// User name; an operator certificate with this name acts as this user
         name: String,
-        /// Tags, which policies can ask for
+        /// Tag that policy conditions can refer to; may be repeated
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
     /// List users
     Ls {
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Show a user with his policies and access keys
+    /// Show a user with its policies and access keys
     Show {
-        /// His name
+        /// User name
         name: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
-    /// Delete a user with his access keys
+    /// Delete a user and its access keys
     #[command(visible_alias = "rm")]
     Delete {
-        /// His name
+        /// User name
         name: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: CommonArgs,
     },
 }
 
 impl User {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Create { name, tags, scope: Scope { target, output } } => {
+            Self::Create { name, tags, scope: CommonArgs { target, output } } => {
                 let tags = tags.iter().map(|text| super::tag::tag(text)).collect();
                 let mut client = UsersClient::new(target.connect().await?);
                 let created = client.create_user(CreateUserRequest { name, tags }).await?.into_inner();
-                output.print(&created, |created| people(created.user.as_slice()))
+                output.print(&created, |created| render_table(created.user.as_slice()))
             }
-            Self::Ls { scope: Scope { target, output } } => {
-                output.print(&all(&target).await?, |listed| people(&listed.users))
+            Self::Ls { scope: CommonArgs { target, output } } => {
+                output.print(&all(&target).await?, |listed| render_table(&listed.users))
             }
-            Self::Show { name, scope: Scope { target, output } } => {
+            Self::Show { name, scope: CommonArgs { target, output } } => {
                 let mut client = UsersClient::new(target.connect().await?);
                 let found = client.get_user(GetUserRequest { name, stale: false }).await?.into_inner();
-                output.print(&found, |found| found.user.as_ref().map(show).unwrap_or_default())
+                output.print(&found, |found| found.user.as_ref().map(render_details).unwrap_or_default())
             }
-            Self::Delete { name, scope: Scope { target, output } } => {
+            Self::Delete { name, scope: CommonArgs { target, output } } => {
                 let mut client = UsersClient::new(target.connect().await?);
-                let gone = client.delete_user(DeleteUserRequest { name: name.clone() }).await?.into_inner();
-                output.print(&gone, |_| format!("user {name} is deleted"))
+                let deleted =
+                    client.delete_user(DeleteUserRequest { name: name.clone() }).await?.into_inner();
+                output.print(&deleted, |_| format!("user {name} is deleted"))
             }
         }
     }
 }
 
-/// Every user.
+/// Lists all users.
 pub(super) async fn all(target: &Target) -> Result<ListUsersResponse, Error> {
     let mut client = UsersClient::new(target.connect().await?);
     let mut all = ListUsersResponse::default();
@@ -87,30 +88,33 @@ pub(super) async fn all(target: &Target) -> Result<ListUsersResponse, Error> {
     }
 }
 
-/// Users as a table; after a change of one, how he is then.
-pub(super) fn people(users: &[UserView]) -> String {
+/// Renders users as a table.
+pub(super) fn render_table(users: &[UserView]) -> String {
     let row = |user: &UserView| {
         let keys = user.access_keys.iter().filter(|key| key.is_active).count();
-        vec![user.name.clone(), rights(user), keys.to_string(), age(user.created_at_ms)]
+        vec![user.name.clone(), policy_list(user), keys.to_string(), age(user.created_at_ms)]
     };
     table(&["user", "policies", "active keys", "age"], users.iter().map(row))
 }
 
-fn rights(user: &UserView) -> String {
+fn policy_list(user: &UserView) -> String {
     if user.policies.is_empty() { "none".into() } else { user.policies.join(", ") }
 }
 
-fn show(user: &UserView) -> String {
-    let as_operator =
-        if user.is_limited { "what his policies allow" } else { "everything: he never had a policy" };
+fn render_details(user: &UserView) -> String {
+    let as_operator = if user.is_limited {
+        "restricted by the user's policies"
+    } else {
+        "unrestricted: the user has never had a policy"
+    };
     let tags: Vec<String> = user.tags.iter().map(|tag| format!("{}={}", tag.key, tag.value)).collect();
-    let about = facts(&[
+    let header = key_values(&[
         ("name", user.name.clone()),
         ("arn", user.arn.clone()),
         ("created", time(user.created_at_ms)),
-        ("policies", rights(user)),
-        ("may, as operator", as_operator.into()),
+        ("policies", policy_list(user)),
+        ("operator access", as_operator.into()),
         ("tags", tags.join(" ")),
     ]);
-    format!("{about}\n{}", super::key::people([user]))
+    format!("{header}\n{}", super::key::render_table([user]))
 }

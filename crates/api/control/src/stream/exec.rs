@@ -1,7 +1,7 @@
-//! A command in a container: what the caller types goes to the agent, what the command says comes back.
+//! Runs a command in a container, relaying input to the agent and output to the caller.
 
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::{ExecWanted, InputEnd, StreamFrame};
+use barque_proto::agent::v1::{ContainerExecRequest, InputEnd, StreamFrame};
 use barque_proto::control::v1::exec_request::Message as Said;
 use barque_proto::control::v1::exec_response::Message as Answer;
 use barque_proto::control::v1::{ExecOpen, ExecRequest, ExecResponse};
@@ -9,54 +9,56 @@ use futures::StreamExt;
 use tokio::sync::mpsc;
 use tonic::{Request, Status, Streaming};
 
-use super::conversation::Conversation;
-use super::{Exec, LATE, first, frame, send_input, unexpected};
-use crate::call::{Api, in_time};
+use super::duplex::Duplex;
+use super::{AGENT_TIMEOUT_MESSAGE, Exec, first_message, frame, send_input, unexpected_frame};
+use crate::call::{Api, with_timeout};
 use crate::error::status;
 use crate::input::invalid;
 
 pub(crate) async fn open(api: &Api, request: Request<Streaming<ExecRequest>>) -> Result<Exec, Status> {
     let permit = api.admit_stream()?;
     let caller = api.caller().clone();
-    let mut said = request.into_inner();
-    let Some(Said::Open(wanted)) = first(&mut said).await?.message else {
+    let mut inbound = request.into_inner();
+    let Some(Said::Open(open_message)) = first_message(&mut inbound).await?.message else {
         return Err(invalid("the first message must be `open`"));
     };
-    let ExecOpen { cluster, task, container, command, tty, columns, rows } = wanted;
+    let ExecOpen { cluster, task, container, command, tty, columns, rows } = open_message;
     if command.is_empty() {
         return Err(invalid("command is missing"));
     }
     let task = api.task(&cluster, &task).await?;
-    let want = ExecWanted { task: task.id.to_string(), container, command, tty, columns, rows };
-    let opened = async { api.operations.exec(&caller, &task, want).await.map_err(status) };
-    let agent = in_time(opened, LATE).await?;
-    let conversation = Conversation::new(agent, permit, |to_agent| forward(said, to_agent));
-    Ok(futures::stream::unfold(Some(conversation), next).boxed())
+    let exec_request =
+        ContainerExecRequest { task: task.id.to_string(), container, command, tty, columns, rows };
+    let opened = async { api.operations.exec(&caller, &task, exec_request).await.map_err(status) };
+    let agent = with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await?;
+    let duplex = Duplex::new(agent, permit, |to_agent| forward(inbound, to_agent));
+    Ok(futures::stream::unfold(Some(duplex), next).boxed())
 }
 
-type State = Option<Conversation>;
+type State = Option<Duplex>;
 
 async fn next(state: State) -> Option<(Result<ExecResponse, Status>, State)> {
-    let mut conversation = state?;
-    let answer = |message| Ok(ExecResponse { message: Some(message) });
-    match conversation.next().await {
-        Ok(Frame::Output(output)) => Some((answer(Answer::Output(output)), Some(conversation))),
-        Ok(Frame::End(end)) => Some((answer(Answer::End(end)), None)),
-        Ok(_) => Some((Err(unexpected()), None)),
+    let mut duplex = state?;
+    let respond = |message| Ok(ExecResponse { message: Some(message) });
+    match duplex.next().await {
+        Ok(Frame::Output(output)) => Some((respond(Answer::Output(output)), Some(duplex))),
+        Ok(Frame::End(end)) => Some((respond(Answer::End(end)), None)),
+        Ok(_) => Some((Err(unexpected_frame()), None)),
         Err(error) => Some((Err(error), None)),
     }
 }
 
-/// What the caller says, until he has no more to say. An agent that takes nothing any more is about to send its end.
+/// Relays the caller's messages until its stream ends. If a send fails, the agent is about to send its final
+/// frame.
 async fn forward(
-    mut said: Streaming<ExecRequest>,
+    mut inbound: Streaming<ExecRequest>,
     to_agent: mpsc::Sender<StreamFrame>,
 ) -> Result<(), Status> {
     let mut ended = false;
-    while let Some(ExecRequest { message }) = said.message().await? {
+    while let Some(ExecRequest { message }) = inbound.message().await? {
         let sent = match message {
             Some(Said::Input(_) | Said::InputEnd(_)) if ended => {
-                return Err(invalid("input after the end of input"));
+                return Err(invalid("received input after the end of input"));
             }
             Some(Said::Input(input)) => send_input(&to_agent, input).await,
             Some(Said::InputEnd(end)) => {
@@ -65,15 +67,15 @@ async fn forward(
             }
             Some(Said::Resize(resize)) => to_agent.send(frame(Frame::Resize(resize))).await.is_ok(),
             Some(Said::Signal(signal)) => to_agent.send(frame(Frame::Signal(signal))).await.is_ok(),
-            Some(Said::Open(_)) => return Err(invalid("`open` may only come first")),
-            None => return Err(invalid("a message of a later release")),
+            Some(Said::Open(_)) => return Err(invalid("`open` is only valid as the first message")),
+            None => return Err(invalid("unknown message type; the client may be newer than this master")),
         };
         if !sent {
             return Ok(());
         }
     }
     if !ended {
-        // A failure means that the agent has ended the stream already.
+        // An error means that the agent has already ended the stream.
         let _ = to_agent.send(frame(Frame::InputEnd(InputEnd {}))).await;
     }
     Ok(())

@@ -1,19 +1,19 @@
-//! An image archive from the caller to an agent.
+//! Uploads an image archive from the caller to an agent.
 
 use barque_operations::Consistency;
-use barque_proto::agent::v1::ImageWanted;
+use barque_proto::agent::v1::ImageLoadRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::control::v1::{LoadImageRequest, LoadImageResponse};
 use tonic::{Status, Streaming};
 
 use super::upload::upload;
-use super::{first, unexpected};
-use crate::call::{Api, in_time};
+use super::{first_message, unexpected_frame};
+use crate::call::{Api, with_timeout};
 use crate::error::status;
-use crate::input::{given, invalid};
+use crate::input::{invalid, non_empty};
 
-/// Images in one archive at most: `docker save` of many tags has tens.
+/// Maximum images per archive. A `docker save` of many tags contains only tens.
 const IMAGES_MAX: usize = 1000;
 
 pub(crate) async fn load(
@@ -21,22 +21,22 @@ pub(crate) async fn load(
     mut chunks: Streaming<LoadImageRequest>,
 ) -> Result<LoadImageResponse, Status> {
     let _permit = api.admit_stream()?;
-    let LoadImageRequest { cluster, instance, chunk } = first(&mut chunks).await?;
+    let LoadImageRequest { cluster, instance, chunk } = first_message(&mut chunks).await?;
     if instance.is_empty() {
-        return Err(invalid("the first message must name the instance"));
+        return Err(invalid("the first message must specify the instance"));
     }
     let found = async {
-        let found = api.operations.get_instance(given(&cluster), &instance, Consistency::Linearizable);
+        let found = api.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
         Ok(found.await.map_err(status)?.instance.id)
     };
-    let instance = in_time(found, "nobody answered in time").await?;
-    let agent = api.open(instance, Want::Image(ImageWanted {})).await?;
+    let instance = with_timeout(found, "timed out looking up the instance").await?;
+    let agent = api.open(instance, StreamRequest::Image(ImageLoadRequest {})).await?;
     let mut images = Vec::new();
     let chunk_of = |request: LoadImageRequest| request.chunk;
-    upload(agent, (chunk, chunks), chunk_of, |said| {
-        let Frame::ImageLoaded(image) = said else { return Err(unexpected()) };
+    upload(agent, (chunk, chunks), chunk_of, |frame| {
+        let Frame::ImageLoaded(image) = frame else { return Err(unexpected_frame()) };
         images.push(image);
-        if images.len() > IMAGES_MAX { Err(unexpected()) } else { Ok(()) }
+        if images.len() > IMAGES_MAX { Err(unexpected_frame()) } else { Ok(()) }
     })
     .await?;
     Ok(LoadImageResponse { images })

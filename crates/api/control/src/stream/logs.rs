@@ -1,30 +1,30 @@
-//! Log lines of a task, from its agent to the caller.
+//! Streams a task's log lines from its agent to the caller.
 
 use barque_operations::Consistency;
-use barque_proto::agent::v1::LogsWanted;
+use barque_proto::agent::v1::ContainerLogsRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::control::v1::{LogsRequest, LogsResponse};
 use barque_streams::AgentStream;
 use futures::StreamExt;
 use tonic::Status;
 
-use super::{Logs, broken, failed, unexpected};
-use crate::call::{Api, in_time};
+use super::{Logs, agent_error, connection_lost, unexpected_frame};
+use crate::call::{Api, with_timeout};
 use crate::error::status;
-use crate::input::given;
+use crate::input::non_empty;
 use crate::quota::Permit;
 
 pub(crate) async fn open(api: &Api, request: LogsRequest) -> Result<Logs, Status> {
     let permit = api.admit_stream()?;
     let LogsRequest { cluster, task, container, follow, since_ms, tail } = request;
     let found = async {
-        let task = api.operations.get_task(given(&cluster), &task, Consistency::Linearizable);
+        let task = api.operations.get_task(non_empty(&cluster), &task, Consistency::Linearizable);
         Ok(task.await.map_err(status)?.task)
     };
-    let task = in_time(found, "nobody answered in time").await?;
-    let want = LogsWanted { task: task.id.to_string(), container, follow, since_ms, tail };
-    let agent = api.open_for(&task, Want::Logs(want)).await?;
+    let task = with_timeout(found, "timed out looking up the task").await?;
+    let logs_request = ContainerLogsRequest { task: task.id.to_string(), container, follow, since_ms, tail };
+    let agent = api.open_for(&task, StreamRequest::Logs(logs_request)).await?;
     Ok(futures::stream::unfold(Some((agent, permit)), next).boxed())
 }
 
@@ -32,11 +32,11 @@ type State = Option<(AgentStream, Permit)>;
 
 async fn next(state: State) -> Option<(Result<LogsResponse, Status>, State)> {
     let (mut agent, permit) = state?;
-    let Some(frame) = agent.from_agent.recv().await else { return Some((Err(broken()), None)) };
+    let Some(frame) = agent.from_agent.recv().await else { return Some((Err(connection_lost()), None)) };
     match frame.frame {
         Some(Frame::LogLine(line)) => Some((Ok(LogsResponse { line: Some(line) }), Some((agent, permit)))),
         Some(Frame::End(end)) if end.error.is_empty() => None,
-        Some(Frame::End(end)) => Some((Err(failed(end)), None)),
+        Some(Frame::End(end)) => Some((Err(agent_error(end)), None)),
         Some(
             Frame::Open(_)
             | Frame::Input(_)
@@ -49,6 +49,6 @@ async fn next(state: State) -> Option<(Result<LogsResponse, Status>, State)> {
             | Frame::File(_)
             | Frame::Connected(_),
         )
-        | None => Some((Err(unexpected()), None)),
+        | None => Some((Err(unexpected_frame()), None)),
     }
 }

@@ -1,46 +1,46 @@
-//! An image that an agent fetches from its registry.
+//! Instructs an agent to pull an image from its registry.
 
 use barque_operations::Consistency;
-use barque_proto::agent::v1::ImagePullWanted;
+use barque_proto::agent::v1::ImagePullRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::control::v1::{PullImageRequest, PullImageResponse};
 use barque_streams::AgentStream;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
 
-use super::{broken, failed, unexpected};
-use crate::call::{Api, in_time};
+use super::{agent_error, connection_lost, unexpected_frame};
+use crate::call::{Api, with_timeout};
 use crate::error::status;
-use crate::input::{given, invalid};
+use crate::input::{invalid, non_empty};
 
-/// The image, once it is there.
+/// The response stream, which yields one message when the pull completes.
 pub(crate) type Pulls = BoxStream<'static, Result<PullImageResponse, Status>>;
 
 pub(crate) async fn open(api: &Api, request: PullImageRequest) -> Result<Pulls, Status> {
     let permit = api.admit_stream()?;
     let PullImageRequest { cluster, instance, reference } = request;
     if instance.is_empty() || reference.is_empty() {
-        return Err(invalid("instance and reference are needed"));
+        return Err(invalid("instance and reference are required"));
     }
     let found = async {
-        let found = api.operations.get_instance(given(&cluster), &instance, Consistency::Linearizable);
+        let found = api.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
         Ok(found.await.map_err(status)?.instance.id)
     };
-    let instance = in_time(found, "nobody answered in time").await?;
-    let agent = api.open(instance, Want::ImagePull(ImagePullWanted { reference })).await?;
-    let answer = async move {
+    let instance = with_timeout(found, "timed out looking up the instance").await?;
+    let agent = api.open(instance, StreamRequest::ImagePull(ImagePullRequest { reference })).await?;
+    let response = async move {
         let _permit = permit;
-        pulled(agent).await
+        wait_for_pull(agent).await
     };
-    Ok(futures::stream::once(answer).boxed())
+    Ok(futures::stream::once(response).boxed())
 }
 
-async fn pulled(mut agent: AgentStream) -> Result<PullImageResponse, Status> {
-    match agent.from_agent.recv().await.ok_or_else(broken)?.frame {
+async fn wait_for_pull(mut agent: AgentStream) -> Result<PullImageResponse, Status> {
+    match agent.from_agent.recv().await.ok_or_else(connection_lost)?.frame {
         Some(Frame::ImageLoaded(image)) => Ok(PullImageResponse { image: Some(image) }),
-        Some(Frame::End(end)) if !end.error.is_empty() => Err(failed(end)),
-        Some(_) | None => Err(unexpected()),
+        Some(Frame::End(end)) if !end.error.is_empty() => Err(agent_error(end)),
+        Some(_) | None => Err(unexpected_frame()),
     }
 }

@@ -1,11 +1,11 @@
-//! Operators with certificates: in whose name they act, and what policies keep them from.
+//! Tests of operators with certificates: their principal, and the policies that restrict them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use barque_control::NodeIdentity;
-use barque_identity::gate::GateLayer;
-use barque_identity::{Authority, Clients, Identity, Role, Security};
+use barque_identity::authorization::AuthorizationLayer;
+use barque_identity::{CertificateAuthority, Clients, Identity, Role, Security};
 use barque_operations::Caller;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::exec_request::Message as Say;
@@ -25,67 +25,69 @@ use tonic::Code;
 use tonic::transport::{Channel, Endpoint, Server};
 
 use crate::agent::INSTANCE;
-use crate::world::{World, next, within};
+use crate::world::{World, next, with_timeout};
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
-/// A port with TLS before the same master.
-pub(crate) struct Door {
-    authority: Arc<Authority>,
+/// An additional TLS listener for the same master.
+pub(crate) struct TlsListener {
+    ca: Arc<CertificateAuthority>,
     address: String,
     server: AbortHandle,
 }
 
-impl Drop for Door {
+impl Drop for TlsListener {
     fn drop(&mut self) {
         self.server.abort();
     }
 }
 
-impl Door {
+impl TlsListener {
     pub(crate) async fn open(world: &World) -> Self {
-        let authority = Arc::new(Authority::generate().unwrap());
-        let security = Security::of_master(Arc::clone(&authority), "m1", vec!["127.0.0.1".into()]).unwrap();
+        let ca = Arc::new(CertificateAuthority::generate().unwrap());
+        let security = Security::for_master(Arc::clone(&ca), "m1", vec!["127.0.0.1".into()]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let node = NodeIdentity { cluster_id: "test".into(), version: "1.2.3".into() };
         let routes = barque_control::routes(world.operations.clone(), node);
-        let incoming = security.incoming(listener, Clients::Everybody).unwrap();
-        let server =
-            Server::builder().layer(GateLayer::default()).add_routes(routes).serve_with_incoming(incoming);
+        let incoming = security.incoming(listener, Clients::Any).unwrap();
+        let server = Server::builder()
+            .layer(AuthorizationLayer::default())
+            .add_routes(routes)
+            .serve_with_incoming(incoming);
         let server = tokio::spawn(async { server.await.unwrap() }).abort_handle();
-        Self { authority, address, server }
+        Self { ca, address, server }
     }
 
     pub(crate) async fn operator(&self, name: &str) -> Channel {
-        self.enter(Role::Operator, name).await
+        self.connect_as(Role::Operator, name).await
     }
 
-    /// A connection of somebody with a certificate.
-    pub(crate) async fn enter(&self, role: Role, name: &str) -> Channel {
+    /// Connects with a certificate for this role and name.
+    pub(crate) async fn connect_as(&self, role: Role, name: &str) -> Channel {
         let identity = Identity::new(role, name).unwrap();
-        let own = self.authority.identify(&identity, &[], HOUR).unwrap();
+        let credentials = self.ca.issue(&identity, &[], HOUR).unwrap();
         let endpoint = Endpoint::new(self.address.clone()).unwrap();
-        Security::of(&own).unwrap().connect(&endpoint).await.unwrap()
+        Security::from_credentials(&credentials).unwrap().connect(&endpoint).await.unwrap()
     }
 }
 
 #[tokio::test]
-async fn an_operator_acts_in_his_own_name() {
+async fn operator_acts_as_own_principal() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
-    let mut ann = ClustersClient::new(door.operator("ann").await);
+    let listener = TlsListener::open(&world).await;
+    let mut ann = ClustersClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
     let page = barque_operations::Page::default();
     let events = world.operations.list_past_events(&Default::default(), &page).await.unwrap().items;
-    let hers = events.iter().find(|event| event.concerns.iter().any(|about| about == "hers")).unwrap();
-    assert_eq!(hers.principal, "arn:aws:iam::000000000000:user/ann");
+    let event = events.iter().find(|event| event.concerns.iter().any(|about| about == "hers")).unwrap();
+    assert_eq!(event.principal, "arn:aws:iam::000000000000:user/ann");
 }
 
 #[tokio::test]
-async fn policies_count_on_this_port_too() {
+async fn policies_apply_to_grpc_api() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
+    let listener = TlsListener::open(&world).await;
     let caller = Caller { principal: "root".into() };
     let read = r#"{"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Action": "ecs:DescribeClusters", "Resource": "arn:aws:ecs:*:*:cluster/${aws:username}*"}]}"#;
@@ -95,23 +97,23 @@ async fn policies_count_on_this_port_too() {
     for name in ["ann-1", "bob-1"] {
         world.operations.create_cluster(&caller, Some(name), vec![]).await.unwrap();
     }
-    let mut ann = ClustersClient::new(door.operator("ann").await);
-    let of = |cluster: &str| GetClusterRequest { cluster: cluster.into(), stale: false };
-    let own = ann.get_cluster(of("ann-1")).await.unwrap().into_inner().cluster.unwrap();
+    let mut ann = ClustersClient::new(listener.operator("ann").await);
+    let get_request = |cluster: &str| GetClusterRequest { cluster: cluster.into(), stale: false };
+    let own = ann.get_cluster(get_request("ann-1")).await.unwrap().into_inner().cluster.unwrap();
     assert_eq!(own.arn, "arn:aws:ecs:us-east-1:000000000000:cluster/ann-1");
-    let refusal = ann.get_cluster(of("bob-1")).await.unwrap_err();
-    expect!["User: arn:aws:iam::000000000000:user/ann is not authorized to perform: ecs:DescribeClusters on resource: arn:aws:ecs:us-east-1:000000000000:cluster/bob-1 because no identity-based policy allows the ecs:DescribeClusters action"].assert_eq(refusal.message());
+    let denial = ann.get_cluster(get_request("bob-1")).await.unwrap_err();
+    expect!["User: arn:aws:iam::000000000000:user/ann is not authorized to perform: ecs:DescribeClusters on resource: arn:aws:ecs:us-east-1:000000000000:cluster/bob-1 because no identity-based policy allows the ecs:DescribeClusters action"].assert_eq(denial.message());
 }
 
 #[tokio::test]
-async fn an_operator_with_a_lost_key_is_shut_out_by_another() {
+async fn revokes_and_lists_identities() {
     let world = World::start().await;
     let mut identities = IdentitiesClient::new(world.channel.clone());
     let mut revoke = async |identity: &str| {
         let request = RevokeIdentityRequest { identity: identity.into() };
-        let answer = identities.revoke_identity(request).await;
-        answer
-            .map(|answer| answer.into_inner().revocation.unwrap().identity)
+        let response = identities.revoke_identity(request).await;
+        response
+            .map(|response| response.into_inner().revocation.unwrap().identity)
             .map_err(|status| status.message().to_owned())
     };
     assert_eq!(revoke("operator/ann").await.unwrap(), "operator/ann");
@@ -125,11 +127,11 @@ async fn an_operator_with_a_lost_key_is_shut_out_by_another() {
     assert_eq!(listed.revocations.len(), 2);
 }
 
-/// Whoever follows a log or has a shell when he is let go has it no longer than his right.
+/// A followed log or exec session ends when its permission is revoked.
 #[tokio::test]
-async fn a_stream_ends_with_the_right_to_it() {
+async fn stream_ends_when_permission_is_revoked() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
+    let listener = TlsListener::open(&world).await;
     let task = world.task().await.task.unwrap();
     let caller = Caller { principal: "root".into() };
     let logs = r#"{"Version": "2012-10-17", "Statement": [
@@ -137,32 +139,32 @@ async fn a_stream_ends_with_the_right_to_it() {
     world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
     world.operations.put_policy(&caller, "logs", logs).await.unwrap();
     world.operations.change_user_policies(&caller, "ann", &["logs".into()], &[]).await.unwrap();
-    let mut ann = TasksClient::new(door.operator("ann").await);
+    let mut ann = TasksClient::new(listener.operator("ann").await);
     let request = LogsRequest { task: task.id.clone(), follow: true, tail: 1, ..Default::default() };
     let mut lines = ann.logs(request).await.unwrap().into_inner();
     assert!(next(&mut lines).await.unwrap().is_some());
     let open = ExecOpen { task: task.id, command: vec!["echo".into()], ..Default::default() };
-    let (say, said) = tokio::sync::mpsc::channel(4);
-    say.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
-    let heard = ann.exec(tokio_stream::wrappers::ReceiverStream::new(said)).await;
-    let mut heard = heard.unwrap().into_inner();
-    say.send(ExecRequest { message: Some(Say::Input("hello".into())) }).await.unwrap();
-    assert!(next(&mut heard).await.unwrap().is_some());
+    let (sender, receiver) = tokio::sync::mpsc::channel(4);
+    sender.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
+    let responses = ann.exec(tokio_stream::wrappers::ReceiverStream::new(receiver)).await;
+    let mut responses = responses.unwrap().into_inner();
+    sender.send(ExecRequest { message: Some(Say::Input("hello".into())) }).await.unwrap();
+    assert!(next(&mut responses).await.unwrap().is_some());
 
     world.operations.change_user_policies(&caller, "ann", &[], &["logs".into()]).await.unwrap();
-    for refusal in [next(&mut lines).await.unwrap_err(), next(&mut heard).await.unwrap_err()] {
-        assert_eq!(refusal.code(), Code::PermissionDenied, "{refusal:?}");
+    for denial in [next(&mut lines).await.unwrap_err(), next(&mut responses).await.unwrap_err()] {
+        assert_eq!(denial.code(), Code::PermissionDenied, "{denial:?}");
     }
-    within(world.agent.left.notified()).await;
+    with_timeout(world.agent.reader_disconnected.notified()).await;
 }
 
-/// Until his first policy an operator may do everything. It binds what he has begun before, too.
+/// An operator is unrestricted until its first policy, which also applies to streams that are already open.
 #[tokio::test]
-async fn a_stream_ends_with_the_first_policy_that_does_not_allow_it() {
+async fn stream_ends_when_first_policy_denies_it() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
+    let listener = TlsListener::open(&world).await;
     let task = world.task().await.task.unwrap();
-    let mut bob = TasksClient::new(door.operator("bob").await);
+    let mut bob = TasksClient::new(listener.operator("bob").await);
     let request = LogsRequest { task: task.id, follow: true, tail: 1, ..Default::default() };
     let mut lines = bob.logs(request).await.unwrap().into_inner();
     assert!(next(&mut lines).await.unwrap().is_some());
@@ -175,9 +177,9 @@ async fn a_stream_ends_with_the_first_policy_that_does_not_allow_it() {
     assert_eq!(next(&mut lines).await.unwrap_err().code(), Code::PermissionDenied);
 }
 
-/// A call can be several changes, and a change can be about more than policies ask for.
+/// A call can perform several actions, and an action can change more resources than are authorized.
 #[tokio::test]
-async fn records_name_all_that_is_changed() {
+async fn audit_records_name_all_changed_resources() {
     let world = World::start().await;
     let caller = Caller { principal: "root".into() };
     let all =
@@ -201,7 +203,7 @@ async fn records_name_all_that_is_changed() {
     world.definitions().deregister_task_definition(deregister).await.unwrap();
     let request = SetAlarmStateRequest { name: "too slow".into(), state: "OK".into(), reason: String::new() };
     world.alarms().set_alarm_state(request).await.unwrap();
-    world.operations.write_audit_trail().await;
+    world.operations.flush_audit_trail().await;
     let trail = world.operations.audit_trail(0, 100, barque_operations::Consistency::Linearizable);
     let line = |call: &barque_model::ChainedRecord| {
         format!("{} {}\n", call.record.action, call.record.resources.replace("000000000000", "0"))
@@ -219,14 +221,14 @@ async fn records_name_all_that_is_changed() {
 }
 
 #[tokio::test]
-async fn changes_are_in_the_audit_trail_with_who_and_whence_refused_ones_too() {
+async fn audits_successful_and_rejected_mutations() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
-    let mut ann = ClustersClient::new(door.operator("ann").await);
+    let listener = TlsListener::open(&world).await;
+    let mut ann = ClustersClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
     ann.create_cluster(CreateClusterRequest { name: "no name".into(), tags: vec![] }).await.unwrap_err();
     ann.get_cluster(GetClusterRequest { cluster: "hers".into(), stale: false }).await.unwrap();
-    world.operations.write_audit_trail().await;
+    world.operations.flush_audit_trail().await;
     let trail = world.operations.audit_trail(0, 100, barque_operations::Consistency::Linearizable);
     let (calls, head) = trail.await.unwrap();
     let line = |call: &barque_model::ChainedRecord| {

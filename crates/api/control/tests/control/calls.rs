@@ -1,4 +1,4 @@
-//! Calls that are no streams.
+//! Tests of unary calls.
 
 use barque_control::{ERROR_KEY, INDEX_KEY, MESSAGE_BYTES_MAX};
 use barque_proto::control::v1::*;
@@ -15,14 +15,15 @@ fn index<T>(response: &Response<T>) -> u64 {
     response.metadata().get(INDEX_KEY).unwrap().to_str().unwrap().parse().unwrap()
 }
 
-fn refusal<T: std::fmt::Debug>(answer: Result<Response<T>, Status>) -> (Code, String) {
-    let status = answer.unwrap_err();
-    let word = status.metadata().get(ERROR_KEY).map(|word| word.to_str().unwrap().to_owned());
-    (status.code(), word.unwrap_or_default())
+fn error_of<T: std::fmt::Debug>(response: Result<Response<T>, Status>) -> (Code, String) {
+    let status = response.unwrap_err();
+    let error_type =
+        status.metadata().get(ERROR_KEY).map(|error_type| error_type.to_str().unwrap().to_owned());
+    (status.code(), error_type.unwrap_or_default())
 }
 
 #[tokio::test]
-async fn clusters_come_and_go() {
+async fn creates_lists_and_deletes_clusters() {
     let world = World::start().await;
     let tags = vec![Tag { key: "team".into(), value: "sea".into() }];
     let request = CreateClusterRequest { name: "prod".into(), tags: tags.clone() };
@@ -33,7 +34,7 @@ async fn clusters_come_and_go() {
 
     let request = GetClusterRequest { cluster: String::new(), stale: false };
     let got = world.clusters().get_cluster(request).await.unwrap();
-    assert!(index(&got) > index(&created), "a read is true for the change before it");
+    assert!(index(&got) > index(&created), "a read reflects the preceding change");
     assert_eq!(got.into_inner().cluster.unwrap().instance_count, 1);
 
     let mut names = Vec::new();
@@ -54,7 +55,7 @@ async fn clusters_come_and_go() {
     assert_eq!(
         unnamed.message(),
         "cluster is missing",
-        "the default cluster is not deleted by leaving its name out"
+        "omitting the name must not delete the default cluster"
     );
     let request = DeleteClusterRequest { cluster: "prod".into() };
     let deleted = world.clusters().delete_cluster(request).await.unwrap().into_inner();
@@ -62,7 +63,7 @@ async fn clusters_come_and_go() {
 }
 
 #[tokio::test]
-async fn what_a_task_definition_leaves_out_gets_its_default() {
+async fn task_definition_gets_defaults() {
     let world = World::start().await;
     let mut spec = web();
     spec.containers[0].port_mappings = vec![PortMapping { container_port: 80, ..Default::default() }];
@@ -80,7 +81,7 @@ async fn what_a_task_definition_leaves_out_gets_its_default() {
 }
 
 #[tokio::test]
-async fn a_task_runs_is_found_and_stops() {
+async fn runs_finds_and_stops_task() {
     let world = World::start().await;
     let task = world.task().await;
     let id = task.task.as_ref().unwrap().id.clone();
@@ -102,14 +103,14 @@ async fn a_task_runs_is_found_and_stops() {
     assert_eq!(stopped.desired_status, "STOPPED");
     assert_eq!(stopped.stop_code, "UserInitiated");
     let listed = world.tasks().list_tasks(request.clone()).await.unwrap().into_inner();
-    assert_eq!(listed.tasks.len(), 0, "only those that should run, unless asked otherwise");
+    assert_eq!(listed.tasks.len(), 0, "only desired status RUNNING is listed by default");
     let request = ListTasksRequest { desired_status: "ALL".into(), ..request };
     let listed = world.tasks().list_tasks(request).await.unwrap().into_inner();
     assert_eq!(listed.tasks.len(), 1);
 }
 
 #[tokio::test]
-async fn tasks_that_find_no_place_are_failures() {
+async fn unplaced_tasks_are_failures() {
     let world = World::start().await;
     world.definition(web()).await;
     let constraint = PlacementConstraint {
@@ -123,14 +124,14 @@ async fn tasks_that_find_no_place_are_failures() {
         placement_strategy: vec![PlacementStrategy { r#type: "spread".into(), field: "host".into() }],
         ..Default::default()
     };
-    let answer = world.tasks().run_task(request).await.unwrap().into_inner();
-    assert_eq!(answer.tasks.len(), 0);
-    assert!(!answer.failures.is_empty());
-    assert!(answer.failures.iter().all(|failure| !failure.reason.is_empty()), "{answer:?}");
+    let response = world.tasks().run_task(request).await.unwrap().into_inner();
+    assert_eq!(response.tasks.len(), 0);
+    assert!(!response.failures.is_empty());
+    assert!(response.failures.iter().all(|failure| !failure.reason.is_empty()), "{response:?}");
 }
 
 #[tokio::test]
-async fn whoever_schedules_himself_names_the_instances() {
+async fn start_task_uses_named_instances() {
     let world = World::start().await;
     world.definition(web()).await;
     let request = StartTaskRequest {
@@ -140,46 +141,49 @@ async fn whoever_schedules_himself_names_the_instances() {
         ..Default::default()
     };
     let started = world.tasks().start_task(request.clone()).await.unwrap().into_inner();
-    let on: Vec<String> =
+    let placed_on: Vec<String> =
         started.tasks.iter().map(|view| view.task.as_ref().unwrap().instance.clone()).collect();
-    assert_eq!(on, [INSTANCE.to_string(), INSTANCE.to_string()]);
+    assert_eq!(placed_on, [INSTANCE.to_string(), INSTANCE.to_string()]);
     assert_eq!(started.failures[0].reason, "MISSING");
     let listed = ListTasksRequest { started_by: "me".into(), ..Default::default() };
     assert_eq!(world.tasks().list_tasks(listed).await.unwrap().into_inner().tasks.len(), 2);
-    let nowhere = StartTaskRequest { instances: vec!["machine-9".into()], ..request };
-    assert_eq!(refusal(world.tasks().start_task(nowhere).await).0, Code::InvalidArgument);
+    let unknown_instance = StartTaskRequest { instances: vec!["machine-9".into()], ..request };
+    assert_eq!(error_of(world.tasks().start_task(unknown_instance).await).0, Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn a_plan_says_where_tasks_would_go_and_starts_none() {
+async fn plan_reports_placement_without_starting_tasks() {
     let world = World::start().await;
     world.definition(web()).await;
     let request = PlanTasksRequest { task_definition: "web".into(), count: 2, ..Default::default() };
     let plan = async |request: PlanTasksRequest| {
-        let mut answer = world.placements().plan_tasks(request).await.unwrap().into_inner();
-        let first = next(&mut answer).await.unwrap().unwrap();
-        assert_eq!(next(&mut answer).await.unwrap(), None, "one instance needs one message");
+        let mut response = world.placements().plan_tasks(request).await.unwrap().into_inner();
+        let first = next(&mut response).await.unwrap().unwrap();
+        assert_eq!(next(&mut response).await.unwrap(), None, "one instance fits in one message");
         first
     };
-    let said = plan(request.clone()).await;
-    assert_eq!((said.places.len(), said.unplaced, said.summary.as_str()), (2, 0, ""));
-    let [finding] = said.findings.as_slice() else { panic!("one instance: {said:?}") };
+    let planned = plan(request.clone()).await;
+    assert_eq!((planned.places.len(), planned.unplaced, planned.summary.as_str()), (2, 0, ""));
+    let [finding] = planned.findings.as_slice() else { panic!("expected one instance: {planned:?}") };
     assert_eq!((finding.name.as_str(), finding.tasks, finding.reason.as_str()), ("machine-1", 2, ""));
 
     let overrides = TaskOverride { memory_mib: Some(1_000_000), ..Default::default() };
     let request = PlanTasksRequest { overrides: Some(overrides), ..request };
-    let said = plan(request).await;
-    assert_eq!((said.places.len(), said.unplaced), (0, 2));
-    assert_eq!((said.findings[0].reason.as_str(), said.findings[0].wanted), ("RESOURCE:MEMORY", 1_000_000));
+    let planned = plan(request).await;
+    assert_eq!((planned.places.len(), planned.unplaced), (0, 2));
+    assert_eq!(
+        (planned.findings[0].reason.as_str(), planned.findings[0].wanted),
+        ("RESOURCE:MEMORY", 1_000_000)
+    );
 
     let listed = world.tasks().list_tasks(ListTasksRequest::default()).await.unwrap().into_inner();
     assert_eq!(listed.tasks.len(), 0);
-    let nothing = world.placements().plan_tasks(PlanTasksRequest::default()).await;
-    assert_eq!(refusal(nothing).0, Code::InvalidArgument);
+    let empty = world.placements().plan_tasks(PlanTasksRequest::default()).await;
+    assert_eq!(error_of(empty).0, Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn the_same_token_is_the_same_call() {
+async fn client_token_makes_call_idempotent() {
     let world = World::start().await;
     world.definition(web()).await;
     let request =
@@ -188,12 +192,12 @@ async fn the_same_token_is_the_same_call() {
     let again = world.tasks().run_task(request.clone()).await.unwrap().into_inner();
     assert_eq!(first.tasks[0].arn, again.tasks[0].arn);
     let other = RunTaskRequest { count: 2, ..request };
-    let refused = refusal(world.tasks().run_task(other).await);
-    assert_eq!(refused, (Code::AlreadyExists, "ConflictException".into()));
+    let error = error_of(world.tasks().run_task(other).await);
+    assert_eq!(error, (Code::AlreadyExists, "ConflictException".into()));
 }
 
 #[tokio::test]
-async fn a_service_is_created_changed_and_deleted() {
+async fn creates_updates_and_deletes_service() {
     let world = World::start().await;
     world.definition(web()).await;
     world.definition(web()).await;
@@ -208,8 +212,8 @@ async fn a_service_is_created_changed_and_deleted() {
     let configuration = service.deployment_configuration.unwrap();
     assert_eq!((configuration.minimum_healthy_percent(), configuration.maximum_percent()), (100, 200));
     assert_eq!(service.launch_type, "EC2");
-    let refused = refusal(world.services().create_service(request).await);
-    assert_eq!(refused.0, Code::AlreadyExists);
+    let error = error_of(world.services().create_service(request).await);
+    assert_eq!(error.0, Code::AlreadyExists);
 
     let request = UpdateServiceRequest {
         service: "front".into(),
@@ -221,7 +225,7 @@ async fn a_service_is_created_changed_and_deleted() {
     assert_eq!(updated.deployments.len(), 2, "one per deployment, in the service's order");
     let service = updated.service.unwrap();
     assert_eq!((service.revision, service.desired_count), (2, 3));
-    a_service_is_placed_otherwise(&world, "front").await;
+    assert_placement_updates(&world, "front").await;
 
     let request = ListServiceDeploymentsRequest { service: "front".into(), ..Default::default() };
     let past = world.services().list_service_deployments(request).await.unwrap().into_inner();
@@ -232,15 +236,15 @@ async fn a_service_is_created_changed_and_deleted() {
         revision: format!("ecs-svc/{}", past.deployments[1].target),
         ..Default::default()
     };
-    let back = world.services().roll_back_service(request).await.unwrap().into_inner();
-    assert_eq!(back.service.unwrap().service.unwrap().revision, 1);
+    let rolled_back = world.services().roll_back_service(request).await.unwrap().into_inner();
+    assert_eq!(rolled_back.service.unwrap().service.unwrap().revision, 1);
 
     let request = ListServicesRequest::default();
     let listed = world.services().list_services(request).await.unwrap().into_inner();
     assert_eq!(listed.services.len(), 1);
 
     let request = DeleteServiceRequest { service: "front".into(), ..Default::default() };
-    assert_eq!(refusal(world.services().delete_service(request.clone()).await).0, Code::FailedPrecondition);
+    assert_eq!(error_of(world.services().delete_service(request.clone()).await).0, Code::FailedPrecondition);
     let request = DeleteServiceRequest { force: true, ..request };
     world.services().delete_service(request).await.unwrap();
     let request = GetServiceRequest { service: "front".into(), ..Default::default() };
@@ -248,8 +252,8 @@ async fn a_service_is_created_changed_and_deleted() {
     assert_eq!(got.service.unwrap().service.unwrap().status, "DRAINING");
 }
 
-/// What is absent stays, what is there and empty goes.
-async fn a_service_is_placed_otherwise(world: &World, service: &str) {
+/// Checks that absent placement rules stay unchanged and empty ones are cleared.
+async fn assert_placement_updates(world: &World, service: &str) {
     let update = async |constraints: Option<&[&str]>, strategies: Option<&[&str]>| {
         let constraint = |kind: &&str| PlacementConstraint { r#type: (*kind).into(), ..Default::default() };
         let strategy = |kind: &&str| PlacementStrategy { r#type: (*kind).into(), ..Default::default() };
@@ -272,9 +276,9 @@ async fn a_service_is_placed_otherwise(world: &World, service: &str) {
     assert_eq!(update(Some(&[]), None).await, (0, 0, deployments));
 }
 
-/// What comes of a pause is `reconcile`'s and the stories'.
+/// The effects of a pause are covered by the `reconcile` tests and the end-to-end scenarios.
 #[tokio::test]
-async fn only_a_deployment_that_pauses_can_be_continued() {
+async fn continue_requires_paused_deployment() {
     let world = World::start().await;
     world.definition(web()).await;
     let request =
@@ -288,13 +292,13 @@ async fn only_a_deployment_that_pauses_can_be_continued() {
         action: String::new(),
     };
     let known = world.services().continue_service_deployment(resume(listed.deployments[0].id)).await;
-    assert_eq!(refusal(known).0, Code::InvalidArgument);
+    assert_eq!(error_of(known).0, Code::InvalidArgument);
     let unknown = world.services().continue_service_deployment(resume(1)).await;
-    assert_eq!(refusal(unknown).0, Code::NotFound);
+    assert_eq!(error_of(unknown).0, Code::NotFound);
 }
 
 #[tokio::test]
-async fn alarms_are_what_somebody_says_of_them() {
+async fn sets_lists_and_deletes_alarms() {
     let world = World::start().await;
     let set = async |name: &str, state: &str| {
         let (name, state) = (name.to_owned(), state.to_owned());
@@ -308,17 +312,20 @@ async fn alarms_are_what_somebody_says_of_them() {
     let first = set("errors", "ALARM").await.unwrap().into_inner().alarm.unwrap();
     assert_eq!((first.state.as_str(), first.reason.as_str()), ("ALARM", "5 of 5 datapoints"));
     let again = set("errors", "ALARM").await.unwrap().into_inner().alarm.unwrap();
-    assert_eq!(again.changed_at_ms, first.changed_at_ms, "it is on since then");
+    assert_eq!(again.changed_at_ms, first.changed_at_ms, "an unchanged state keeps its timestamp");
     set("delay", "OK").await.unwrap();
     assert_eq!(listed().await, ["delay OK", "errors ALARM"]);
-    assert!(set("errors", "").await.unwrap().into_inner().alarm.is_none(), "forgotten");
+    assert!(
+        set("errors", "").await.unwrap().into_inner().alarm.is_none(),
+        "an empty state deletes the alarm"
+    );
     assert_eq!(listed().await, ["delay OK"]);
-    assert_eq!(refusal(set("delay", "LOUD").await).0, Code::InvalidArgument);
-    assert_eq!(refusal(set("", "OK").await).0, Code::InvalidArgument);
+    assert_eq!(error_of(set("delay", "LOUD").await).0, Code::InvalidArgument);
+    assert_eq!(error_of(set("", "OK").await).0, Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn a_security_group_is_named_by_its_name_everywhere() {
+async fn security_groups_resolve_by_name() {
     let world = World::start().await;
     let mut groups = world.security_groups();
     for name in ["web", "db"] {
@@ -346,11 +353,11 @@ async fn a_security_group_is_named_by_its_name_everywhere() {
     assert_eq!(peers, ["10.0.0.0/8", &*listed[2].id, "0.0.0.0/0"]);
 
     assert_eq!(
-        refusal(groups.change_security_group_rules(change(&["nobody"], &[])).await).0,
+        error_of(groups.change_security_group_rules(change(&["nobody"], &[])).await).0,
         Code::InvalidArgument
     );
     assert_eq!(
-        refusal(groups.change_security_group_rules(change(&[], &["db"])).await).0,
+        error_of(groups.change_security_group_rules(change(&[], &["db"])).await).0,
         Code::InvalidArgument
     );
     let delete = |group: &str| DeleteSecurityGroupRequest { group: group.into() };
@@ -361,7 +368,7 @@ async fn a_security_group_is_named_by_its_name_everywhere() {
 }
 
 #[tokio::test]
-async fn instances_drain_and_leave() {
+async fn drains_and_deregisters_instance() {
     let world = World::start().await;
     let request = ListInstancesRequest { filter: "agentConnected == true".into(), ..Default::default() };
     let listed = world.instances().list_instances(request).await.unwrap().into_inner();
@@ -379,47 +386,47 @@ async fn instances_drain_and_leave() {
     let request = DeregisterInstanceRequest { instance: "machine-1".into(), ..Default::default() };
     world.instances().deregister_instance(request).await.unwrap();
     let request = GetInstanceRequest { instance: INSTANCE.to_string(), ..Default::default() };
-    assert_eq!(refusal(world.instances().get_instance(request).await).0, Code::NotFound);
+    assert_eq!(error_of(world.instances().get_instance(request).await).0, Code::NotFound);
 }
 
 #[tokio::test]
-async fn every_refusal_has_its_code_and_ecs_word() {
+async fn errors_carry_grpc_code_and_ecs_type() {
     let world = World::start().await;
-    let nobody = || "0".repeat(32);
+    let unknown_id = || "0".repeat(32);
     let cluster = GetClusterRequest { cluster: "none".into(), stale: false };
     let malformed = GetClusterRequest { cluster: "no spaces".into(), stale: false };
-    let task = GetTaskRequest { task: nobody(), ..Default::default() };
+    let task = GetTaskRequest { task: unknown_id(), ..Default::default() };
     let instance =
-        SetInstanceStatusRequest { instance: nobody(), status: "DRAINING".into(), ..Default::default() };
+        SetInstanceStatusRequest { instance: unknown_id(), status: "DRAINING".into(), ..Default::default() };
     let sleeping = SetInstanceStatusRequest { status: "SLEEPING".into(), ..instance.clone() };
     let run = RunTaskRequest { task_definition: "none".into(), ..Default::default() };
-    let odd = PlacementStrategy { r#type: "spread".into(), field: "moon".into() };
-    let strategy = RunTaskRequest { placement_strategy: vec![odd], ..run.clone() };
+    let unknown_field = PlacementStrategy { r#type: "spread".into(), field: "moon".into() };
+    let strategy = RunTaskRequest { placement_strategy: vec![unknown_field], ..run.clone() };
     let long = TaskOverride { containers: vec![Default::default(); 8200], ..Default::default() };
     let overrides = RunTaskRequest { overrides: Some(long), ..run.clone() };
     let page = ListClustersRequest { page_token: "not one".into(), ..Default::default() };
     let status = ListTasksRequest { desired_status: "DREAMING".into(), ..Default::default() };
 
-    let bad = |word: &str| (Code::InvalidArgument, format!("{word}Exception"));
-    let gone = |word: &str| (Code::NotFound, format!("{word}Exception"));
+    let invalid = |error_type: &str| (Code::InvalidArgument, format!("{error_type}Exception"));
+    let not_found = |error_type: &str| (Code::NotFound, format!("{error_type}Exception"));
     let (mut clusters, mut tasks, mut instances) = (world.clusters(), world.tasks(), world.instances());
-    assert_eq!(refusal(clusters.get_cluster(cluster).await), gone("ClusterNotFound"));
-    assert_eq!(refusal(clusters.get_cluster(malformed).await), bad("InvalidParameter"));
-    assert_eq!(refusal(tasks.get_task(task).await), gone("InvalidParameter"));
-    assert_eq!(refusal(instances.set_instance_status(instance).await), gone("ResourceNotFound"));
-    assert_eq!(refusal(instances.set_instance_status(sleeping).await), bad("InvalidParameter"));
-    assert_eq!(refusal(tasks.run_task(run).await), gone("Client"));
-    assert_eq!(refusal(tasks.run_task(strategy).await), bad("InvalidParameter"));
-    assert_eq!(refusal(tasks.run_task(overrides).await), bad("InvalidParameter"));
-    assert_eq!(refusal(clusters.list_clusters(page).await), bad("InvalidParameter"));
-    assert_eq!(refusal(tasks.list_tasks(status).await), bad("InvalidParameter"));
-    let nothing = RegisterTaskDefinitionRequest { spec: None };
-    let refused = refusal(world.definitions().register_task_definition(nothing).await);
-    assert_eq!(refused, bad("InvalidParameter"));
+    assert_eq!(error_of(clusters.get_cluster(cluster).await), not_found("ClusterNotFound"));
+    assert_eq!(error_of(clusters.get_cluster(malformed).await), invalid("InvalidParameter"));
+    assert_eq!(error_of(tasks.get_task(task).await), not_found("InvalidParameter"));
+    assert_eq!(error_of(instances.set_instance_status(instance).await), not_found("ResourceNotFound"));
+    assert_eq!(error_of(instances.set_instance_status(sleeping).await), invalid("InvalidParameter"));
+    assert_eq!(error_of(tasks.run_task(run).await), not_found("Client"));
+    assert_eq!(error_of(tasks.run_task(strategy).await), invalid("InvalidParameter"));
+    assert_eq!(error_of(tasks.run_task(overrides).await), invalid("InvalidParameter"));
+    assert_eq!(error_of(clusters.list_clusters(page).await), invalid("InvalidParameter"));
+    assert_eq!(error_of(tasks.list_tasks(status).await), invalid("InvalidParameter"));
+    let empty = RegisterTaskDefinitionRequest { spec: None };
+    let error = error_of(world.definitions().register_task_definition(empty).await);
+    assert_eq!(error, invalid("InvalidParameter"));
 }
 
 #[tokio::test]
-async fn a_list_larger_than_a_message_comes_in_shorter_pages() {
+async fn shortens_pages_to_fit_message_limit() {
     let world = World::start().await;
     let count = 80;
     for _ in 0..count {
@@ -440,11 +447,11 @@ async fn a_list_larger_than_a_message_comes_in_shorter_pages() {
         }
     }
     assert_eq!(listed, count);
-    assert!(pages > 1, "all of them do not fit into one message");
+    assert!(pages > 1, "the list does not fit in one message");
 }
 
 #[tokio::test]
-async fn a_message_above_the_limit_is_refused() {
+async fn rejects_oversized_message() {
     let world = World::start().await;
     let request = CreateClusterRequest { name: "x".repeat(MESSAGE_BYTES_MAX), tags: vec![] };
     let status = world.clusters().create_cluster(request).await.unwrap_err();
@@ -452,12 +459,12 @@ async fn a_message_above_the_limit_is_refused() {
     let mut spec = web();
     spec.containers[0].environment.insert("LONG".into(), "x".repeat(70_000));
     let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
-    let refused = refusal(world.definitions().register_task_definition(request).await);
-    assert_eq!(refused.0, Code::InvalidArgument);
+    let error = error_of(world.definitions().register_task_definition(request).await);
+    assert_eq!(error.0, Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn masters_are_seen_and_their_changes_checked() {
+async fn reports_masters_and_validates_membership_changes() {
     let world = World::start().await;
     let status = world.masters().get_status(GetStatusRequest { stale: false }).await.unwrap().into_inner();
     assert_eq!((status.leader.as_str(), status.answered_by.as_str()), ("m1", "m1"));
@@ -473,9 +480,9 @@ async fn masters_are_seen_and_their_changes_checked() {
         ..Default::default()
     };
     let request = AddLearnerRequest { master: Some(new) };
-    assert_eq!(refusal(world.masters().add_learner(request).await).0, Code::InvalidArgument);
+    assert_eq!(error_of(world.masters().add_learner(request).await).0, Code::InvalidArgument);
     let request = AddLearnerRequest { master: None };
-    assert_eq!(refusal(world.masters().add_learner(request).await).0, Code::InvalidArgument);
+    assert_eq!(error_of(world.masters().add_learner(request).await).0, Code::InvalidArgument);
     let request = RemoveMasterRequest { name: "m9".into() };
-    assert_eq!(refusal(world.masters().remove_master(request).await).0, Code::NotFound);
+    assert_eq!(error_of(world.masters().remove_master(request).await).0, Code::NotFound);
 }

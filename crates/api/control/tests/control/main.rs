@@ -1,5 +1,5 @@
-//! The native API as its clients see it: a real master of one on a temporary directory, served over a real socket.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Client-side tests of the native API against a real single master, served over a real socket.
+#![expect(clippy::unwrap_used, reason = "a panic is the intended way for a test to fail")]
 
 mod access;
 mod agent;

@@ -1,4 +1,5 @@
-//! Every call of the native API against those whom its port lets in. Whom it does not is asked in `barque-identity`.
+//! The authorization matrix of every RPC and authenticated caller. Authentication is tested in
+//! `barque-identity`.
 
 use std::fmt::Write as _;
 
@@ -10,18 +11,18 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use crate::access::Door;
-use crate::world::{World, within};
+use crate::access::TlsListener;
+use crate::world::{World, with_timeout};
 
-/// What a call with an empty message is answered with. Streams are given up as soon as they begin.
+/// Calls an RPC with an empty message. Streams are dropped as soon as they open.
 async fn call(channel: &Channel, path: &str) -> Result<(), Status> {
     let mut client = Grpc::new(channel.clone());
     client.ready().await.unwrap();
     let codec: ProstCodec<(), ()> = ProstCodec::default();
-    within(client.server_streaming(Request::new(()), path.parse().unwrap(), codec)).await.map(drop)
+    with_timeout(client.server_streaming(Request::new(()), path.parse().unwrap(), codec)).await.map(drop)
 }
 
-/// All calls, as service and name.
+/// Returns the service and method name of every RPC.
 fn calls() -> Vec<(String, String)> {
     let pool = DescriptorPool::decode(barque_proto::DESCRIPTORS).unwrap();
     let services =
@@ -33,14 +34,15 @@ fn calls() -> Vec<(String, String)> {
     services.flat_map(names).collect()
 }
 
-/// Whoever adds a call says here who may make it; one without rules in `access.rs` is refused to all whom policies bind.
+/// A new RPC must be added to the snapshot. Without rules in `access.rs`, it is denied to all restricted
+/// callers.
 #[tokio::test]
-async fn calls_let_in_those_whose_policies_allow_them() {
+async fn authorization_matrix_matches_snapshot() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
+    let listener = TlsListener::open(&world).await;
     let (caller, operations) = (Caller { principal: "root".into() }, &world.operations);
-    let looks = r#"["ecs:Describe*", "ecs:List*", "ec2:Describe*", "iam:Get*", "iam:List*", "barque:Get*", "barque:List*"]"#;
-    for (name, actions) in [("reader", looks), ("administrator", r#""*""#)] {
+    let read_actions = r#"["ecs:Describe*", "ecs:List*", "ec2:Describe*", "iam:Get*", "iam:List*", "barque:Get*", "barque:List*"]"#;
+    for (name, actions) in [("reader", read_actions), ("administrator", r#""*""#)] {
         let document = format!(
             r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "Allow", "Action": {actions}, "Resource": "*"}}}}"#
         );
@@ -49,31 +51,31 @@ async fn calls_let_in_those_whose_policies_allow_them() {
         operations.change_user_policies(&caller, name, &[name.into()], &[]).await.unwrap();
     }
     let mut callers = Vec::new();
-    // No policy ever bound the last one.
+    // The last operator has never had a policy.
     for name in ["reader", "administrator", "founder"] {
-        callers.push((name, door.operator(name).await));
+        callers.push((name, listener.operator(name).await));
     }
     let mut table = String::new();
     for (service, name) in calls() {
-        let mut welcome = Vec::new();
-        for (who, channel) in &callers {
-            let answer = call(channel, &format!("/barque.control.v1.{service}/{name}")).await;
-            let code = answer.map_or_else(|refusal| refusal.code(), |()| Code::Ok);
-            assert_ne!(code, Code::ResourceExhausted, "{name} by {who}");
+        let mut allowed = Vec::new();
+        for (operator, channel) in &callers {
+            let result = call(channel, &format!("/barque.control.v1.{service}/{name}")).await;
+            let code = result.map_or_else(|status| status.code(), |()| Code::Ok);
+            assert_ne!(code, Code::ResourceExhausted, "{name} by {operator}");
             if code != Code::PermissionDenied {
-                welcome.push(*who);
+                allowed.push(*operator);
             }
         }
-        writeln!(table, "{service}/{name}: {}", welcome.join(", ")).unwrap();
+        writeln!(table, "{service}/{name}: {}", allowed.join(", ")).unwrap();
     }
     expect_file!["matrix.txt"].assert_eq(&table);
 }
 
 #[tokio::test]
-async fn an_operator_who_lost_his_policy_may_call_nothing() {
+async fn operator_with_detached_policy_is_denied_everything() {
     let world = World::start().await;
-    let door = Door::open(&world).await;
-    let ann = door.operator("ann").await;
+    let listener = TlsListener::open(&world).await;
+    let ann = listener.operator("ann").await;
     let (caller, operations) = (Caller { principal: "root".into() }, &world.operations);
     let all =
         r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
@@ -82,10 +84,10 @@ async fn an_operator_who_lost_his_policy_may_call_nothing() {
     operations.change_user_policies(&caller, "ann", &["all".into()], &[]).await.unwrap();
     operations.change_user_policies(&caller, "ann", &[], &["all".into()]).await.unwrap();
     for (service, name) in calls() {
-        let refusal = call(&ann, &format!("/barque.control.v1.{service}/{name}")).await.unwrap_err();
-        assert_eq!(refusal.code(), Code::PermissionDenied, "{service}/{name}: {refusal:?}");
+        let status = call(&ann, &format!("/barque.control.v1.{service}/{name}")).await.unwrap_err();
+        assert_eq!(status.code(), Code::PermissionDenied, "{service}/{name}: {status:?}");
         assert!(
-            !refusal.message().contains("administrators only"),
+            !status.message().contains("administrators only"),
             "{service}/{name} has no rules in access.rs"
         );
     }

@@ -1,4 +1,4 @@
-//! Logs, exec and images, to an agent that is a conversation.
+//! Tests of log, exec, file, port and image streams against the fake agent.
 
 use barque_control::STREAMS_MAX;
 use barque_model::InstanceId;
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
-use crate::world::{World, next, within};
+use crate::world::{World, next, with_timeout};
 
 fn logs(task: &TaskView, container: &str, follow: bool) -> LogsRequest {
     LogsRequest {
@@ -26,7 +26,7 @@ fn logs(task: &TaskView, container: &str, follow: bool) -> LogsRequest {
 }
 
 #[tokio::test]
-async fn log_lines_come_until_the_end() {
+async fn streams_log_lines_until_end() {
     let world = World::start().await;
     let task = world.task().await;
     let mut lines = world.tasks().logs(logs(&task, "web", false)).await.unwrap().into_inner();
@@ -38,31 +38,31 @@ async fn log_lines_come_until_the_end() {
 }
 
 #[tokio::test]
-async fn a_log_that_fails_says_why() {
+async fn log_failure_returns_agent_error() {
     let world = World::start().await;
     let task = world.task().await;
     let mut lines = world.tasks().logs(logs(&task, "lost", false)).await.unwrap().into_inner();
     let error = loop {
         match next(&mut lines).await {
-            Ok(line) => assert!(line.is_some(), "it ended well"),
+            Ok(line) => assert!(line.is_some(), "stream ended without an error"),
             Err(error) => break error,
         }
     };
-    assert_eq!((error.code(), error.message()), (Code::FailedPrecondition, "the log is gone"));
+    assert_eq!((error.code(), error.message()), (Code::FailedPrecondition, "log was deleted"));
 }
 
 #[tokio::test]
-async fn a_reader_who_goes_ends_the_stream_at_the_agent() {
+async fn reader_disconnect_closes_agent_stream() {
     let world = World::start().await;
     let task = world.task().await;
     let mut lines = world.tasks().logs(logs(&task, "web", true)).await.unwrap().into_inner();
     assert!(next(&mut lines).await.unwrap().is_some());
     drop(lines);
-    within(world.agent.left.notified()).await;
+    with_timeout(world.agent.reader_disconnected.notified()).await;
 }
 
 #[tokio::test]
-async fn a_machine_without_agent_is_said_to_be_away() {
+async fn disconnected_agent_returns_unavailable() {
     let world = World::start().await;
     world.register(InstanceId(7), "machine-7").await;
     let request = LoadImageRequest { instance: "machine-7".into(), ..Default::default() };
@@ -70,75 +70,77 @@ async fn a_machine_without_agent_is_said_to_be_away() {
     assert_eq!(error.code(), Code::Unavailable, "{error}");
 }
 
-/// Says all this to a command, and gives what it answered.
+/// Sends `inputs` to a command and returns its output and exit code.
 async fn exec(
     world: &World,
     task: &TaskView,
     command: &[&str],
-    says: Vec<Say>,
+    inputs: Vec<Say>,
 ) -> Result<(Vec<u8>, i32), Status> {
     let open = ExecOpen {
         task: task.arn.clone(),
         command: command.iter().map(|word| (*word).to_owned()).collect(),
         ..Default::default()
     };
-    let says = std::iter::once(Say::Open(open)).chain(says);
-    let says: Vec<ExecRequest> = says.map(|say| ExecRequest { message: Some(say) }).collect();
-    let mut answers = world.tasks().exec(tokio_stream::iter(says)).await?.into_inner();
+    let inputs = std::iter::once(Say::Open(open)).chain(inputs);
+    let inputs: Vec<ExecRequest> = inputs.map(|input| ExecRequest { message: Some(input) }).collect();
+    let mut responses = world.tasks().exec(tokio_stream::iter(inputs)).await?.into_inner();
     let mut output = Vec::new();
-    while let Some(answer) = next(&mut answers).await? {
-        match answer.message.unwrap() {
-            Answer::Output(said) => output.extend(said.data),
+    while let Some(response) = next(&mut responses).await? {
+        match response.message.unwrap() {
+            Answer::Output(chunk) => output.extend(chunk.data),
             Answer::End(end) => {
-                assert_eq!(next(&mut answers).await?, None, "nothing comes after the end");
+                assert_eq!(next(&mut responses).await?, None, "no message follows the final frame");
                 return Ok((output, end.exit_code));
             }
         }
     }
-    panic!("it ended without its end");
+    panic!("stream ended without a final frame");
 }
 
 #[tokio::test]
-async fn a_command_answers_what_it_is_told() {
+async fn exec_relays_input_and_output() {
     let world = World::start().await;
     let task = world.task().await;
     let large = Bytes::from(vec![b'x'; 700_000]);
-    let says = vec![
+    let inputs = vec![
         Say::Input(Bytes::from_static(b"hello ")),
         Say::Resize(Resize { columns: 80, rows: 24 }),
         Say::Input(large.clone()),
         Say::InputEnd(InputEnd {}),
     ];
-    let (output, exit_code) = exec(&world, &task, &["echo"], says).await.unwrap();
+    let (output, exit_code) = exec(&world, &task, &["echo"], inputs).await.unwrap();
     assert_eq!(exit_code, 0);
     assert_eq!(output[..11], *b"hello 80x24");
     assert_eq!(output[11..], large);
 }
 
 #[tokio::test]
-async fn a_caller_who_says_no_more_has_ended_his_input() {
+async fn closing_request_stream_ends_input() {
     let world = World::start().await;
     let task = world.task().await;
-    let says = vec![Say::Input(Bytes::from_static(b"bye"))];
-    assert_eq!(exec(&world, &task, &["echo"], says).await.unwrap(), (b"bye".to_vec(), 0));
+    let inputs = vec![Say::Input(Bytes::from_static(b"bye"))];
+    assert_eq!(exec(&world, &task, &["echo"], inputs).await.unwrap(), (b"bye".to_vec(), 0));
 }
 
 #[tokio::test]
-async fn a_command_ends_while_its_input_is_open() {
+async fn exec_ends_while_input_is_open() {
     let world = World::start().await;
     let task = world.task().await;
-    let (say, says) = mpsc::channel(4);
+    let (sender, inputs) = mpsc::channel(4);
     let open = ExecOpen {
         task: task.arn.clone(),
         command: vec!["count".into(), "a".into(), "b".into()],
         ..Default::default()
     };
-    say.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
-    let mut answers = world.tasks().exec(ReceiverStream::new(says)).await.unwrap().into_inner();
-    let Some(Answer::End(end)) = next(&mut answers).await.unwrap().unwrap().message else { panic!("no end") };
+    sender.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
+    let mut responses = world.tasks().exec(ReceiverStream::new(inputs)).await.unwrap().into_inner();
+    let Some(Answer::End(end)) = next(&mut responses).await.unwrap().unwrap().message else {
+        panic!("expected a final frame")
+    };
     assert_eq!(end.exit_code, 2);
-    assert_eq!(next(&mut answers).await.unwrap(), None);
-    drop(say);
+    assert_eq!(next(&mut responses).await.unwrap(), None);
+    drop(sender);
 }
 
 #[tokio::test]
@@ -149,30 +151,32 @@ async fn signals_reach_the_command() {
 }
 
 #[tokio::test]
-async fn wrong_turns_in_exec_are_refused() {
+async fn rejects_exec_protocol_violations() {
     let world = World::start().await;
     let task = world.task().await;
-    let code = |answer: Result<_, Status>| answer.unwrap_err().code();
+    let code = |response: Result<_, Status>| response.unwrap_err().code();
     assert_eq!(code(exec(&world, &task, &["vanish"], vec![]).await), Code::Unavailable);
     assert_eq!(code(exec(&world, &task, &[], vec![]).await), Code::InvalidArgument);
-    let twice = vec![Say::InputEnd(InputEnd {}), Say::Input(Bytes::from_static(b"more"))];
-    // The echo ends at the end of its input: either its end or the refusal comes first, never a panic or a hang.
-    let _ = exec(&world, &task, &["echo"], twice).await;
+    let input_after_end = vec![Say::InputEnd(InputEnd {}), Say::Input(Bytes::from_static(b"more"))];
+    // The echo exits when its input ends, so either its exit or the rejection may arrive first. It must not
+    // panic or hang.
+    let _ = exec(&world, &task, &["echo"], input_after_end).await;
     let not_open = ExecRequest { message: Some(Say::Signal(1)) };
-    let refused = world.tasks().exec(tokio_stream::iter([not_open])).await;
-    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
-    let refused = world.tasks().exec(tokio_stream::iter([])).await;
-    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
+    let error = world.tasks().exec(tokio_stream::iter([not_open])).await;
+    assert_eq!(error.unwrap_err().code(), Code::InvalidArgument);
+    let error = world.tasks().exec(tokio_stream::iter([])).await;
+    assert_eq!(error.unwrap_err().code(), Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn files_are_looked_at_read_and_written() {
+async fn inspects_reads_and_writes_files() {
     let world = World::start().await;
     let task = world.task().await.arn;
-    let look = |path: &str| GetFileRequest { task: task.clone(), path: path.into(), ..Default::default() };
-    let found = world.tasks().get_file(look("/word")).await.unwrap().into_inner().file;
+    let get_request =
+        |path: &str| GetFileRequest { task: task.clone(), path: path.into(), ..Default::default() };
+    let found = world.tasks().get_file(get_request("/word")).await.unwrap().into_inner().file;
     assert_eq!(found.map(|file| file.size_bytes), Some(4));
-    assert_eq!(world.tasks().get_file(look("/none")).await.unwrap().into_inner().file, None);
+    assert_eq!(world.tasks().get_file(get_request("/none")).await.unwrap().into_inner().file, None);
 
     let container = "web".to_owned();
     let read = ReadFilesRequest { task: task.clone(), container, path: "/word".into(), ..Default::default() };
@@ -181,7 +185,7 @@ async fn files_are_looked_at_read_and_written() {
     assert_eq!(next(&mut files).await.unwrap(), None);
     let read = ReadFilesRequest { path: "/none".into(), ..read };
     let mut files = world.tasks().read_files(read).await.unwrap().into_inner();
-    assert_eq!(next(&mut files).await.unwrap_err().message(), "not there");
+    assert_eq!(next(&mut files).await.unwrap_err().message(), "no such file");
 
     let write = |directory: &str, size| {
         let (task, directory) = (task.clone(), directory.into());
@@ -190,34 +194,34 @@ async fn files_are_looked_at_read_and_written() {
         tokio_stream::iter([first, rest])
     };
     world.tasks().write_files(write("/", 1_000_000)).await.unwrap();
-    let refused = world.tasks().write_files(write("/none", 1)).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::FailedPrecondition, "not there"));
+    let error = world.tasks().write_files(write("/none", 1)).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::FailedPrecondition, "no such file"));
 }
 
 #[tokio::test]
-async fn a_port_answers_or_refuses_the_call() {
+async fn port_relays_data_or_fails_to_connect() {
     let world = World::start().await;
     let first = ConnectPortRequest { task: world.task().await.arn, port: 80, ..Default::default() };
-    let (say, says) = mpsc::channel(4);
-    say.send(ConnectPortRequest { input: "one".into(), ..first.clone() }).await.unwrap();
-    let mut answers = world.tasks().connect_port(ReceiverStream::new(says)).await.unwrap().into_inner();
-    say.send(ConnectPortRequest { input: "two".into(), ..Default::default() }).await.unwrap();
-    drop(say);
-    let mut heard = Vec::new();
-    while let Some(answer) = next(&mut answers).await.unwrap() {
-        match answer.message.unwrap() {
-            FromPort::Output(output) => heard.extend(output),
-            FromPort::OutputEnd(_) => heard.extend(b"."),
+    let (sender, inputs) = mpsc::channel(4);
+    sender.send(ConnectPortRequest { input: "one".into(), ..first.clone() }).await.unwrap();
+    let mut responses = world.tasks().connect_port(ReceiverStream::new(inputs)).await.unwrap().into_inner();
+    sender.send(ConnectPortRequest { input: "two".into(), ..Default::default() }).await.unwrap();
+    drop(sender);
+    let mut received = Vec::new();
+    while let Some(response) = next(&mut responses).await.unwrap() {
+        match response.message.unwrap() {
+            FromPort::Output(output) => received.extend(output),
+            FromPort::OutputEnd(_) => received.extend(b"."),
         }
     }
-    assert_eq!(heard, b"oneonetwotwo.");
-    let nobody = tokio_stream::iter([ConnectPortRequest { port: 81, ..first }]);
-    let refused = world.tasks().connect_port(nobody).await.unwrap_err();
-    assert_eq!((refused.code(), refused.message()), (Code::FailedPrecondition, "nobody listens"));
+    assert_eq!(received, b"oneonetwotwo.");
+    let closed_port = tokio_stream::iter([ConnectPortRequest { port: 81, ..first }]);
+    let error = world.tasks().connect_port(closed_port).await.unwrap_err();
+    assert_eq!((error.code(), error.message()), (Code::FailedPrecondition, "connection refused"));
 }
 
 #[tokio::test]
-async fn an_image_is_loaded_whole() {
+async fn loads_complete_image_archive() {
     let world = World::start().await;
     let first = LoadImageRequest {
         instance: "machine-1".into(),
@@ -231,35 +235,35 @@ async fn an_image_is_loaded_whole() {
 }
 
 #[tokio::test]
-async fn an_archive_is_refused_before_it_is_all_there() {
+async fn archive_rejection_arrives_before_upload_ends() {
     let world = World::start().await;
-    let (say, says) = mpsc::channel(4);
+    let (sender, inputs) = mpsc::channel(4);
     let first = LoadImageRequest {
         instance: "machine-1".into(),
         chunk: Bytes::from_static(b"bad"),
         ..Default::default()
     };
-    say.send(first).await.unwrap();
-    let error = world.instances().load_image(ReceiverStream::new(says)).await.unwrap_err();
+    sender.send(first).await.unwrap();
+    let error = world.instances().load_image(ReceiverStream::new(inputs)).await.unwrap_err();
     assert_eq!((error.code(), error.message()), (Code::FailedPrecondition, "not an image archive"));
-    drop(say);
+    drop(sender);
 }
 
 #[tokio::test]
-async fn streams_beyond_the_bound_are_refused_and_free_their_place_again() {
+async fn stream_limit_rejects_excess_and_releases_permits() {
     let world = World::start().await;
     let mut open = Vec::new();
     let mut channel = world.connect().await;
     for number in 0..STREAMS_MAX {
-        // A connection has its own bound of streams, below this one.
+        // The per-connection stream limit is lower than the one under test.
         if number % 100 == 0 {
             channel = world.connect().await;
         }
         let watch = WatchesClient::new(channel.clone()).watch(WatchRequest::default()).await;
         open.push(watch.unwrap().into_inner());
     }
-    let refused = world.watches().watch(WatchRequest::default()).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+    let error = world.watches().watch(WatchRequest::default()).await.unwrap_err();
+    assert_eq!(error.code(), Code::Unavailable, "{error}");
     open.pop();
     loop {
         match world.watches().watch(WatchRequest::default()).await {

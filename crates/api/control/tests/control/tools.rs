@@ -1,4 +1,4 @@
-//! What tools ask every gRPC server: reflection and health.
+//! Tests of the standard gRPC services: reflection and health.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +16,15 @@ use crate::world::{World, next};
 async fn reflect(world: &World, message: MessageRequest) -> MessageResponse {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(message) };
     let mut client = ServerReflectionClient::new(world.channel.clone());
-    let answers = client.server_reflection_info(tokio_stream::iter([request])).await.unwrap();
-    next(&mut answers.into_inner()).await.unwrap().unwrap().message_response.unwrap()
+    let responses = client.server_reflection_info(tokio_stream::iter([request])).await.unwrap();
+    next(&mut responses.into_inner()).await.unwrap().unwrap().message_response.unwrap()
 }
 
 #[tokio::test]
-async fn reflection_names_what_is_served_here() {
+async fn reflection_lists_public_services() {
     let world = World::start().await;
-    let answer = reflect(&world, MessageRequest::ListServices(String::new())).await;
-    let MessageResponse::ListServicesResponse(listed) = answer else { panic!("{answer:?}") };
+    let response = reflect(&world, MessageRequest::ListServices(String::new())).await;
+    let MessageResponse::ListServicesResponse(listed) = response else { panic!("{response:?}") };
     let names: BTreeSet<String> = listed.service.into_iter().map(|service| service.name).collect();
     let in_proto: BTreeSet<String> = descriptors()
         .file
@@ -37,8 +37,8 @@ async fn reflection_names_what_is_served_here() {
     assert!(names.contains("grpc.health.v1.Health"));
     assert!(!names.iter().any(|name| name.starts_with("barque.raft") || name.starts_with("barque.peer")));
     for name in names {
-        let answer = reflect(&world, MessageRequest::FileContainingSymbol(name.clone())).await;
-        assert!(matches!(answer, MessageResponse::FileDescriptorResponse(_)), "{name}: {answer:?}");
+        let response = reflect(&world, MessageRequest::FileContainingSymbol(name.clone())).await;
+        assert!(matches!(response, MessageResponse::FileDescriptorResponse(_)), "{name}: {response:?}");
     }
 }
 
@@ -47,17 +47,17 @@ fn descriptors() -> prost_types::FileDescriptorSet {
 }
 
 #[tokio::test]
-async fn a_master_that_knows_a_leader_is_healthy() {
+async fn master_with_leader_is_serving() {
     let world = World::start().await;
     let mut health = HealthClient::new(world.channel.clone());
-    let of = |service: &str| HealthCheckRequest { service: service.into() };
+    let check_request = |service: &str| HealthCheckRequest { service: service.into() };
     for service in ["", "barque.control.v1.Tasks"] {
-        let answer = health.check(of(service)).await.unwrap().into_inner();
-        assert_eq!(answer.status(), ServingStatus::Serving);
-        let mut changes = health.watch(of(service)).await.unwrap().into_inner();
+        let response = health.check(check_request(service)).await.unwrap().into_inner();
+        assert_eq!(response.status(), ServingStatus::Serving);
+        let mut changes = health.watch(check_request(service)).await.unwrap().into_inner();
         assert_eq!(next(&mut changes).await.unwrap().unwrap().status(), ServingStatus::Serving);
     }
-    assert_eq!(health.check(of("nobody")).await.unwrap_err().code(), Code::NotFound);
-    let mut unknown = health.watch(of("nobody")).await.unwrap().into_inner();
+    assert_eq!(health.check(check_request("nobody")).await.unwrap_err().code(), Code::NotFound);
+    let mut unknown = health.watch(check_request("nobody")).await.unwrap().into_inner();
     assert_eq!(next(&mut unknown).await.unwrap().unwrap().status(), ServingStatus::ServiceUnknown);
 }

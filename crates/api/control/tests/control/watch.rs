@@ -1,4 +1,4 @@
-//! Watching changes.
+//! Tests of `Watch`.
 
 use barque_control::INDEX_KEY;
 use barque_proto::control::v1::change::Value;
@@ -12,8 +12,8 @@ async fn watch(world: &World, after_index: u64, cluster: &str) -> Streaming<Watc
     world.watches().watch(request).await.unwrap().into_inner()
 }
 
-/// Kinds of changes until one of this kind, and the index to resume from.
-async fn until(changes: &mut Streaming<WatchResponse>, kind: &str) -> (Vec<String>, u64) {
+/// Collects change kinds up to and including `kind`. Also returns the index to resume from.
+async fn collect_until(changes: &mut Streaming<WatchResponse>, kind: &str) -> (Vec<String>, u64) {
     let mut kinds = Vec::new();
     loop {
         let response = next(changes).await.unwrap().unwrap();
@@ -30,46 +30,50 @@ async fn create(world: &World, name: &str) {
 }
 
 #[tokio::test]
-async fn changes_come_in_order_and_a_resume_misses_nothing() {
+async fn delivers_changes_in_order_and_resumes_without_gaps() {
     let world = World::start().await;
     let mut changes = watch(&world, 0, "").await;
-    assert_eq!(next(&mut changes).await.unwrap().unwrap().changes, [], "first it says where it begins");
+    assert_eq!(
+        next(&mut changes).await.unwrap().unwrap().changes,
+        [],
+        "the first response carries only the start index"
+    );
     let task = world.task().await;
-    let (kinds, after_start) = until(&mut changes, "TaskStarted").await;
+    let (kinds, after_start) = collect_until(&mut changes, "TaskStarted").await;
     assert_eq!(kinds, ["TaskDefinitionRegistered", "TaskStarted"]);
     let request = StopTaskRequest { task: task.arn, ..Default::default() };
     world.tasks().stop_task(request).await.unwrap();
     create(&world, "late").await;
-    let (kinds, _) = until(&mut changes, "ClusterCreated").await;
+    let (kinds, _) = collect_until(&mut changes, "ClusterCreated").await;
     assert_eq!(kinds, ["TaskStopRequested", "ClusterCreated"]);
 
     let mut resumed = watch(&world, after_start, "").await;
-    assert_eq!(until(&mut resumed, "ClusterCreated").await.0, kinds);
+    assert_eq!(collect_until(&mut resumed, "ClusterCreated").await.0, kinds);
 }
 
 #[tokio::test]
-async fn whoever_lists_and_then_watches_misses_nothing() {
+async fn list_then_watch_misses_no_change() {
     let world = World::start().await;
     let listed = world.clusters().list_clusters(ListClustersRequest::default()).await.unwrap();
     let index = listed.metadata().get(INDEX_KEY).unwrap().to_str().unwrap().parse().unwrap();
     create(&world, "after").await;
     let mut changes = watch(&world, index, "").await;
-    let (kinds, _) = until(&mut changes, "ClusterCreated").await;
+    let (kinds, _) = collect_until(&mut changes, "ClusterCreated").await;
     assert_eq!(kinds, ["ClusterCreated"]);
 }
 
 #[tokio::test]
-async fn the_index_of_a_change_is_before_the_change() {
+async fn mutation_index_precedes_its_change() {
     let world = World::start().await;
     let request = CreateClusterRequest { name: "mine".into(), tags: vec![] };
     let created = world.clusters().create_cluster(request).await.unwrap();
     let index = created.metadata().get(INDEX_KEY).unwrap().to_str().unwrap().parse().unwrap();
     let mut changes = watch(&world, index, "").await;
-    assert_eq!(until(&mut changes, "ClusterCreated").await.0, ["ClusterCreated"]);
+    assert_eq!(collect_until(&mut changes, "ClusterCreated").await.0, ["ClusterCreated"]);
 }
 
 #[tokio::test]
-async fn a_watch_of_a_cluster_hears_of_no_other() {
+async fn cluster_filter_excludes_other_clusters() {
     let world = World::start().await;
     let mut changes = watch(&world, 0, "prod").await;
     next(&mut changes).await.unwrap().unwrap();
@@ -85,24 +89,28 @@ async fn a_watch_of_a_cluster_hears_of_no_other() {
         }
     };
     assert_eq!((change.kind.as_str(), change.id.as_str()), ("ClusterCreated", "prod"));
-    let Some(Value::Cluster(cluster)) = change.value else { panic!("no value") };
+    let Some(Value::Cluster(cluster)) = change.value else { panic!("expected a cluster value") };
     assert_eq!(cluster.name, "prod");
     assert!(indexes.is_sorted(), "{indexes:?}");
 }
 
 #[tokio::test]
-async fn a_watcher_whose_history_is_gone_is_told_from_where_there_is_some() {
+async fn expired_cursor_reports_oldest_index() {
     let world = World::configured(|config| config.history_entries_max = 2).await;
     for name in ["one", "two", "three"] {
         create(&world, name).await;
     }
     let mut changes = watch(&world, 1, "").await;
-    assert_eq!(next(&mut changes).await.unwrap().unwrap().expired, None, "first it says where it begins");
+    assert_eq!(
+        next(&mut changes).await.unwrap().unwrap().expired,
+        None,
+        "the first response carries only the start index"
+    );
     let last = next(&mut changes).await.unwrap().unwrap();
     let oldest = last.expired.expect("the cursor has expired").oldest_index;
     assert_eq!((last.index, last.changes.len()), (1, 0));
     assert_eq!(next(&mut changes).await.unwrap_err().code(), Code::OutOfRange);
 
     let mut resumed = watch(&world, oldest, "").await;
-    assert_eq!(until(&mut resumed, "ClusterCreated").await.0, ["ClusterCreated"]);
+    assert_eq!(collect_until(&mut resumed, "ClusterCreated").await.0, ["ClusterCreated"]);
 }

@@ -1,4 +1,4 @@
-//! A master with one instance, and clients of it.
+//! A test fixture: a master with one instance, and clients for it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +33,8 @@ use tonic::{Status, Streaming};
 
 use crate::agent::{Agent, INSTANCE};
 
-/// Everything here takes milliseconds; a loaded machine may take longer, a hang takes for ever.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Calls take milliseconds. The timeout only has to distinguish a loaded host from a hang.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct World {
     pub(crate) agent: Arc<Agent>,
@@ -47,12 +47,12 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// A master that leads, with the cluster `default` and one connected instance of 2 cores and 2 GiB in it.
+    /// Starts a leader with the cluster `default` and one connected instance with 2 cores and 2 GiB.
     pub(crate) async fn start() -> Self {
         Self::configured(|_| {}).await
     }
 
-    /// The same with another configuration.
+    /// Starts the fixture with a modified replica configuration.
     pub(crate) async fn configured(change: impl FnOnce(&mut ReplicaConfig)) -> Self {
         let data = tempfile::tempdir().unwrap();
         let node = Node { name: "m1".into(), zone: "us-east-1a".into(), ..Node::default() };
@@ -65,33 +65,33 @@ impl World {
         let agent = Arc::new(Agent::default());
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let operations = Operations::new(replica.clone(), scope, agent.clone());
-        let operations = operations.with_sealer(Sealer::of_secret(b"any").unwrap());
+        let operations = operations.with_sealer(Sealer::from_secret(b"any").unwrap());
         let node = NodeIdentity { cluster_id: "test".into(), version: "1.2.3".into() };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let routes = barque_control::routes(operations.clone(), node);
         let server = tokio::spawn(async move {
-            let incoming = Security::plain().incoming(listener, Clients::Everybody).unwrap();
+            let incoming = Security::plain().incoming(listener, Clients::Any).unwrap();
             Server::builder().add_routes(routes).serve_with_incoming(incoming).await.unwrap();
         });
         let channel = connect(&address).await;
         let world = Self { agent, channel, operations, address, replica, server, _data: data };
-        world.propose(Command::CreateCluster(CreateCluster { name: default(), tags: vec![] })).await;
+        world.propose(Command::CreateCluster(CreateCluster { name: default_cluster(), tags: vec![] })).await;
         world.register(INSTANCE, "machine-1").await;
         world
     }
 
-    /// Another connection.
+    /// Opens an additional connection.
     pub(crate) async fn connect(&self) -> Channel {
         connect(&self.address).await
     }
 
-    /// An agent describes its machine.
+    /// Registers an instance, as its agent would.
     pub(crate) async fn register(&self, id: barque_model::InstanceId, name: &str) {
         let zone = Attribute { name: "ecs.availability-zone".into(), value: Some("us-east-1a".into()) };
         self.propose(Command::RegisterInstance(RegisterInstance {
             id,
-            cluster: default(),
+            cluster: default_cluster(),
             name: name.into(),
             registered: Resources { cpu_units: 2048, memory_mib: 2048 },
             reserved_ports: vec![],
@@ -172,20 +172,20 @@ impl Drop for World {
 }
 
 async fn connect(address: &str) -> Channel {
-    Endpoint::new(address.to_owned()).unwrap().timeout(PATIENCE).connect().await.unwrap()
+    Endpoint::new(address.to_owned()).unwrap().timeout(TIMEOUT).connect().await.unwrap()
 }
 
-/// The next message of a stream. Panics if none comes.
+/// Receives the next message of a stream. Panics on timeout.
 pub(crate) async fn next<T>(stream: &mut Streaming<T>) -> Result<Option<T>, Status> {
-    within(stream.message()).await
+    with_timeout(stream.message()).await
 }
 
-/// What comes of it. Panics if nothing does.
-pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("nothing comes")
+/// Awaits a future. Panics on timeout.
+pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, future).await.expect("future completes before the timeout")
 }
 
-/// As little as a task definition can say.
+/// Returns a minimal task definition.
 pub(crate) fn web() -> TaskDefinitionSpec {
     let container = ContainerDefinition {
         name: "web".into(),
@@ -197,6 +197,6 @@ pub(crate) fn web() -> TaskDefinitionSpec {
     TaskDefinitionSpec { family: "web".into(), containers: vec![container], ..TaskDefinitionSpec::default() }
 }
 
-fn default() -> ClusterName {
+fn default_cluster() -> ClusterName {
     ClusterName::new("default").unwrap()
 }

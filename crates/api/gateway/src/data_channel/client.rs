@@ -1,4 +1,4 @@
-//! The other end of a session: what is said to it, and heard from it.
+//! Sends frames to and receives frames from the client of a session.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,19 +11,19 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::delivery::{Delivery, Place};
-use super::frame::{ALONE, Frame, Kind};
+use super::delivery::{Delivery, Position};
+use super::frame::{Frame, Kind, STANDALONE_FLAGS};
 use crate::request_id;
 
-/// How long a client may take to go after it was told that the session has ended.
-const LEAVING_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long a client may take to disconnect after the session is closed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long one message may take to leave. A client that takes nothing for so long is gone.
-const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
+/// Timeout for writing one message. A client that does not read for this long is treated as disconnected.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The client has left.
+/// The client has disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Gone;
+pub(super) struct Disconnected;
 
 #[derive(Serialize, Deserialize)]
 struct Acknowledgement {
@@ -47,8 +47,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         Self { socket, delivery: Delivery::default() }
     }
 
-    /// Says something that must arrive.
-    pub(super) async fn say(&mut self, payload_type: u32, payload: Bytes) -> Result<(), Gone> {
+    /// Sends a sequenced frame and tracks it until it is acknowledged.
+    pub(super) async fn send(&mut self, payload_type: u32, payload: Bytes) -> Result<(), Disconnected> {
         let sequence = self.delivery.next();
         let flags = u64::from(sequence == 0);
         let frame = Frame { payload_type, ..new_frame(Kind::Output, sequence, flags, payload) }.encode();
@@ -56,56 +56,56 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         self.write(frame).await
     }
 
-    /// Says again what was not acknowledged in time.
-    pub(super) async fn say_again(&mut self) -> Result<(), Gone> {
-        match self.delivery.overdue(Instant::now()).ok_or(Gone)? {
+    /// Retransmits the oldest unacknowledged frame if it is overdue.
+    pub(super) async fn retransmit(&mut self) -> Result<(), Disconnected> {
+        match self.delivery.overdue(Instant::now()).ok_or(Disconnected)? {
             Some(frame) => self.write(frame).await,
             None => Ok(()),
         }
     }
 
-    /// What the client says with this message of the socket, if it is the next that it has to say. Without room it is not
-    /// taken: the client says it again.
-    pub(super) async fn hear(
+    /// Handles a WebSocket message and returns its frame if it is the next input in sequence. Without
+    /// `has_capacity` the frame is not acknowledged, so the client retransmits it.
+    pub(super) async fn receive(
         &mut self,
         message: Option<Result<Message, tungstenite::Error>>,
-        has_room: bool,
-    ) -> Result<Option<Frame>, Gone> {
+        has_capacity: bool,
+    ) -> Result<Option<Frame>, Disconnected> {
         let bytes = match message {
             Some(Ok(Message::Binary(bytes))) => bytes,
             Some(Ok(Message::Text(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => {
                 return Ok(None);
             }
-            Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(Gone),
+            Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(Disconnected),
         };
         let frame = match Frame::decode(bytes) {
             Ok(frame) => frame,
             Err(error) => {
-                tracing::debug!(%error, "passed over a frame of a data channel");
+                tracing::debug!(%error, "ignored a malformed data channel frame");
                 return Ok(None);
             }
         };
         match frame.kind {
             Kind::Acknowledge => {
-                if let Ok(of) = serde_json::from_slice::<Acknowledgement>(&frame.payload) {
-                    self.delivery.acknowledged(of.sequence);
+                if let Ok(ack) = serde_json::from_slice::<Acknowledgement>(&frame.payload) {
+                    self.delivery.acknowledged(ack.sequence);
                 }
                 Ok(None)
             }
-            Kind::Input => match self.delivery.place(frame.sequence) {
-                Place::Next if has_room => {
-                    self.delivery.taken();
+            Kind::Input => match self.delivery.position(frame.sequence) {
+                Position::Next if has_capacity => {
+                    self.delivery.accepted();
                     self.acknowledge(&frame).await?;
                     Ok(Some(frame))
                 }
-                Place::Repeated => self.acknowledge(&frame).await.map(|()| None),
-                Place::Next | Place::Early => Ok(None),
+                Position::Duplicate => self.acknowledge(&frame).await.map(|()| None),
+                Position::Next | Position::OutOfOrder => Ok(None),
             },
             Kind::Output | Kind::Closed => Ok(None),
         }
     }
 
-    /// Tells the client that the session has ended, with something for it to show, and lets it go.
+    /// Notifies the client that the session has ended, with a message to display, and closes the connection.
     pub(super) async fn close(mut self, session: &str, message: &str) {
         let id = request_id::random();
         let payload = json!({
@@ -117,16 +117,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
             "CreatedDate": now_ms().to_string(),
             "Output": message,
         });
-        let frame = Frame { id, ..new_frame(Kind::Closed, 0, ALONE, payload.to_string().into()) };
+        let frame = Frame { id, ..new_frame(Kind::Closed, 0, STANDALONE_FLAGS, payload.to_string().into()) };
         if self.write(frame.encode()).await.is_ok() {
-            let left = async { while let Some(Ok(_)) = self.socket.next().await {} };
-            // One that stays is cut off.
-            let _ = timeout(LEAVING_TIME_MAX, left).await;
+            let drained = async { while let Some(Ok(_)) = self.socket.next().await {} };
+            // Close the connection even if the client does not.
+            let _ = timeout(CLOSE_TIMEOUT, drained).await;
         }
-        hang_up(&mut self.socket).await;
+        close_socket(&mut self.socket).await;
     }
 
-    async fn acknowledge(&mut self, frame: &Frame) -> Result<(), Gone> {
+    async fn acknowledge(&mut self, frame: &Frame) -> Result<(), Disconnected> {
         let acknowledgement = Acknowledgement {
             kind: frame.kind.name().to_owned(),
             id: request_id::uuid(frame.id),
@@ -134,23 +134,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
             is_sequential: true,
         };
         let payload = serde_json::to_vec(&acknowledgement).unwrap_or_default();
-        self.write(new_frame(Kind::Acknowledge, 0, ALONE, payload.into()).encode()).await
+        self.write(new_frame(Kind::Acknowledge, 0, STANDALONE_FLAGS, payload.into()).encode()).await
     }
 
-    async fn write(&mut self, frame: Bytes) -> Result<(), Gone> {
-        let sent = timeout(WRITE_TIME_MAX, self.socket.send(Message::Binary(frame))).await;
-        sent.map_or(Err(Gone), |sent| sent.map_err(|_| Gone))
+    async fn write(&mut self, frame: Bytes) -> Result<(), Disconnected> {
+        let sent = timeout(WRITE_TIMEOUT, self.socket.send(Message::Binary(frame))).await;
+        sent.map_or(Err(Disconnected), |sent| sent.map_err(|_| Disconnected))
     }
 }
 
-/// Closes a socket, with a client that hears of it or without.
-pub(super) async fn hang_up<S: AsyncRead + AsyncWrite + Unpin>(socket: &mut WebSocketStream<S>) {
-    let _ = timeout(LEAVING_TIME_MAX, socket.close(None)).await;
+/// Closes the socket, without waiting indefinitely for the client.
+pub(super) async fn close_socket<S: AsyncRead + AsyncWrite + Unpin>(socket: &mut WebSocketStream<S>) {
+    let _ = timeout(CLOSE_TIMEOUT, socket.close(None)).await;
 }
 
 fn new_frame(kind: Kind, sequence: i64, flags: u64, payload: Bytes) -> Frame {
     let id = request_id::random();
-    Frame { kind, made_at_ms: now_ms(), sequence, flags, id, payload_type: 0, payload }
+    Frame { kind, created_at_ms: now_ms(), sequence, flags, id, payload_type: 0, payload }
 }
 
 fn now_ms() -> u64 {

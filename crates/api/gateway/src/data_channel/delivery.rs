@@ -1,7 +1,7 @@
-//! Order and delivery of frames.
+//! Sequencing and retransmission of frames.
 //!
-//! The socket loses nothing, but the client does: AWS's plugin passes over output for which it is not ready yet, without an
-//! acknowledgement, and expects it again.
+//! The transport is reliable, but AWS's plugin drops output that it is not ready for, without acknowledging
+//! it, and expects a retransmission.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -9,14 +9,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-/// Frames that may be under way to the client.
+/// Maximum number of unacknowledged frames.
 const FRAMES_MAX: usize = 256;
-/// What is not acknowledged by then is said again. The plugin waits as long with its own.
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// A client that has acknowledged nothing for so long is gone, as it is for the plugin the other way round.
-const GONE_AFTER: Duration = Duration::from_secs(5 * 60);
+/// Retransmission timeout. The plugin uses the same value.
+const RETRANSMIT_TIMEOUT: Duration = Duration::from_millis(200);
+/// A client that leaves a frame unacknowledged for this long is treated as disconnected. The plugin uses the
+/// same value.
+const ACK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// What is known of the frames of both directions.
+/// The sequence state of both directions.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
     next: i64,
@@ -32,24 +33,24 @@ struct Sent {
     last_at: Instant,
 }
 
-/// Where a frame of the client is in their order.
+/// The position of a client frame relative to the expected sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
-    /// It was taken before.
-    Repeated,
-    /// It is the next one.
+pub(super) enum Position {
+    /// The frame was already accepted.
+    Duplicate,
+    /// The frame is the next one expected.
     Next,
-    /// One before it is missing.
-    Early,
+    /// An earlier frame is missing.
+    OutOfOrder,
 }
 
 impl Delivery {
-    /// The number of the next frame to the client.
+    /// Returns the sequence number of the next outgoing frame.
     pub(super) fn next(&self) -> i64 {
         self.next
     }
 
-    /// Remembers a frame with that number until it is acknowledged.
+    /// Tracks an outgoing frame with that number until it is acknowledged.
     pub(super) fn sent(&mut self, frame: Bytes, now: Instant) {
         let sequence = self.next;
         self.next += 1;
@@ -60,44 +61,44 @@ impl Delivery {
         self.unacknowledged.retain(|sent| sent.sequence != sequence);
     }
 
-    /// What must be said again now: the oldest frame, for the client keeps those after it. `None` once the client counts as
-    /// gone.
+    /// Returns the frame to retransmit now, if any. Only the oldest is resent, because the client buffers
+    /// later ones. Returns `None` once the client has timed out.
     pub(super) fn overdue(&mut self, now: Instant) -> Option<Option<Bytes>> {
         let Some(oldest) = self.unacknowledged.front_mut() else { return Some(None) };
-        if now - oldest.first_at >= GONE_AFTER {
+        if now - oldest.first_at >= ACK_TIMEOUT {
             return None;
         }
-        if now - oldest.last_at < AGAIN_AFTER {
+        if now - oldest.last_at < RETRANSMIT_TIMEOUT {
             return Some(None);
         }
         oldest.last_at = now;
         Some(Some(oldest.frame.clone()))
     }
 
-    /// When to look for what is overdue.
+    /// Returns when the next retransmission is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        self.unacknowledged.front().map(|oldest| oldest.last_at + AGAIN_AFTER)
+        self.unacknowledged.front().map(|oldest| oldest.last_at + RETRANSMIT_TIMEOUT)
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.unacknowledged.len() < FRAMES_MAX
     }
 
-    /// Whether everything has arrived.
-    pub(super) fn is_settled(&self) -> bool {
+    /// Returns whether all frames have been acknowledged.
+    pub(super) fn is_fully_acknowledged(&self) -> bool {
         self.unacknowledged.is_empty()
     }
 
-    pub(super) fn place(&self, sequence: i64) -> Place {
+    pub(super) fn position(&self, sequence: i64) -> Position {
         match sequence.cmp(&self.expected) {
-            std::cmp::Ordering::Less => Place::Repeated,
-            std::cmp::Ordering::Equal => Place::Next,
-            std::cmp::Ordering::Greater => Place::Early,
+            std::cmp::Ordering::Less => Position::Duplicate,
+            std::cmp::Ordering::Equal => Position::Next,
+            std::cmp::Ordering::Greater => Position::OutOfOrder,
         }
     }
 
-    /// The next frame of the client was taken.
-    pub(super) fn taken(&mut self) {
+    /// Records that the expected client frame was accepted.
+    pub(super) fn accepted(&mut self) {
         self.expected += 1;
     }
 }
@@ -107,30 +108,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_acknowledged_is_said_again_until_the_client_counts_as_gone() {
-        let begin = Instant::now();
+    fn retransmits_unacknowledged_frames_until_timeout() {
+        let start = Instant::now();
         let mut delivery = Delivery::default();
         for text in ["a", "b", "c"] {
-            delivery.sent(Bytes::from_static(text.as_bytes()), begin);
+            delivery.sent(Bytes::from_static(text.as_bytes()), start);
         }
-        assert_eq!(delivery.overdue(begin), Some(None));
+        assert_eq!(delivery.overdue(start), Some(None));
         delivery.acknowledged(1);
-        let late = delivery.wake_at().unwrap();
-        assert_eq!(late, begin + AGAIN_AFTER);
-        assert_eq!(delivery.overdue(late), Some(Some(Bytes::from_static(b"a"))));
-        assert_eq!(delivery.overdue(late), Some(None), "it was just said, and the others wait for it");
-        assert_eq!(delivery.overdue(begin + GONE_AFTER), None);
+        let due = delivery.wake_at().unwrap();
+        assert_eq!(due, start + RETRANSMIT_TIMEOUT);
+        assert_eq!(delivery.overdue(due), Some(Some(Bytes::from_static(b"a"))));
+        assert_eq!(
+            delivery.overdue(due),
+            Some(None),
+            "the oldest frame was just resent, and later frames wait for it"
+        );
+        assert_eq!(delivery.overdue(start + ACK_TIMEOUT), None);
         delivery.acknowledged(0);
-        assert_eq!(delivery.overdue(late), Some(Some(Bytes::from_static(b"c"))));
+        assert_eq!(delivery.overdue(due), Some(Some(Bytes::from_static(b"c"))));
         delivery.acknowledged(2);
-        assert!(delivery.is_settled());
+        assert!(delivery.is_fully_acknowledged());
     }
 
     #[test]
-    fn the_frames_of_a_client_are_taken_in_their_order() {
+    fn accepts_client_frames_in_sequence() {
         let mut delivery = Delivery::default();
-        assert_eq!([0, 1].map(|sequence| delivery.place(sequence)), [Place::Next, Place::Early]);
-        delivery.taken();
-        assert_eq!([0, 1].map(|sequence| delivery.place(sequence)), [Place::Repeated, Place::Next]);
+        assert_eq!(
+            [0, 1].map(|sequence| delivery.position(sequence)),
+            [Position::Next, Position::OutOfOrder]
+        );
+        delivery.accepted();
+        assert_eq!([0, 1].map(|sequence| delivery.position(sequence)), [Position::Duplicate, Position::Next]);
     }
 }

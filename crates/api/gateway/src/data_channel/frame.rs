@@ -1,51 +1,51 @@
-//! Frames: a head of fixed length, numbers big-endian, then the payload.
+//! The frame encoding: a fixed-length header with big-endian integers, followed by the payload.
 //!
 //! ```text
-//!   0  length of the head without its last field: 116      64  id, its second half first
-//!   4  kind, 32 bytes padded with blanks                   80  SHA-256 of the payload
-//!  36  version: 1                                         112  type of the payload
-//!  40  when it was made, in milliseconds since 1970       116  length of the payload
-//!  48  sequence number                                    120  payload
-//!  56  flags: 1 the first, 2 the last of its stream
+//!   0  header length without its last field: 116       64  ID, second half first
+//!   4  kind, 32 bytes padded with spaces               80  SHA-256 of the payload
+//!  36  version: 1                                     112  payload type
+//!  40  creation time, in Unix milliseconds            116  payload length
+//!  48  sequence number                                120  payload
+//!  56  flags: 1 = first, 2 = last of its stream
 //! ```
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-const HEAD_BYTES: usize = 120;
-const HEAD_LENGTH: u32 = 116;
+const HEADER_BYTES: usize = 120;
+const HEADER_LENGTH: u32 = 116;
 const VERSION: u32 = 1;
 
-/// Flags of a frame that is a stream of its own.
-pub(super) const ALONE: u64 = 3;
+/// The flags of a frame that is both the first and the last of its stream.
+pub(super) const STANDALONE_FLAGS: u64 = 3;
 
-/// Types of payloads.
+/// Payload types.
 pub(super) mod payload {
-    /// Bytes of a terminal, in either direction.
+    /// Terminal data, in either direction.
     pub(in crate::data_channel) const OUTPUT: u32 = 1;
     /// The size of the client's terminal.
     pub(in crate::data_channel) const SIZE: u32 = 3;
-    /// What the session wants of the client.
+    /// The actions that the server requests from the client.
     pub(in crate::data_channel) const HANDSHAKE_REQUEST: u32 = 5;
-    /// What came of it.
+    /// The client's result for each requested action.
     pub(in crate::data_channel) const HANDSHAKE_RESPONSE: u32 = 6;
-    /// The session begins.
+    /// The handshake is complete and the session starts.
     pub(in crate::data_channel) const HANDSHAKE_COMPLETE: u32 = 7;
-    /// A number that says what to do: [`TERMINATE`].
+    /// A control flag, such as [`TERMINATE`].
     pub(in crate::data_channel) const FLAG: u32 = 10;
-    /// The client wants the session to end.
+    /// The flag with which the client ends the session.
     pub(in crate::data_channel) const TERMINATE: u32 = 2;
 }
 
-/// What a frame is.
+/// The message type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// From the client.
+    /// Data from the client.
     Input,
-    /// To the client.
+    /// Data to the client.
     Output,
-    /// Another frame has arrived.
+    /// The acknowledgement of another frame.
     Acknowledge,
     /// The session has ended.
     Closed,
@@ -54,7 +54,7 @@ pub(super) enum Kind {
 impl Kind {
     const ALL: [Self; 4] = [Self::Input, Self::Output, Self::Acknowledge, Self::Closed];
 
-    /// Its name on the wire.
+    /// Returns the name used on the wire.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Input => "input_stream_data",
@@ -75,7 +75,7 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Frame {
     pub(super) kind: Kind,
-    pub(super) made_at_ms: u64,
+    pub(super) created_at_ms: u64,
     pub(super) sequence: i64,
     pub(super) flags: u64,
     pub(super) id: u128,
@@ -83,24 +83,24 @@ pub(super) struct Frame {
     pub(super) payload: Bytes,
 }
 
-/// Bytes that are no frame.
+/// A frame decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(super) enum Malformed {
-    #[error("its length is not what it says")]
+    #[error("frame length does not match its header")]
     Length,
-    #[error("it is of no kind that a client sends")]
+    #[error("unknown frame kind")]
     Kind,
-    #[error("its payload is not the one that its digest was made of")]
+    #[error("payload does not match its digest")]
     Digest,
 }
 
 impl Frame {
     pub(super) fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::with_capacity(HEAD_BYTES + self.payload.len());
-        bytes.put_u32(HEAD_LENGTH);
+        let mut bytes = BytesMut::with_capacity(HEADER_BYTES + self.payload.len());
+        bytes.put_u32(HEADER_LENGTH);
         bytes.put_slice(format!("{:<32}", self.kind.name()).as_bytes());
         bytes.put_u32(VERSION);
-        bytes.put_u64(self.made_at_ms);
+        bytes.put_u64(self.created_at_ms);
         bytes.put_i64(self.sequence);
         bytes.put_u64(self.flags);
         bytes.put_u128(self.id.rotate_left(64));
@@ -112,25 +112,25 @@ impl Frame {
     }
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, Malformed> {
-        if bytes.len() < HEAD_BYTES {
+        if bytes.len() < HEADER_BYTES {
             return Err(Malformed::Length);
         }
-        let mut head = bytes.split_to(HEAD_BYTES);
-        let (payload, head_length) = (bytes, head.get_u32());
-        let kind = head.split_to(32);
-        let _version = head.get_u32();
-        let (made_at_ms, sequence, flags) = (head.get_u64(), head.get_i64(), head.get_u64());
-        let id = head.get_u128().rotate_left(64);
-        let digest = head.split_to(32);
-        let (payload_type, payload_length) = (head.get_u32(), head.get_u32());
-        if head_length != HEAD_LENGTH || usize::try_from(payload_length) != Ok(payload.len()) {
+        let mut header = bytes.split_to(HEADER_BYTES);
+        let (payload, header_length) = (bytes, header.get_u32());
+        let kind = header.split_to(32);
+        let _version = header.get_u32();
+        let (created_at_ms, sequence, flags) = (header.get_u64(), header.get_i64(), header.get_u64());
+        let id = header.get_u128().rotate_left(64);
+        let digest = header.split_to(32);
+        let (payload_type, payload_length) = (header.get_u32(), header.get_u32());
+        if header_length != HEADER_LENGTH || usize::try_from(payload_length) != Ok(payload.len()) {
             return Err(Malformed::Length);
         }
         let kind = Kind::parse(&kind).ok_or(Malformed::Kind)?;
         if !payload.is_empty() && Sha256::digest(&payload)[..] != digest[..] {
             return Err(Malformed::Digest);
         }
-        Ok(Self { kind, made_at_ms, sequence, flags, id, payload_type, payload })
+        Ok(Self { kind, created_at_ms, sequence, flags, id, payload_type, payload })
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
     fn frame(payload: &'static [u8]) -> Frame {
         Frame {
             kind: Kind::Input,
-            made_at_ms: 1_503_434_274_948,
+            created_at_ms: 1_503_434_274_948,
             sequence: 1,
             flags: 2,
             id: 0xdd01_e56b_ff48_483e_a508_b5f0_73f3_1b16,
@@ -152,9 +152,9 @@ mod tests {
         }
     }
 
-    /// Laid out by hand, field by field, from the protocol's description.
+    /// The expected bytes were written by hand from the protocol description.
     #[test]
-    fn a_frame_lies_on_the_wire_as_its_clients_expect_it() {
+    fn encoding_matches_wire_format() {
         let expected = [
             "00000074",
             "696e7075745f73747265616d5f64617461202020202020202020202020202020",
@@ -174,10 +174,10 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_noticed() {
-        let whole = frame(b"payload").encode();
+    fn detects_corruption() {
+        let intact = frame(b"payload").encode();
         let damaged = |at: usize| {
-            let mut bytes = whole.to_vec();
+            let mut bytes = intact.to_vec();
             bytes[at] ^= 1;
             Frame::decode(bytes.into())
         };
@@ -185,12 +185,12 @@ mod tests {
         assert_eq!(damaged(4), Err(Malformed::Kind));
         assert_eq!(damaged(119), Err(Malformed::Length));
         assert_eq!(damaged(120), Err(Malformed::Digest));
-        assert_eq!(Frame::decode(whole.slice(..119)), Err(Malformed::Length));
+        assert_eq!(Frame::decode(intact.slice(..119)), Err(Malformed::Length));
     }
 
     proptest! {
         #[test]
-        fn no_bytes_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn decode_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = Frame::decode(bytes.into());
         }
     }

@@ -1,13 +1,13 @@
-//! One session: who are you, what can you do, then a command and its terminal.
+//! Runs one session: authentication, authorization, handshake, then the command's terminal.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use barque_identity::{ConnectionSlot, Place};
-use barque_operations::access::{Asker, Attempt};
+use barque_identity::{CallerPermit, ConnectionSlot};
+use barque_operations::access::{Attempt, Requester};
 use barque_operations::{Caller, Consistency, Operations};
 use barque_proto::agent::v1::stream_frame::Frame as Said;
-use barque_proto::agent::v1::{ExecWanted, Resize, StreamFrame};
+use barque_proto::agent::v1::{ContainerExecRequest, Resize, StreamFrame};
 use barque_streams::AgentStream;
 use futures::StreamExt as _;
 use serde::Deserialize;
@@ -18,20 +18,20 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_util::sync::CancellationToken;
 
-use super::client::{Client, Gone, hang_up};
+use super::client::{Client, Disconnected, close_socket};
 use super::frame::{Frame, payload};
 use super::ticket::Opened;
 use super::{Origin, Shared, Ticket};
 use crate::error::ApiError;
 use crate::service::ecs;
 
-/// How long a client may take to show its ticket, and again to answer the handshake.
-const GREETING_TIME_MAX: Duration = Duration::from_secs(15);
-/// A session in which nobody says anything ends, as on ECS.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(20 * 60);
-/// Pieces of input that may wait for the agent; what finds no room comes again.
+/// Timeout for presenting the ticket, and separately for responding to the handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Idle timeout of a session, the same as on ECS.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+/// Maximum input frames queued for the agent. The client retransmits those that do not fit.
 const INPUTS_MAX: usize = 64;
-/// Bytes of output in one frame, as Amazon's agent cuts it.
+/// Maximum output per frame, the same as in Amazon's agent.
 const OUTPUT_BYTES_MAX: usize = 1024;
 
 /// The first message of a client.
@@ -51,7 +51,7 @@ struct HandshakeResponse {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct ProcessedAction {
-    /// 1 if it was done.
+    /// 1 if the action succeeded.
     action_status: i32,
 }
 
@@ -64,57 +64,60 @@ struct Size {
 /// How a command ended.
 struct End {
     exit_code: Option<i32>,
-    /// For the client to show; empty if all went well.
+    /// A message for the client to display. Empty on success.
     message: String,
 }
 
 impl End {
-    fn because(message: impl Into<String>) -> Self {
+    fn with_message(message: impl Into<String>) -> Self {
         Self { exit_code: None, message: message.into() }
     }
 }
 
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     mut socket: WebSocketStream<S>,
-    (origin, place, slot): (Origin, Place, Option<ConnectionSlot>),
+    (origin, permit, slot): (Origin, CallerPermit, Option<ConnectionSlot>),
     sessions: &Shared,
 ) {
-    let opened = timeout(GREETING_TIME_MAX, open(&mut socket, sessions)).await;
+    let opened = timeout(HANDSHAKE_TIMEOUT, open(&mut socket, sessions)).await;
     let Some(Opened { ticket, caller, access_key_id }) = opened.ok().flatten() else {
         tracing::debug!("a data channel was opened without a valid ticket");
-        // Nobody to explain it to: a plugin always has one.
-        hang_up(&mut socket).await;
+        // Send no explanation, because a real plugin always has a ticket.
+        close_socket(&mut socket).await;
         return;
     };
-    drop(place);
+    drop(permit);
     if let Some(slot) = slot {
         slot.mark_authenticated();
     }
     let principal = caller.arn;
-    let Some(live) = sessions.begin(&ticket.session, &principal) else {
-        hang_up(&mut socket).await;
+    let Some(active) = sessions.begin(&ticket.session, &principal) else {
+        close_socket(&mut socket).await;
         return;
     };
     let mut client = Client::new(socket);
     let Ok(_slot) = sessions.slots.try_acquire() else {
-        client.close(&ticket.session, "This master has too many terminals already.").await;
+        client.close(&ticket.session, "This master has too many open terminal sessions.").await;
         return;
     };
     let Origin { source, is_tls } = origin;
-    let asker = Asker { principal: caller.principal, access_key_id: Some(access_key_id), source, is_tls };
-    let ended = permitted(&mut client, &ticket, &asker, sessions, &live.end).await;
+    let requester =
+        Requester { principal: caller.principal, access_key_id: Some(access_key_id), source, is_tls };
+    let ended = run_authorized(&mut client, &ticket, &requester, sessions, &active.end).await;
     let Ticket { session, task, container, .. } = &ticket;
     match ended {
         Ok(End { exit_code, message }) => {
-            let said = &message;
-            tracing::info!(session, principal, task, container, exit_code, said, "a terminal was closed");
+            let reason = &message;
+            tracing::info!(session, principal, task, container, exit_code, reason, "terminal session closed");
             client.close(session, &message).await;
         }
-        Err(Gone) => tracing::info!(session, principal, task, container, "a terminal was left"),
+        Err(Disconnected) => {
+            tracing::info!(session, principal, task, container, "client disconnected from a terminal session")
+        }
     }
 }
 
-/// The ticket that the client shows, if it is valid.
+/// Reads and verifies the client's ticket.
 async fn open<S: AsyncRead + AsyncWrite + Unpin>(
     socket: &mut WebSocketStream<S>,
     sessions: &Shared,
@@ -131,84 +134,85 @@ async fn open<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// The conversation, for as long as the caller may run commands there.
-async fn permitted<S: AsyncRead + AsyncWrite + Unpin>(
+/// Runs the session for as long as the caller is authorized.
+async fn run_authorized<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     ticket: &Ticket,
-    asker: &Asker,
+    requester: &Requester,
     sessions: &Shared,
     end: &CancellationToken,
-) -> Result<End, Gone> {
+) -> Result<End, Disconnected> {
     let Ticket { cluster, task, container, .. } = ticket;
     let input = json!({"cluster": cluster, "task": task, "container": container});
-    let attempts: Vec<_> = ecs::attempt("ExecuteCommand", asker, &input).into_iter().collect();
+    let attempts: Vec<_> = ecs::attempt("ExecuteCommand", requester, &input).into_iter().collect();
     let operations = &sessions.operations;
-    if let Err(refusal) = admit(operations, &attempts).await {
-        return Ok(End::because(refusal.message));
+    if let Err(denial) = admit(operations, &attempts).await {
+        return Ok(End::with_message(denial.message));
     }
-    let caller = Caller { principal: asker.principal.arn(operations.scope()) };
+    let caller = Caller { principal: requester.principal.arn(operations.scope()) };
     tokio::select! {
-        ended = converse(client, ticket, &caller, sessions, end) => ended,
-        refusal = operations.until_denied(&attempts) => Ok(End::because(refusal.message)),
+        ended = run_session(client, ticket, &caller, sessions, end) => ended,
+        denial = operations.until_denied(&attempts) => Ok(End::with_message(denial.message)),
     }
 }
 
-/// Lets in who may: he may have lost the right since he got the ticket, or have made it himself.
+/// Authorizes the call again, because the caller may have lost permission since the ticket was issued, or may
+/// have forged it.
 async fn admit(operations: &Operations, attempts: &[Attempt<'_>]) -> Result<(), ApiError> {
     let call = operations.begin(attempts);
     let admitted = async {
         for attempt in attempts {
-            operations.count_call(&attempt.asker.principal, attempt.rule.action)?;
+            operations.check_rate_limit(&attempt.requester.principal, attempt.rule.action)?;
         }
         call.admit(attempts, Consistency::Linearizable).await
     };
     let admitted = admitted.await.map_err(ApiError::from);
-    call.end(admitted.as_ref().err().map(|refusal| refusal.code.json_name()));
+    call.end(admitted.as_ref().err().map(|denial| denial.code.json_name()));
     admitted
 }
 
-async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
+async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     ticket: &Ticket,
     caller: &Caller,
     sessions: &Shared,
     end: &CancellationToken,
-) -> Result<End, Gone> {
-    let begun = Instant::now();
-    client.say(payload::HANDSHAKE_REQUEST, request().to_string().into()).await?;
-    let Ok(answered) = timeout(GREETING_TIME_MAX, answer(client)).await else {
-        return Ok(End::because("The client did not answer the handshake."));
+) -> Result<End, Disconnected> {
+    let started_at = Instant::now();
+    client.send(payload::HANDSHAKE_REQUEST, handshake_request().to_string().into()).await?;
+    let Ok(accepted) = timeout(HANDSHAKE_TIMEOUT, await_handshake_response(client)).await else {
+        return Ok(End::with_message("The client did not respond to the handshake."));
     };
-    if !answered? {
-        return Ok(End::because("The client cannot show a terminal."));
+    if !accepted? {
+        return Ok(End::with_message("The client does not support interactive sessions."));
     }
-    let took_ns = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
+    let took_ns = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
     let complete = json!({"HandshakeTimeToComplete": took_ns, "CustomerMessage": ""});
-    client.say(payload::HANDSHAKE_COMPLETE, complete.to_string().into()).await?;
+    client.send(payload::HANDSHAKE_COMPLETE, complete.to_string().into()).await?;
 
     let started = async {
         let operations = &sessions.operations;
         let (cluster, container) = (Some(ticket.cluster.as_str()), Some(ticket.container.as_str()));
         let target = operations.exec_target(cluster, &ticket.task, container).await?;
-        let wanted = ExecWanted {
+        let exec_request = ContainerExecRequest {
             task: target.task.task.id.to_string(),
             container: target.container,
             command: ticket.command.clone(),
             tty: true,
-            // The client tells its size as soon as it has begun.
+            // The client sends its size right after the handshake.
             columns: 0,
             rows: 0,
         };
-        operations.exec(caller, &target.task.task, wanted).await
+        operations.exec(caller, &target.task.task, exec_request).await
     };
     match started.await {
         Ok(stream) => relay(client, stream, end).await,
-        Err(error) => Ok(End::because(error.message)),
+        Err(error) => Ok(End::with_message(error.message)),
     }
 }
 
-/// What the client is asked to do: to show a terminal.
-fn request() -> serde_json::Value {
+/// Builds the handshake request for an interactive session.
+fn handshake_request() -> serde_json::Value {
     json!({
         "AgentVersion": concat!(env!("CARGO_PKG_VERSION"), ".0"),
         "RequestedClientActions": [{
@@ -218,52 +222,54 @@ fn request() -> serde_json::Value {
     })
 }
 
-/// Whether the client does everything that it was asked to.
-async fn answer<S: AsyncRead + AsyncWrite + Unpin>(client: &mut Client<S>) -> Result<bool, Gone> {
+/// Waits for the handshake response and returns whether all requested actions succeeded.
+async fn await_handshake_response<S: AsyncRead + AsyncWrite + Unpin>(
+    client: &mut Client<S>,
+) -> Result<bool, Disconnected> {
     loop {
         let message = client.socket.next().await;
-        let Some(frame) = client.hear(message, true).await? else { continue };
+        let Some(frame) = client.receive(message, true).await? else { continue };
         if frame.payload_type == payload::HANDSHAKE_RESPONSE {
             let response = serde_json::from_slice::<HandshakeResponse>(&frame.payload);
-            let done = |action: &ProcessedAction| action.action_status == 1;
-            return Ok(response.is_ok_and(|response| response.processed_client_actions.iter().all(done)));
+            let succeeded = |action: &ProcessedAction| action.action_status == 1;
+            return Ok(response.is_ok_and(|response| response.processed_client_actions.iter().all(succeeded)));
         }
     }
 }
 
-/// Carries bytes both ways until the command has ended and its client has heard all of it.
+/// Relays data in both directions until the command has exited and the client has acknowledged all output.
 async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     stream: AgentStream,
     end: &CancellationToken,
-) -> Result<End, Gone> {
+) -> Result<End, Disconnected> {
     let AgentStream { to_agent, mut from_agent } = stream;
     let mut inputs: VecDeque<StreamFrame> = VecDeque::new();
     let mut ended: Option<End> = None;
-    let mut idle_at = Instant::now() + IDLE_TIME_MAX;
+    let mut idle_deadline = Instant::now() + IDLE_TIMEOUT;
     loop {
-        if client.delivery.is_settled()
+        if client.delivery.is_fully_acknowledged()
             && let Some(end) = ended.take()
         {
             return Ok(end);
         }
-        let wake_at = client.delivery.wake_at().map_or(idle_at, |at| at.min(idle_at));
+        let wake_at = client.delivery.wake_at().map_or(idle_deadline, |at| at.min(idle_deadline));
         tokio::select! {
-            () = end.cancelled() => return Ok(End::because("The session was ended.")),
+            () = end.cancelled() => return Ok(End::with_message("The session was ended.")),
             message = client.socket.next() => {
-                let Some(frame) = client.hear(message, inputs.len() < INPUTS_MAX).await? else { continue };
-                idle_at = Instant::now() + IDLE_TIME_MAX;
-                if wants_to_leave(&frame) {
-                    return Ok(End::because(""));
+                let Some(frame) = client.receive(message, inputs.len() < INPUTS_MAX).await? else { continue };
+                idle_deadline = Instant::now() + IDLE_TIMEOUT;
+                if is_terminate(&frame) {
+                    return Ok(End::with_message(""));
                 }
-                inputs.extend(input(frame).map(|said| StreamFrame { frame: Some(said) }));
+                inputs.extend(input(frame).map(|agent_frame| StreamFrame { frame: Some(agent_frame) }));
             }
-            said = from_agent.recv(), if ended.is_none() && client.delivery.has_room() => {
-                idle_at = Instant::now() + IDLE_TIME_MAX;
-                match said.and_then(|said| said.frame) {
+            agent_frame = from_agent.recv(), if ended.is_none() && client.delivery.has_capacity() => {
+                idle_deadline = Instant::now() + IDLE_TIMEOUT;
+                match agent_frame.and_then(|agent_frame| agent_frame.frame) {
                     Some(Said::Output(mut output)) => while !output.data.is_empty() {
-                        let piece = output.data.split_to(output.data.len().min(OUTPUT_BYTES_MAX));
-                        client.say(payload::OUTPUT, piece).await?;
+                        let chunk = output.data.split_to(output.data.len().min(OUTPUT_BYTES_MAX));
+                        client.send(payload::OUTPUT, chunk).await?;
                     },
                     Some(Said::End(end)) => {
                         ended = Some(End { exit_code: Some(end.exit_code), message: end.error });
@@ -280,29 +286,29 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                         | Said::Connected(_)
                         | Said::OutputEnd(_),
                     )
-                    | None => ended = Some(End::because("The connection to the container broke.")),
+                    | None => ended = Some(End::with_message("The connection to the container was lost.")),
                 }
             }
-            room = to_agent.reserve(), if !inputs.is_empty() => match (room, inputs.pop_front()) {
-                (Ok(room), Some(input)) => room.send(input),
-                // The command has ended: what it did not read is read by nobody.
+            permit = to_agent.reserve(), if !inputs.is_empty() => match (permit, inputs.pop_front()) {
+                (Ok(permit), Some(input)) => permit.send(input),
+                // The command has exited, so its unread input is discarded.
                 _ => inputs.clear(),
             },
             () = tokio::time::sleep_until(wake_at) => {
-                if Instant::now() >= idle_at {
-                    return Ok(End::because("The session timed out: nobody said anything for 20 minutes."));
+                if Instant::now() >= idle_deadline {
+                    return Ok(End::with_message("The session timed out after 20 minutes of inactivity."));
                 }
-                client.say_again().await?;
+                client.retransmit().await?;
             }
         }
     }
 }
 
-fn wants_to_leave(frame: &Frame) -> bool {
+fn is_terminate(frame: &Frame) -> bool {
     frame.payload_type == payload::FLAG && frame.payload[..] == payload::TERMINATE.to_be_bytes()
 }
 
-/// What a frame means for the command, if anything.
+/// Converts a client frame to an agent frame, if it has an equivalent.
 fn input(frame: Frame) -> Option<Said> {
     match frame.payload_type {
         payload::OUTPUT => Some(Said::Input(frame.payload)),

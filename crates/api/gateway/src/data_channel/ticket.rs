@@ -1,4 +1,4 @@
-//! What lets its bearer run one command in one container, within a minute.
+//! Tickets, which allow the bearer to run one command in one container within one minute.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -11,24 +11,25 @@ use crate::clock::Clock;
 use crate::credentials::{AccessKey, Caller, Credentials};
 use crate::error::{ApiError, Code};
 
-/// How long a ticket may be presented. The AWS CLI does so within a second; its plugin tries for some seconds.
-pub(super) const VALID_FOR: Duration = Duration::from_secs(60);
+/// Ticket lifetime. The AWS CLI presents a ticket within a second, and its plugin retries for a few seconds.
+pub(super) const TICKET_LIFETIME: Duration = Duration::from_secs(60);
 
-/// Bytes of a session's id: it is remembered for as long as its ticket is good, and he who has a key can make tickets himself.
+/// Maximum size of a session ID. IDs are stored for the ticket lifetime, and any key holder can forge a
+/// ticket.
 const SESSION_BYTES_MAX: usize = 64;
 
-/// Keeps signatures of tickets apart from everything else that is signed with the same secret.
+/// Domain separator that distinguishes ticket signatures from other uses of the same secret.
 const PURPOSE: &[u8] = b"barque data channel ticket 1\n";
 
-/// A command that somebody may run.
+/// A command that a caller may run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ticket {
-    /// The session that it opens.
+    /// The ID of the session that the ticket opens.
     pub(crate) session: String,
     pub(crate) cluster: String,
     pub(crate) task: String,
     pub(crate) container: String,
-    /// Program and arguments.
+    /// The command and its arguments.
     pub(crate) command: Vec<String>,
 }
 
@@ -36,12 +37,12 @@ pub(crate) struct Ticket {
 struct Sealed {
     ticket: Ticket,
     access_key_id: String,
-    /// Where the key is that of a session: it holds the secret, for masters only.
+    /// The session token of temporary credentials. It contains the secret, which only masters can decrypt.
     session_token: Option<String>,
     expires_at_ms: u64,
 }
 
-/// A ticket with whom it was made for.
+/// A verified ticket and the caller that it was issued to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Opened {
     pub(super) ticket: Ticket,
@@ -49,7 +50,7 @@ pub(super) struct Opened {
     pub(super) access_key_id: String,
 }
 
-/// Makes and verifies tickets. Cheap to clone.
+/// Issues and verifies tickets. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Tickets {
     credentials: Arc<dyn Credentials>,
@@ -61,27 +62,31 @@ impl Tickets {
         Self { credentials, clock }
     }
 
-    /// The ticket as text, signed with the secret of the caller's own key.
+    /// Encodes the ticket and signs it with the caller's secret key.
     pub(crate) async fn seal(
         &self,
         ticket: Ticket,
         access_key_id: &str,
         session_token: Option<&str>,
     ) -> Result<String, ApiError> {
-        let failed =
-            |what: &str| ApiError::new(Code::Internal, format!("The session cannot be opened: {what}."));
+        let internal_error =
+            |cause: &str| ApiError::new(Code::Internal, format!("Failed to open the session: {cause}."));
         let key = self.key(access_key_id, session_token).await;
-        let signature = key.as_ref().and_then(signature).ok_or_else(|| failed("its key is gone"))?;
+        let signature = key
+            .as_ref()
+            .and_then(signature)
+            .ok_or_else(|| internal_error("the access key no longer exists"))?;
         let expires_at_ms =
-            self.now_ms().saturating_add(VALID_FOR.as_millis().try_into().unwrap_or(u64::MAX));
+            self.now_ms().saturating_add(TICKET_LIFETIME.as_millis().try_into().unwrap_or(u64::MAX));
         let (access_key_id, session_token) = (access_key_id.to_owned(), session_token.map(str::to_owned));
         let sealed = Sealed { ticket, access_key_id, session_token, expires_at_ms };
-        let body = serde_json::to_vec(&sealed).map_err(|_| failed("it cannot be written down"))?;
+        let body =
+            serde_json::to_vec(&sealed).map_err(|_| internal_error("the ticket could not be serialized"))?;
         let signature = signature.chain_update(&body).finalize().into_bytes();
         Ok(format!("{}.{}", hex::encode(&body), hex::encode(signature)))
     }
 
-    /// The ticket behind a text, if it was made here or by another master, and just now.
+    /// Decodes a ticket if its signature is valid and it has not expired. Any master may have issued it.
     pub(super) async fn open(&self, text: &str) -> Option<Opened> {
         let (body, signature) = text.split_once('.')?;
         let (body, signature) = (hex::decode(body).ok()?, hex::decode(signature).ok()?);
@@ -89,8 +94,8 @@ impl Tickets {
             serde_json::from_slice(&body).ok()?;
         let key = self.key(&access_key_id, session_token.as_deref()).await?;
         self::signature(&key)?.chain_update(&body).verify_slice(&signature).ok()?;
-        let is_good = self.now_ms() < expires_at_ms && ticket.session.len() <= SESSION_BYTES_MAX;
-        is_good.then_some(Opened { ticket, caller: key.caller, access_key_id })
+        let is_valid = self.now_ms() < expires_at_ms && ticket.session.len() <= SESSION_BYTES_MAX;
+        is_valid.then_some(Opened { ticket, caller: key.caller, access_key_id })
     }
 
     async fn key(&self, access_key_id: &str, session_token: Option<&str>) -> Option<AccessKey> {
@@ -106,7 +111,7 @@ impl Tickets {
     }
 }
 
-/// The signature of a ticket, but for the ticket.
+/// Returns an HMAC that is keyed and primed with the domain separator.
 fn signature(key: &AccessKey) -> Option<Hmac<Sha256>> {
     let signature = Hmac::<Sha256>::new_from_slice(key.secret.as_bytes()).ok()?;
     Some(signature.chain_update(PURPOSE))
@@ -121,7 +126,7 @@ mod tests {
     use crate::testing::{ACCOUNT, KEY, SECRET, recorded_at};
 
     #[tokio::test]
-    async fn a_ticket_is_good_for_a_minute_and_for_nothing_else() {
+    async fn rejects_forged_oversized_and_expired_tickets() {
         let credentials = Arc::new(StaticKey::new(KEY, SECRET, ACCOUNT).unwrap());
         let now = Arc::new(Mutex::new(recorded_at()));
         let clock = Arc::clone(&now);
@@ -145,7 +150,7 @@ mod tests {
         assert_eq!(tickets.open(&tickets.seal(long, KEY, None).await.unwrap()).await, None);
         assert!(tickets.seal(ticket, "AKIANOBODY", None).await.is_err());
 
-        *now.lock() += VALID_FOR;
-        assert_eq!(tickets.open(&text).await, None, "it is too late");
+        *now.lock() += TICKET_LIFETIME;
+        assert_eq!(tickets.open(&text).await, None, "the ticket has expired");
     }
 }

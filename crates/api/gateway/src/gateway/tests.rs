@@ -1,4 +1,4 @@
-//! The endpoint against requests that botocore has really signed, and against what nobody should send.
+//! Tests of the endpoint with requests signed by botocore, and with malformed requests.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use proptest::prelude::*;
 
 use crate::limits::Limits;
 use crate::protocol::Protocol;
-use crate::testing::{Recorded, gateway, recorded, recorded_at, send, shown, signed, signed_as};
+use crate::testing::{Recorded, gateway, recorded, recorded_at, send, send_formatted, signed, signed_as};
 
-async fn answer(recorded: &Recorded) -> String {
-    shown(&gateway(recorded_at(), Limits::default()), recorded.request()).await
+async fn respond_to(recorded: &Recorded) -> String {
+    send_formatted(&gateway(recorded_at(), Limits::default()), recorded.request()).await
 }
 
 #[tokio::test]
-async fn requests_signed_by_botocore_are_understood() {
+async fn accepts_requests_signed_by_botocore() {
     let check = async |name: &str, expected: expect_test::Expect| {
-        expected.assert_eq(&answer(&recorded(name)).await);
+        expected.assert_eq(&respond_to(&recorded(name)).await);
     };
     check(
         "list-clusters",
@@ -36,9 +36,9 @@ async fn requests_signed_by_botocore_are_understood() {
 }
 
 #[tokio::test]
-async fn botocore_requests_with_other_credentials_are_refused_as_aws_refuses_them() {
+async fn rejects_invalid_credentials_like_aws() {
     let check = async |name: &str, expected: expect_test::Expect| {
-        expected.assert_eq(&answer(&recorded(name)).await);
+        expected.assert_eq(&respond_to(&recorded(name)).await);
     };
     check("wrong-region", expect![[r#"400 {"__type":"InvalidSignatureException","message":"Credential should be scoped to a valid region, not 'eu-west-1'."}"#]]).await;
     check("unknown-key", expect![[r#"400 {"__type":"UnrecognizedClientException","message":"The security token included in the request is invalid."}"#]]).await;
@@ -48,11 +48,11 @@ async fn botocore_requests_with_other_credentials_are_refused_as_aws_refuses_the
 }
 
 #[tokio::test]
-async fn tampered_requests_are_refused() {
+async fn rejects_tampered_requests() {
     let check = async |tamper: &dyn Fn(&mut Recorded), expected: expect_test::Expect| {
         let mut recorded = recorded("describe-services");
         tamper(&mut recorded);
-        expected.assert_eq(&answer(&recorded).await);
+        expected.assert_eq(&respond_to(&recorded).await);
     };
     let set = |name: &'static str, value: &'static str| {
         move |recorded: &mut Recorded| {
@@ -82,24 +82,24 @@ async fn tampered_requests_are_refused() {
 }
 
 #[tokio::test]
-async fn a_signature_lives_fifteen_minutes_either_way() {
+async fn allows_fifteen_minutes_of_clock_skew() {
     let at = async |seconds: i64| {
         let shift = Duration::from_secs(seconds.unsigned_abs());
         let now = if seconds < 0 { recorded_at() - shift } else { recorded_at() + shift };
-        shown(&gateway(now, Limits::default()), recorded("list-clusters").request()).await
+        send_formatted(&gateway(now, Limits::default()), recorded("list-clusters").request()).await
     };
     for seconds in [-900, 0, 900] {
-        assert!(at(seconds).await.starts_with("200 "), "refused at {seconds} s");
+        assert!(at(seconds).await.starts_with("200 "), "rejected at {seconds} s");
     }
     expect![[r#"400 {"__type":"InvalidSignatureException","message":"Signature expired: 20261123T120000Z is now earlier than 20261123T120001Z (20261123T121501Z - 15 min.)"}"#]].assert_eq(&at(901).await);
     expect![[r#"400 {"__type":"InvalidSignatureException","message":"Signature not yet current: 20261123T120000Z is still later than 20261123T115959Z (20261123T114459Z + 15 min.)"}"#]].assert_eq(&at(-901).await);
 }
 
 #[tokio::test]
-async fn bodies_that_are_not_json_objects_are_refused() {
+async fn rejects_body_that_is_not_json_object() {
     let check = async |body: &str, expected: expect_test::Expect| {
         let gateway = gateway(recorded_at(), Limits::default());
-        expected.assert_eq(&shown(&gateway, signed("ListClusters", body)).await);
+        expected.assert_eq(&send_formatted(&gateway, signed("ListClusters", body)).await);
     };
     check(
         "",
@@ -122,14 +122,14 @@ async fn bodies_that_are_not_json_objects_are_refused() {
     check("{\"a\": \"\\ud800\"}", expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: unexpected end of hex escape at line 1 column 14."}"#]]).await;
     check(&format!("{}{}", "{\"a\":".repeat(10_000), "}".repeat(10_000)), expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: recursion limit exceeded at line 1 column 636."}"#]]).await;
     let gateway = gateway(recorded_at(), Limits::default());
-    expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: invalid unicode code point at line 1 column 8."}"#]].assert_eq(&shown(&gateway, signed("ListClusters", b"{\"a\": \"\xff\"}".to_vec())).await);
+    expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: invalid unicode code point at line 1 column 8."}"#]].assert_eq(&send_formatted(&gateway, signed("ListClusters", b"{\"a\": \"\xff\"}".to_vec())).await);
 }
 
 #[tokio::test]
-async fn targets_and_content_types_that_are_no_call_are_refused() {
+async fn rejects_invalid_target_or_content_type() {
     let check = async |content_type: &str, target: &str, expected: expect_test::Expect| {
         let request = signed_as(content_type, target, b"{}".to_vec());
-        expected.assert_eq(&shown(&gateway(recorded_at(), Limits::default()), request).await);
+        expected.assert_eq(&send_formatted(&gateway(recorded_at(), Limits::default()), request).await);
     };
     check(
         "application/x-amz-json-1.0",
@@ -158,15 +158,15 @@ async fn targets_and_content_types_that_are_no_call_are_refused() {
     expect![[
         r#"400 {"__type":"MissingAuthenticationTokenException","message":"Missing Authentication Token"}"#
     ]]
-    .assert_eq(&shown(&gateway(recorded_at(), Limits::default()), unsigned).await);
+    .assert_eq(&send_formatted(&gateway(recorded_at(), Limits::default()), unsigned).await);
 }
 
 #[tokio::test]
-async fn a_form_that_is_no_form_is_refused_as_the_query_protocol_refuses() {
+async fn rejects_malformed_form_with_query_error() {
     let check = async |body: &str, expected: expect_test::Expect| {
         let mut recorded = recorded("get-caller-identity");
         recorded.body = body.to_owned();
-        expected.assert_eq(&answer(&recorded).await);
+        expected.assert_eq(&respond_to(&recorded).await);
     };
     check("Action=GetCallerIdentity&Version=2011-06-16", expect![[r#"
         403 <ErrorResponse><Error><Type>Sender</Type><Code>SignatureDoesNotMatch</Code><Message>The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
@@ -187,33 +187,34 @@ async fn a_form_that_is_no_form_is_refused_as_the_query_protocol_refuses() {
 }
 
 #[tokio::test]
-async fn a_body_over_the_limit_is_refused_without_being_kept() {
+async fn rejects_oversized_body_without_buffering() {
     let limits = Limits { body_bytes_max: 1000, ..Limits::default() };
     let gateway = gateway(recorded_at(), limits);
     let fits = send(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(992)))).await;
     assert_eq!(fits.0, 200);
-    let over = shown(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(993)))).await;
+    let over =
+        send_formatted(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(993)))).await;
     expect![[
         r#"413 {"__type":"RequestEntityTooLargeException","message":"The body has more than 1000 bytes."}"#
     ]]
     .assert_eq(&over);
 
-    // Announced far over the limit: the answer comes although no byte of the body ever does.
-    let mut announced = signed("ListClusters", "");
-    announced.headers_mut().insert("content-length", "10000000000".parse().unwrap());
-    *announced.body_mut() =
+    // The declared length is far above the limit, so the error is returned without waiting for the body.
+    let mut declared = signed("ListClusters", "");
+    declared.headers_mut().insert("content-length", "10000000000".parse().unwrap());
+    *declared.body_mut() =
         Body::from_stream(futures::stream::pending::<Result<bytes::Bytes, std::io::Error>>());
-    assert_eq!(shown(&gateway, announced).await, over);
+    assert_eq!(send_formatted(&gateway, declared).await, over);
 
-    // Not announced, and without an end: the answer comes when the limit is passed.
+    // An endless body without a declared length is rejected when it exceeds the limit.
     let mut endless = signed("ListClusters", "");
     let chunk = || Ok::<_, std::io::Error>(bytes::Bytes::from_static(&[b'x'; 100]));
     *endless.body_mut() = Body::from_stream(futures::stream::repeat_with(chunk));
-    assert_eq!(shown(&gateway, endless).await, over);
+    assert_eq!(send_formatted(&gateway, endless).await, over);
 }
 
 #[tokio::test]
-async fn more_requests_at_once_than_allowed_are_shed() {
+async fn sheds_requests_above_concurrency_limit() {
     let limits = Limits { concurrent_requests_max: 1, ..Limits::default() };
     let router = gateway(recorded_at(), limits).router();
     let mut hanging = Box::pin(tower::ServiceExt::oneshot(router.clone(), signed("Hang", "{}")));
@@ -226,23 +227,23 @@ async fn more_requests_at_once_than_allowed_are_shed() {
 }
 
 #[tokio::test]
-async fn a_request_that_takes_too_long_is_answered() {
+async fn slow_request_returns_timeout_error() {
     let limits = Limits { request_timeout: Duration::from_millis(1), ..Limits::default() };
     let gateway = gateway(recorded_at(), limits);
-    expect![[r#"500 {"__type":"ServerException","message":"The request was not done in time. Whether it took effect is unknown."}"#]].assert_eq(&shown(&gateway, signed("Hang", "{}")).await);
+    expect![[r#"500 {"__type":"ServerException","message":"The request was not done in time. Whether it took effect is unknown."}"#]].assert_eq(&send_formatted(&gateway, signed("Hang", "{}")).await);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn no_signed_body_panics(body: Vec<u8>) {
+    fn signed_body_never_panics(body: Vec<u8>) {
         let (status, id, _) = block_on(signed("ListClusters", body));
         prop_assert!(id && (status == 200 || status == 400));
     }
 
     #[test]
-    fn no_headers_panic(
+    fn headers_never_panic(
         authorization in proptest::collection::vec(0x20_u8..=0xff, 0..80),
         prefix in prop_oneof![Just(""), Just("AWS4-HMAC-SHA256 "), Just("AWS4-HMAC-SHA256 Credential=a/20261123/us-east-1/ecs/aws4_request,SignedHeaders=host,Signature=")],
         date in "\\PC{0,20}|[0-9]{8}T[0-9]{6}Z",
@@ -263,5 +264,5 @@ proptest! {
 
 fn block_on(request: Request<Body>) -> (u16, bool, String) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    runtime.expect("a runtime starts").block_on(send(&gateway(recorded_at(), Limits::default()), request))
+    runtime.expect("runtime starts").block_on(send(&gateway(recorded_at(), Limits::default()), request))
 }

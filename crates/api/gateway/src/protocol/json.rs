@@ -1,4 +1,4 @@
-//! awsJson 1.0 and 1.1: the operation in `X-Amz-Target`, JSON both ways.
+//! The awsJson 1.0 and 1.1 protocols: the operation is in `X-Amz-Target`, and both bodies are JSON.
 
 use bytes::Bytes;
 use http::{HeaderMap, Response, StatusCode};
@@ -19,21 +19,22 @@ pub(super) fn decode(headers: &HeaderMap, body: &[u8]) -> Result<Call, ApiError>
     })
 }
 
-/// An empty body is an empty structure, as on AWS. Nesting is bounded by the JSON parser (128 levels).
+/// Parses the body. An empty body is an empty structure, as on AWS. The JSON parser limits nesting to 128
+/// levels.
 fn document(body: &[u8]) -> Result<Value, ApiError> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Object(Map::new()));
     }
-    let refused = |message: String| ApiError::new(Code::Serialization, message);
+    let serialization_error = |message: String| ApiError::new(Code::Serialization, message);
     match serde_json::from_slice(body) {
         Ok(document @ Value::Object(_)) => Ok(document),
-        Ok(_) => Err(refused("The body must be a JSON object.".to_owned())),
-        Err(error) => Err(refused(format!("The body is not valid JSON: {error}."))),
+        Ok(_) => Err(serialization_error("The body must be a JSON object.".to_owned())),
+        Err(error) => Err(serialization_error(format!("The body is not valid JSON: {error}."))),
     }
 }
 
 pub(super) fn success(content_type: &'static str, output: &Value) -> Response<Bytes> {
-    // A value is JSON already: writing it to memory cannot fail.
+    // Serializing a `Value` to memory cannot fail.
     respond(StatusCode::OK, content_type, serde_json::to_vec(output).unwrap_or_default())
 }
 

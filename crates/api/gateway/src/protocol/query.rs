@@ -1,7 +1,7 @@
-//! awsQuery: a form with `Action`, XML back.
+//! The awsQuery protocol: a form with `Action` in the request, and XML in the response.
 //!
-//! Only what operations without input need: parameters beside `Action` and `Version` become string members of the
-//! document. The services with structured inputs bring the flattening rules (`Member.1.Name`) when they come.
+//! Only flat inputs are supported: parameters other than `Action` and `Version` become string members of the
+//! document. The flattening rules for structured inputs (`Member.1.Name`) are not implemented.
 
 use std::fmt::Write as _;
 
@@ -35,15 +35,15 @@ pub(super) fn decode(body: &[u8]) -> Result<Call, ApiError> {
     Ok(Call { target_prefix: None, operation, input: Value::Object(input) })
 }
 
-/// Undoes the escapes of a form: `+` is a space, `%41` is `A`.
+/// Decodes form escapes: `+` is a space and `%41` is `A`.
 fn unescape(text: &str) -> Result<String, ApiError> {
-    let refused = || ApiError::new(Code::Serialization, "The form has a malformed escape.");
+    let malformed = || ApiError::new(Code::Serialization, "The form has a malformed escape.");
     // The decoder passes malformed escapes through unchanged, so they are rejected first.
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     if !text.split('%').skip(1).all(is_escape) {
-        return Err(refused());
+        return Err(malformed());
     }
-    percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from).map_err(|_| refused())
+    percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from).map_err(|_| malformed())
 }
 
 pub(super) fn success(operation: &str, output: &Value, namespace: XmlNamespace, id: &str) -> Response<Bytes> {
@@ -89,7 +89,7 @@ fn element_content(xml: &mut String, value: &Value) {
     }
 }
 
-/// Text for an element. Characters that XML 1.0 cannot hold become U+FFFD.
+/// Escapes text for an XML element. Characters that XML 1.0 cannot represent become U+FFFD.
 fn escape(text: &str) -> String {
     let is_forbidden =
         |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r') || matches!(c, '\u{fffe}' | '\u{ffff}');

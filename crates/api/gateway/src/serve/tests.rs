@@ -1,4 +1,4 @@
-//! The endpoint on a real socket.
+//! Tests of the endpoint on a real socket.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -35,7 +35,7 @@ impl Endpoint {
     }
 }
 
-/// The recorded request as bytes, with `extra` lines in its head and its body split off.
+/// Returns the head and body of the recorded request, with `extra` header lines added.
 fn request(extra: &str) -> (String, String) {
     let recorded = recorded("describe-services");
     let headers: String =
@@ -44,7 +44,7 @@ fn request(extra: &str) -> (String, String) {
     (format!("POST / HTTP/1.1\r\n{headers}{extra}content-length: {length}\r\n\r\n"), recorded.body)
 }
 
-/// Reads until the other side closes, or the text has `until` in it.
+/// Reads until the peer closes the connection or the text contains `until`.
 async fn read(stream: &mut TcpStream, until: &str) -> String {
     let mut text = Vec::new();
     while !String::from_utf8_lossy(&text).contains(until) {
@@ -56,20 +56,20 @@ async fn read(stream: &mut TcpStream, until: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_body_announced_far_over_the_limit_is_refused_at_once() {
+async fn rejects_huge_declared_body_immediately() {
     let endpoint = endpoint(Limits::default()).await;
     let mut stream = endpoint.connect().await;
     let (head, _) = request("");
     let head = head.replace("content-length: ", "content-length: 1000000000");
     stream.write_all(head.as_bytes()).await.unwrap();
-    let answer = read(&mut stream, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
-    assert!(answer.contains("x-amzn-requestid: "), "{answer}");
+    let response = read(&mut stream, "}").await;
+    assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
+    assert!(response.contains("x-amzn-requestid: "), "{response}");
     endpoint.stop().await;
 }
 
 #[tokio::test]
-async fn who_writes_a_body_over_the_limit_before_reading_still_gets_the_answer() {
+async fn client_that_writes_oversized_body_receives_error() {
     let endpoint = endpoint(Limits::default()).await;
     let mut stream = endpoint.connect().await;
     let (head, _) = request("");
@@ -77,46 +77,46 @@ async fn who_writes_a_body_over_the_limit_before_reading_still_gets_the_answer()
     let head = head.replace("content-length: ", &format!("content-length: {length}\r\nx-was: "));
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&vec![b' '; length]).await.unwrap();
-    let answer = read(&mut stream, "}").await;
-    assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
+    let response = read(&mut stream, "}").await;
+    assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
     endpoint.stop().await;
 }
 
 #[tokio::test]
-async fn heads_over_the_limits_are_refused() {
+async fn rejects_oversized_headers() {
     let endpoint = endpoint(Limits::default()).await;
     let large = format!("x-large: {}\r\n", "x".repeat(100 << 10));
     let many: String = (0..120).map(|number| format!("x-{number}: 1\r\n")).collect();
     let mut stream = endpoint.connect().await;
     stream.write_all(request(&many).0.as_bytes()).await.unwrap();
-    let answer = read(&mut stream, "\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
+    let response = read(&mut stream, "\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
 
-    // The other side may close while we still write, and take its answer with it.
+    // The server may close the connection while the client is still writing, which can discard the response.
     let mut stream = endpoint.connect().await;
     let _ = stream.write_all(request(&large).0.as_bytes()).await;
-    let answer = read(&mut stream, "\r\n\r\n").await;
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 431 "), "{answer}");
+    let response = read(&mut stream, "\r\n\r\n").await;
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 431 "), "{response}");
     endpoint.stop().await;
 }
 
 #[tokio::test]
-async fn a_request_under_way_is_finished_at_shutdown() {
+async fn finishes_in_flight_request_on_shutdown() {
     let endpoint = endpoint(Limits::default()).await;
     let mut stream = endpoint.connect().await;
     let (head, body) = request("expect: 100-continue\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
-    // The endpoint asks for the body: it is at work on the request.
+    // `100 Continue` shows that the endpoint is processing the request.
     assert!(read(&mut stream, "\r\n\r\n").await.starts_with("HTTP/1.1 100 "));
     endpoint.shutdown.cancel();
     stream.write_all(body.as_bytes()).await.unwrap();
-    let answer = read(&mut stream, "\0").await;
-    assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    let response = read(&mut stream, "\0").await;
+    assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     endpoint.served.await.unwrap();
 }
 
 #[tokio::test]
-async fn connections_over_the_limit_are_served_when_one_is_free() {
+async fn serves_excess_connection_when_slot_frees() {
     let endpoint = endpoint(Limits { connections_max: 1, ..Limits::default() }).await;
     let (head, body) = request("connection: close\r\n");
     let mut first = endpoint.connect().await;
@@ -130,13 +130,13 @@ async fn connections_over_the_limit_are_served_when_one_is_free() {
 }
 
 #[tokio::test]
-async fn idle_connections_displace_neither_a_signed_one_nor_a_new_one() {
+async fn idle_connections_do_not_displace_authenticated_or_new_ones() {
     let endpoint = endpoint(Limits { connections_max: 8, ..Limits::default() }).await;
     let (head, body) = request("");
     let call = async |stream: &mut TcpStream| {
         stream.write_all(format!("{head}{body}").as_bytes()).await.unwrap();
-        let answer = read(stream, r#""DescribeServices"}"#).await;
-        assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+        let response = read(stream, r#""DescribeServices"}"#).await;
+        assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     };
     let mut signed = endpoint.connect().await;
     call(&mut signed).await;
@@ -148,7 +148,7 @@ async fn idle_connections_displace_neither_a_signed_one_nor_a_new_one() {
     }
     call(&mut endpoint.connect().await).await;
     call(&mut signed).await;
-    assert_eq!(read(&mut idle[0], "\0").await, "", "the oldest was closed");
+    assert_eq!(read(&mut idle[0], "\0").await, "", "the oldest idle connection is closed");
     drop(idle);
     endpoint.stop().await;
 }

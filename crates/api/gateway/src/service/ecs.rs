@@ -15,7 +15,7 @@ pub(crate) mod shapes;
 
 use barque_model::Scope;
 use barque_operations::Operations;
-use barque_operations::access::{Asker, Attempt};
+use barque_operations::access::{Attempt, Requester};
 use serde_json::Value;
 
 use crate::data_channel::Tickets;
@@ -24,7 +24,7 @@ use crate::schema::Schema;
 /// The reduced table that the shapes are generated from.
 const TABLE: &str = include_str!("../../model/ecs.json");
 
-/// The service `ecs`.
+/// The `ecs` service.
 pub(crate) struct Ecs {
     operations: Operations,
     tickets: Tickets,
@@ -33,7 +33,7 @@ pub(crate) struct Ecs {
 
 impl Ecs {
     pub(crate) fn new(operations: Operations, tickets: Tickets) -> Self {
-        let schema = Schema::from_table(TABLE).expect("the table is part of the binary, and a test loads it");
+        let schema = Schema::from_table(TABLE).expect("the embedded table is valid, as a test verifies");
         Self { operations, tickets, schema }
     }
 
@@ -42,10 +42,14 @@ impl Ecs {
     }
 }
 
-/// What it is for policies to call an operation.
-pub(crate) fn attempt<'a>(operation: &str, asker: &'a Asker, input: &'a Value) -> Option<Attempt<'a>> {
+/// Describes an operation for authorization. Returns `None` if it has no rule.
+pub(crate) fn attempt<'a>(
+    operation: &str,
+    requester: &'a Requester,
+    input: &'a Value,
+) -> Option<Attempt<'a>> {
     let rule = access::rule(operation)?;
-    Some(Attempt { asker, rule, vocabulary: &access::VOCABULARY, input })
+    Some(Attempt { requester, rule, vocabulary: &access::VOCABULARY, input })
 }
 
 #[cfg(test)]

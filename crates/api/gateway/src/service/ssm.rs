@@ -1,7 +1,7 @@
-//! The part of Systems Manager that a terminal in a container may ask for while it is open.
+//! The Systems Manager operations that a client may call during an `ExecuteCommand` session.
 //!
-//! AWS's plugin calls ResumeSession when its connection breaks. A command has lost its terminal by then, so the answer is
-//! that of a session that is over, and the plugin ends instead of trying for ever.
+//! AWS's plugin calls `ResumeSession` when its connection drops. The command has lost its terminal by then,
+//! so the response describes an ended session, which makes the plugin exit instead of retrying forever.
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use crate::data_channel::Sessions;
 use crate::error::{ApiError, Code};
 use crate::protocol::{Call, Protocol};
 
-/// The service `ssm`, API version 2014-11-06.
+/// The `ssm` service, API version 2014-11-06.
 pub(crate) struct Ssm {
     sessions: Sessions,
 }
@@ -33,26 +33,27 @@ impl Service for Ssm {
         Some("AmazonSSM")
     }
 
-    fn speaks(&self, protocol: Protocol) -> bool {
+    fn supports(&self, protocol: Protocol) -> bool {
         matches!(protocol, Protocol::Json10 | Protocol::Json11)
     }
 
     async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError> {
         let session = call.input["SessionId"].as_str().unwrap_or_default();
         match call.operation.as_str() {
-            // Without a token a client knows that there is nothing to resume.
+            // A response without a token indicates that there is nothing to resume.
             "ResumeSession" => Ok(json!({"SessionId": session})),
             "TerminateSession" if self.sessions.end(session, &signer.caller) => {
                 Ok(json!({"SessionId": session}))
             }
             "TerminateSession" => Err(ApiError::new(
                 Code::Declared { name: "DoesNotExistException", fault: false },
-                format!("There is no session '{session}' on this master."),
+                format!("Session '{session}' does not exist on this master."),
             )),
             other => Err(ApiError::new(
                 Code::UnknownOperation,
                 format!(
-                    "{other} is not served: of Systems Manager there is only what terminals in containers need."
+                    "{other} is not supported. This endpoint implements only the Systems Manager \
+                     operations that ExecuteCommand sessions need."
                 ),
             )),
         }

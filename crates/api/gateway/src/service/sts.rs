@@ -1,4 +1,4 @@
-//! The part of STS that every client asks before it does anything: who am I?
+//! The STS operation `GetCallerIdentity`, which many clients call first.
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::credentials::Signer;
 use crate::error::{ApiError, Code};
 use crate::protocol::{Call, Protocol, XmlNamespace};
 
-/// The service `sts`, API version 2011-06-15.
+/// The `sts` service, API version 2011-06-15.
 pub(crate) struct Sts;
 
 #[async_trait]
@@ -21,7 +21,7 @@ impl Service for Sts {
         None
     }
 
-    fn speaks(&self, protocol: Protocol) -> bool {
+    fn supports(&self, protocol: Protocol) -> bool {
         protocol == Protocol::Query
     }
 

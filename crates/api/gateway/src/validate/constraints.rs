@@ -1,28 +1,28 @@
-//! Does every value keep the limits of its shape? Assumes that [`super::types`] passed.
+//! Checks values against the constraints of their shapes. Assumes that [`super::types`] has passed.
 
 use std::fmt::Display;
 
 use serde_json::Value;
 
-use super::path::{Path, clip};
+use super::path::{Path, truncate};
 use crate::schema::{Bounds, Kind, Schema, ShapeId};
 
-/// A message names at most this many violations: more help nobody, and the request decides how many there are.
+/// Maximum violations listed in a message. The request controls how many there are.
 const VIOLATIONS_SHOWN_MAX: usize = 10;
-/// A value in a message is cut after this many bytes.
+/// Values in a message are truncated to this many bytes.
 const VALUE_BYTES_MAX: usize = 256;
 
-/// Checks `document` against `shape`, deeply. Returns AWS's text that names what is wrong, or nothing.
+/// Recursively checks `document` against `shape`. Returns AWS's validation message if there are violations.
 pub(crate) fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Option<String> {
-    let mut walk = Walk { schema, shown: Vec::new(), count: 0 };
+    let mut walk = Walk { schema, messages: Vec::new(), count: 0 };
     walk.value(shape, document, &Path::ROOT);
     let (count, plural) = (walk.count, if walk.count == 1 { "" } else { "s" });
-    (count > 0).then(|| format!("{count} validation error{plural} detected: {}", walk.shown.join("; ")))
+    (count > 0).then(|| format!("{count} validation error{plural} detected: {}", walk.messages.join("; ")))
 }
 
 struct Walk<'a> {
     schema: &'a Schema,
-    shown: Vec<String>,
+    messages: Vec<String>,
     count: usize,
 }
 
@@ -60,7 +60,7 @@ impl Walk<'_> {
             }
             (Kind::String { length, pattern, values }, Value::String(text)) => {
                 self.length(text.chars().count(), *length, value, path, sensitive);
-                if let Some(pattern) = pattern.as_ref().filter(|pattern| !pattern.whole.is_match(text)) {
+                if let Some(pattern) = pattern.as_ref().filter(|pattern| !pattern.anchored.is_match(text)) {
                     let constraint = format!("satisfy regular expression pattern: {}", pattern.text);
                     self.violation(value, path, sensitive, &constraint);
                 }
@@ -119,23 +119,23 @@ impl Walk<'_> {
 
     fn violation(&mut self, value: &Value, path: &Path<'_>, sensitive: bool, constraint: &str) {
         self.add(|| {
-            let value = if sensitive { String::new() } else { format!(" '{}'", shown(value)) };
+            let value = if sensitive { String::new() } else { format!(" '{}'", display_value(value)) };
             format!("Value{value} at '{path}' failed to satisfy constraint: Member must {constraint}")
         });
     }
 
     fn add(&mut self, text: impl FnOnce() -> String) {
         self.count += 1;
-        if self.shown.len() < VIOLATIONS_SHOWN_MAX {
-            self.shown.push(text());
+        if self.messages.len() < VIOLATIONS_SHOWN_MAX {
+            self.messages.push(text());
         }
     }
 }
 
-/// Scalars as they are; of lists and maps only that they are such, because their elements may be sensitive.
-fn shown(value: &Value) -> String {
+/// Formats a value for a message. The contents of lists and maps are elided because they may be sensitive.
+fn display_value(value: &Value) -> String {
     match value {
-        Value::String(text) => clip(text, VALUE_BYTES_MAX).to_owned(),
+        Value::String(text) => truncate(text, VALUE_BYTES_MAX).to_owned(),
         Value::Array(elements) if elements.is_empty() => "[]".to_owned(),
         Value::Array(_) => "[...]".to_owned(),
         Value::Object(_) => "{...}".to_owned(),

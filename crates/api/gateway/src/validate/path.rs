@@ -1,8 +1,8 @@
-//! Where in a document a value is, written as AWS writes it: `containerDefinitions.1.member.name`.
+//! Paths of values in a document, in AWS's notation: `containerDefinitions.1.member.name`.
 
 use std::fmt;
 
-/// A chain of steps from the document's root, kept on the stack of the walk.
+/// A path from the document's root, stored as a linked list on the call stack.
 #[derive(Clone, Copy)]
 pub(crate) struct Path<'a> {
     parent: Option<&'a Path<'a>>,
@@ -13,23 +13,23 @@ pub(crate) struct Path<'a> {
 enum Step<'a> {
     Root,
     Name(&'a str),
-    /// Counted from 1.
+    /// A list position, starting at 1.
     Element(usize),
 }
 
-/// Map keys are the caller's and may be long.
+/// Names are truncated to this size, because map keys come from the caller and may be long.
 const NAME_BYTES_MAX: usize = 128;
 
 impl<'a> Path<'a> {
     /// The document itself.
     pub(crate) const ROOT: Path<'static> = Path { parent: None, step: Step::Root };
 
-    /// A member of a structure or an entry of a map.
+    /// Returns the path of a structure member or map entry.
     pub(crate) fn name(&'a self, name: &'a str) -> Path<'a> {
         Path { parent: Some(self), step: Step::Name(name) }
     }
 
-    /// The element of a list at `index`, counted from 0.
+    /// Returns the path of the list element at the zero-based `index`.
     pub(crate) fn element(&'a self, index: usize) -> Path<'a> {
         Path { parent: Some(self), step: Step::Element(index + 1) }
     }
@@ -37,20 +37,20 @@ impl<'a> Path<'a> {
 
 impl fmt::Display for Path<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let within = self.parent.filter(|parent| !matches!(parent.step, Step::Root));
-        if let Some(parent) = within {
+        let non_root_parent = self.parent.filter(|parent| !matches!(parent.step, Step::Root));
+        if let Some(parent) = non_root_parent {
             write!(f, "{parent}.")?;
         }
         match self.step {
             Step::Root => f.write_str("the request"),
-            Step::Name(name) => f.write_str(clip(name, NAME_BYTES_MAX)),
+            Step::Name(name) => f.write_str(truncate(name, NAME_BYTES_MAX)),
             Step::Element(number) => write!(f, "{number}.member"),
         }
     }
 }
 
-/// The start of `text`, at most `bytes_max` long, cut between characters.
-pub(crate) fn clip(text: &str, bytes_max: usize) -> &str {
+/// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
+pub(crate) fn truncate(text: &str, bytes_max: usize) -> &str {
     if text.len() <= bytes_max {
         return text;
     }

@@ -1,4 +1,4 @@
-//! Does a response fit its shape? A typed client refuses one that does not, and takes a missing list for another thing than
+//! Checks a response against its shape. Typed clients reject a mismatch, and distinguish a missing list from
 //! an empty one.
 
 use std::fmt;
@@ -8,56 +8,59 @@ use serde_json::Value;
 use super::path::Path;
 use crate::schema::{Kind, Schema, ShapeId};
 
-/// The first thing in a response that a client would stumble over.
+/// The first mismatch between a response and its shape.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Misfit {
-    at: String,
-    what: String,
+pub(crate) struct ResponseMismatch {
+    path: String,
+    problem: String,
 }
 
-impl fmt::Display for Misfit {
+impl fmt::Display for ResponseMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "The response does not fit its model: '{}' {}.", self.at, self.what)
+        write!(f, "The response does not match its model: '{}' {}.", self.path, self.problem)
     }
 }
 
-/// Whether the service always sends a member of a structure, by the names of both.
+/// Returns whether the service always sends a given member of a given structure.
 pub(crate) type AlwaysSent = fn(shape: &str, member: &str) -> bool;
 
-/// Checks `document` against `shape`, deeply: no key that the model does not know, no value of another type, no word that is
-/// not in its enumeration, and every key that the service always sends.
+/// Recursively checks that `document` has no unknown keys, wrong types or invalid enum values, and has every
+/// member that the service always sends.
 pub(crate) fn check(
     schema: &Schema,
-    always: AlwaysSent,
+    is_always_sent: AlwaysSent,
     shape: ShapeId,
     document: &Value,
-) -> Result<(), Misfit> {
-    Walk { schema, always }.value(shape, document, &Path::ROOT)
+) -> Result<(), ResponseMismatch> {
+    Walk { schema, is_always_sent }.value(shape, document, &Path::ROOT)
 }
 
 struct Walk<'a> {
     schema: &'a Schema,
-    always: AlwaysSent,
+    is_always_sent: AlwaysSent,
 }
 
 impl Walk<'_> {
-    fn value(&self, shape: ShapeId, value: &Value, path: &Path<'_>) -> Result<(), Misfit> {
+    fn value(&self, shape: ShapeId, value: &Value, path: &Path<'_>) -> Result<(), ResponseMismatch> {
         let shape = self.schema.shape(shape);
-        let misfit = |what: String| Err(Misfit { at: path.to_string(), what });
-        let fits = |fits: bool| if fits { Ok(()) } else { misfit(format!("is no {}: {value}", shape.name)) };
+        let mismatch = |problem: String| Err(ResponseMismatch { path: path.to_string(), problem });
+        let fits = |fits: bool| {
+            if fits { Ok(()) } else { mismatch(format!("is not a valid {}: {value}", shape.name)) }
+        };
         match (&shape.kind, value) {
             (Kind::Document, _) => Ok(()),
             (Kind::Structure { members }, Value::Object(object)) => {
                 for (name, value) in object {
                     let Some(member) = members.get(name) else {
-                        return misfit(format!("has '{name}', which {} has not", shape.name));
+                        return mismatch(format!("has '{name}', which is not a member of {}", shape.name));
                     };
                     self.value(member.shape, value, &path.name(name))?;
                 }
                 let is_missing = |name: &&String| !object.contains_key(*name);
-                let always = |name: &&String| members[*name].required || (self.always)(&shape.name, name);
-                match members.keys().filter(is_missing).find(always) {
-                    Some(name) => misfit(format!("lacks '{name}', which {} always has", shape.name)),
+                let is_always_sent =
+                    |name: &&String| members[*name].required || (self.is_always_sent)(&shape.name, name);
+                match members.keys().filter(is_missing).find(is_always_sent) {
+                    Some(name) => mismatch(format!("lacks '{name}', which {} always has", shape.name)),
                     None => Ok(()),
                 }
             }

@@ -1,19 +1,21 @@
-//! Does this server act on every field that the request sets?
+//! Rejects requests that set a field that this server does not support.
 //!
-//! Each operation lists the fields it acts on as dotted paths, lists and maps being transparent:
-//! `containerDefinitions.image`. A listed path covers all that is below it. Any other field of the schema that is set is
-//! refused by name: a server that drops a wish in silence lies to its caller. Values that wish for nothing pass: `null`,
-//! `false`, and empty lists, maps and structures, because clients send those for what the user never wrote. A path that
-//! ends in `=VALUE` accepts this one value, the one that is so anyway: `deploymentController.type=ECS`.
+//! Each operation lists its supported fields as dotted paths in which lists and maps are transparent, such as
+//! `containerDefinitions.image`. A listed path covers everything below it. A path that ends in `=VALUE`
+//! accepts only that value, as in `deploymentController.type=ECS`.
+//!
+//! Any other schema field that is set is rejected by name, because ignoring it would mislead the caller.
+//! `null`, `false`, and empty lists, maps and structures count as unset, because clients send them for fields
+//! that the user omitted.
 
 use serde_json::Value;
 
 use super::path::Path;
 use crate::schema::{Kind, Schema, ShapeId};
 
-/// A field that is set and that the operation does not act on, as a path.
+/// The path of a field that is set but not supported by the operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("The field '{0}' is not supported by this server yet. Leave it out.")]
+#[error("The field '{0}' is not supported by this server yet. Omit it.")]
 pub(crate) struct UnsupportedField(String);
 
 /// Checks the input `document` against the paths in `supported`.
@@ -26,7 +28,7 @@ pub(crate) fn check(
     walk(schema, shape, document, &Path::ROOT, supported.to_vec())
 }
 
-/// `supported` holds what remains of the paths from here on.
+/// Checks `value` recursively. `supported` holds the remaining suffixes of the supported paths.
 fn walk(
     schema: &Schema,
     shape: ShapeId,
@@ -37,12 +39,11 @@ fn walk(
     match (&schema.shape(shape).kind, value) {
         (Kind::Structure { members }, Value::Object(object)) => {
             for (name, member) in members {
-                let Some(value) = object.get(name).filter(|value| wishes(value)) else { continue };
+                let Some(value) = object.get(name).filter(|value| is_set(value)) else { continue };
                 let below: Vec<&str> = supported.iter().filter_map(|path| step(path, name)).collect();
-                if below
-                    .iter()
-                    .any(|rest| rest.is_empty() || rest.strip_prefix('=').is_some_and(|v| is(value, v)))
-                {
+                if below.iter().any(|rest| {
+                    rest.is_empty() || rest.strip_prefix('=').is_some_and(|v| equals_literal(value, v))
+                }) {
                     continue;
                 }
                 let path = path.name(name);
@@ -66,13 +67,14 @@ fn walk(
     }
 }
 
-/// What is left of `path` after the step `name`: nothing when that was its end, `=VALUE` when it ends in one value.
+/// Strips the leading component `name` from `path`. The result is empty if the path ends there, or `=VALUE`
+/// if it ends in a single accepted value.
 fn step<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(name)?;
     if rest.is_empty() || rest.starts_with('=') { Some(rest) } else { rest.strip_prefix('.') }
 }
 
-fn is(value: &Value, expected: &str) -> bool {
+fn equals_literal(value: &Value, expected: &str) -> bool {
     match value {
         Value::String(text) => text == expected,
         Value::Number(number) => number.as_i64().is_some_and(|number| expected.parse() == Ok(number)),
@@ -80,25 +82,25 @@ fn is(value: &Value, expected: &str) -> bool {
     }
 }
 
-fn wishes(value: &Value) -> bool {
+fn is_set(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => false,
         Value::Array(elements) => !elements.is_empty(),
-        Value::Object(object) => object.values().any(wishes),
+        Value::Object(object) => object.values().any(is_set),
         Value::Bool(true) | Value::Number(_) | Value::String(_) => true,
     }
 }
 
-/// Every path in `supported` that leads nowhere in the schema: a listing mistake, for tests.
+/// Returns the paths in `supported` that do not exist in the schema, which tests treat as mistakes.
 #[cfg(test)]
 pub(crate) fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
     let known = |path: &str| {
         let names = path.split_once('=').map_or(path, |(names, _)| names);
-        names.split('.').try_fold(shape, |mut at, name| {
+        names.split('.').try_fold(shape, |mut current, name| {
             loop {
-                match &schema.shape(at).kind {
-                    Kind::List { member, .. } => at = *member,
-                    Kind::Map { value, .. } => at = *value,
+                match &schema.shape(current).kind {
+                    Kind::List { member, .. } => current = *member,
+                    Kind::Map { value, .. } => current = *value,
                     Kind::Structure { members } => return members.get(name).map(|member| member.shape),
                     Kind::Document
                     | Kind::String { .. }
@@ -114,8 +116,8 @@ pub(crate) fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str])
     supported.iter().filter(|path| known(path).is_none()).map(|path| (*path).to_owned()).collect()
 }
 
-/// Every field below `shape` that no path in `supported` covers, the outermost only; `NAME=VALUE` where one value is accepted, or
-/// `NAME=VALUE/OTHER`: for the table of what works.
+/// Returns the outermost fields below `shape` that `supported` does not cover, for the table of operations.
+/// Fields restricted to certain values are shown as `NAME=VALUE` or `NAME=VALUE/OTHER`.
 #[cfg(test)]
 pub(crate) fn missing_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
     match &schema.shape(shape).kind {

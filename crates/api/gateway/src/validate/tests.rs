@@ -1,4 +1,4 @@
-//! What ECS's own limits make of requests.
+//! Tests of validation against the ECS schema.
 
 use std::sync::LazyLock;
 
@@ -15,15 +15,15 @@ static ECS: LazyLock<Schema> = LazyLock::new(|| {
 
 fn check(operation: &str, document: Value, expected: Expect) {
     let input = ECS.operation(operation).unwrap().input.unwrap();
-    let verdict = match types::check(&ECS, input, &document) {
+    let outcome = match types::check(&ECS, input, &document) {
         Err(mismatch) => mismatch.to_string(),
         Ok(()) => constraints::check(&ECS, input, &document).unwrap_or_else(|| "fine".to_owned()),
     };
-    expected.assert_eq(&verdict);
+    expected.assert_eq(&outcome);
 }
 
 #[test]
-fn types_are_strict_and_the_field_is_named() {
+fn type_mismatch_names_field() {
     check(
         "ListClusters",
         json!({"maxResults": "2"}),
@@ -81,7 +81,7 @@ fn unknown_members_and_nulls_are_ignored() {
 }
 
 #[test]
-fn required_members_ranges_patterns_and_enumerations_are_reported_together() {
+fn reports_constraint_violations_together() {
     check(
         "RegisterTaskDefinition",
         json!({}),
@@ -135,7 +135,7 @@ fn required_members_ranges_patterns_and_enumerations_are_reported_together() {
 }
 
 #[test]
-fn messages_are_bounded_and_hide_what_is_sensitive() {
+fn messages_are_bounded_and_hide_sensitive_values() {
     let tags = vec![json!({"key": "#".repeat(1000)}); 40];
     let input = ECS.operation("CreateCluster").unwrap().input.unwrap();
     let message = constraints::check(&ECS, input, &json!({"tags": tags})).unwrap();
@@ -153,12 +153,12 @@ fn messages_are_bounded_and_hide_what_is_sensitive() {
 }
 
 #[test]
-fn fields_that_nobody_acts_on_are_refused_by_name() {
+fn rejects_unsupported_fields_by_name() {
     let check = |document: Value, expected: Expect| {
         let input = ECS.operation("RegisterTaskDefinition").unwrap().input.unwrap();
         let supported = ["family", "containerDefinitions.name", "containerDefinitions.portMappings", "tags"];
-        let verdict = supported::check(&ECS, input, &document, &supported);
-        expected.assert_eq(&verdict.map_or_else(|error| error.to_string(), |()| "fine".to_owned()));
+        let outcome = supported::check(&ECS, input, &document, &supported);
+        expected.assert_eq(&outcome.map_or_else(|error| error.to_string(), |()| "fine".to_owned()));
     };
     check(json!({"family": "a", "tags": [{"key": "a"}], "volumes": [], "pidMode": null}), expect![["fine"]]);
     check(
@@ -217,13 +217,13 @@ fn any_json() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn no_document_panics_and_what_passes_decodes(document in any_json()) {
+    fn validation_never_panics_and_valid_documents_decode(document in any_json()) {
         for name in ["CreateCluster", "DescribeTasks", "RegisterTaskDefinition"] {
             let input = ECS.operation(name).unwrap().input.unwrap();
             let typed = types::check(&ECS, input, &document).is_ok();
             let _ = constraints::check(&ECS, input, &document);
             let _ = supported::check(&ECS, input, &document, &["tags"]);
-            if typed && document.is_object() && name == "CreateCluster" && !holds_null_elements(&document) {
+            if typed && document.is_object() && name == "CreateCluster" && !has_null_elements(&document) {
                 let decoded =
                     serde_json::from_value::<crate::service::ecs::shapes::CreateClusterRequest>(document.clone());
                 prop_assert!(decoded.is_ok(), "{:?}", decoded.err());
@@ -232,11 +232,11 @@ proptest! {
     }
 }
 
-/// Null elements pass the type check and are refused as constraints.
-fn holds_null_elements(document: &Value) -> bool {
+/// Null elements pass the type check and are rejected by the constraint check.
+fn has_null_elements(document: &Value) -> bool {
     match document {
-        Value::Array(elements) => elements.iter().any(|e| e.is_null() || holds_null_elements(e)),
-        Value::Object(members) => members.values().any(holds_null_elements),
+        Value::Array(elements) => elements.iter().any(|e| e.is_null() || has_null_elements(e)),
+        Value::Object(members) => members.values().any(has_null_elements),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }

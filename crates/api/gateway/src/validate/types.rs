@@ -1,22 +1,22 @@
-//! Is every value of the JSON type that its shape wants?
+//! Checks that every value has the JSON type that its shape requires.
 
 use serde_json::Value;
 
 use super::path::Path;
 use crate::schema::{Kind, Schema, ShapeId};
 
-/// The first value of a wrong type. The text follows what ECS answers, and adds where.
+/// The first value with a wrong type. The message is ECS's, plus the path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{found} cannot be converted to {wanted} (at '{at}')")]
+#[error("{found} cannot be converted to {expected} (at '{path}')")]
 pub(crate) struct TypeMismatch {
-    /// The JSON token, in the words of AWS: `STRING_VALUE`.
+    /// The JSON token in AWS's notation, such as `STRING_VALUE`.
     found: &'static str,
-    /// What the shape wants, in the words of AWS: `Integer`.
-    wanted: &'static str,
-    at: String,
+    /// The expected type in AWS's notation, such as `Integer`.
+    expected: &'static str,
+    path: String,
 }
 
-/// Checks `document` against `shape`, deeply.
+/// Recursively checks `document` against `shape`.
 pub(crate) fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Result<(), TypeMismatch> {
     walk(schema, shape, document, &Path::ROOT)
 }
@@ -25,8 +25,8 @@ fn walk(schema: &Schema, shape: ShapeId, value: &Value, path: &Path<'_>) -> Resu
     if value.is_null() {
         return Ok(());
     }
-    let mismatch = |wanted| Err(TypeMismatch { found: token(value), wanted, at: path.to_string() });
-    let fits = |fits: bool, wanted| if fits { Ok(()) } else { mismatch(wanted) };
+    let mismatch = |expected| Err(TypeMismatch { found: token(value), expected, path: path.to_string() });
+    let fits = |fits: bool, expected| if fits { Ok(()) } else { mismatch(expected) };
     match &schema.shape(shape).kind {
         Kind::Document => Ok(()),
         Kind::Structure { members } => {

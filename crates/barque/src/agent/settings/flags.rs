@@ -1,14 +1,14 @@
-//! A flag of `barque agent` for each setting.
+//! Generates a `barque agent` flag for each setting.
 
 use super::table::{SETTINGS, Setting};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use std::sync::LazyLock;
 use toml::Value;
 
-/// Their names, in the order of the settings.
+/// Flag names, in the order of `SETTINGS`.
 static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| SETTINGS.iter().map(Setting::flag).collect());
 
-/// What the command line says.
+/// Settings given on the command line.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flags(Vec<(&'static Setting, Value)>);
 
@@ -33,9 +33,9 @@ impl FromArgMatches for Flags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        let said =
+        let flag_value =
             |setting: &'static Setting| Some((setting, matches.get_one::<Value>(setting.key)?.clone()));
-        self.0 = SETTINGS.iter().filter(|setting| setting.has_flag()).filter_map(said).collect();
+        self.0 = SETTINGS.iter().filter(|setting| setting.has_flag()).filter_map(flag_value).collect();
         Ok(())
     }
 }
@@ -49,7 +49,7 @@ impl Args for Flags {
                 .value_name(setting.kind.name())
                 .value_parser(move |text: &str| setting.kind.read(text))
                 .help(help(setting))
-                .help_heading("Settings, which count more than those of the file")
+                .help_heading("Settings (override the configuration file)")
         }))
     }
 

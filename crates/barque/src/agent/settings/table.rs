@@ -1,24 +1,25 @@
-//! Every setting of an agent, and every variable of ECS's agent that is none here. `deploy/SETTINGS.md` is made of these lists.
+//! Lists all agent settings and all unsupported ECS agent variables. `deploy/SETTINGS.md` is generated from
+//! these lists.
 
 use crate::agent::error::ConfigError;
 use toml::Value;
 
-/// One setting.
+/// Description of an agent setting.
 #[derive(Debug)]
 pub(super) struct Setting {
-    /// Its place in the file: `cleanup.task_wait`.
+    /// Key in the configuration file, such as `cleanup.task_wait`.
     pub(super) key: &'static str,
-    /// The variable that says it, too; empty if none does.
+    /// Equivalent environment variable, or empty if there is none.
     pub(super) variable: &'static str,
-    /// How it is written.
+    /// Value syntax.
     pub(super) kind: Kind,
-    /// What holds if nobody says anything; empty if that is no value.
+    /// Default value, or empty if there is no fixed default.
     pub(super) default: &'static str,
-    /// What it does.
+    /// Help text.
     pub(super) about: &'static str,
 }
 
-/// How a value is written outside of the file.
+/// Syntax of a value in a flag or a variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Text,
@@ -26,23 +27,24 @@ pub(super) enum Kind {
     Numbers,
     /// `true` or `false`.
     Switch,
-    /// A switch of which the variable says the opposite.
-    Opposite,
-    /// With commas between.
+    /// A switch whose variable is negated, such as `ECS_DISABLE_METRICS`.
+    NegatedSwitch,
+    /// A comma-separated list.
     Names,
     /// A JSON object of names and values.
     Pairs,
-    /// Text that is nobody else's, and so never stands on a command line.
+    /// A secret, which is never accepted on the command line.
     Secret,
-    /// Only in the file.
+    /// A table, which only the file can set.
     Table,
 }
 
 impl Kind {
-    /// Reads a value.
+    /// Parses a value.
     ///
     /// # Errors
-    /// What it should have been.
+    ///
+    /// Returns a message that states the expected syntax.
     pub(super) fn read(self, text: &str) -> Result<Value, ConfigError> {
         let list = |text: &str| {
             text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Value::from).collect()
@@ -52,11 +54,13 @@ impl Kind {
         match self {
             Self::Text | Self::Secret => Ok(Value::from(text)),
             Self::Names => Ok(Value::Array(list(text))),
-            Self::Number => text.parse().map(Value::Integer).map_err(|_| invalid("a number")),
+            Self::Number => {
+                text.parse().map(Value::Integer).map_err(|_| invalid("instance ID should be a number"))
+            }
             Self::Numbers if text.starts_with('[') => json(text, "a list of numbers"),
             Self::Numbers => json(&format!("[{text}]"), "a list of numbers"),
             Self::Pairs => json(text, "a JSON object of names and values"),
-            Self::Switch | Self::Opposite => {
+            Self::Switch | Self::NegatedSwitch => {
                 let read = text.to_ascii_lowercase().parse().map(Value::Boolean);
                 read.map_err(|_| invalid("true or false"))
             }
@@ -64,13 +68,13 @@ impl Kind {
         }
     }
 
-    /// What stands for the value in the help.
+    /// Returns the value placeholder for the help text.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Text | Self::Secret | Self::Table => "VALUE",
             Self::Number => "NUMBER",
             Self::Numbers => "NUMBER,...",
-            Self::Switch | Self::Opposite => "true|false",
+            Self::Switch | Self::NegatedSwitch => "true|false",
             Self::Names => "VALUE,...",
             Self::Pairs => "JSON",
         }
@@ -78,7 +82,7 @@ impl Kind {
 }
 
 impl Setting {
-    /// Its flag, without the hyphens before it.
+    /// Returns the flag name without the leading hyphens.
     pub(super) fn flag(&self) -> String {
         self.key.replace(['.', '_'], "-")
     }
@@ -87,19 +91,20 @@ impl Setting {
         !matches!(self.kind, Secret | Table)
     }
 
-    /// Reads what the variable says.
+    /// Parses the value of the setting's variable.
     ///
     /// # Errors
-    /// What it should have been.
-    pub(super) fn of_variable(&self, text: &str) -> Result<Value, ConfigError> {
+    ///
+    /// Returns a message that states the expected syntax.
+    pub(super) fn parse_variable(&self, text: &str) -> Result<Value, ConfigError> {
         match (self.kind, self.kind.read(text)?) {
-            (Opposite, Value::Boolean(is_off)) => Ok(Value::Boolean(!is_off)),
+            (NegatedSwitch, Value::Boolean(is_off)) => Ok(Value::Boolean(!is_off)),
             (_, value) => Ok(value),
         }
     }
 }
 
-const fn of(
+const fn setting(
     key: &'static str,
     variable: &'static str,
     kind: Kind,
@@ -109,119 +114,125 @@ const fn of(
     Setting { key, variable, kind, default, about }
 }
 
-use Kind::{Names, Number, Numbers, Opposite, Pairs, Secret, Switch, Table, Text};
+use Kind::{Names, NegatedSwitch, Number, Numbers, Pairs, Secret, Switch, Table, Text};
 
-/// All settings, in the order in which people need them.
+/// All settings, most commonly used first.
 #[rustfmt::skip]
 pub(super) const SETTINGS: &[Setting] = &[
-    of("cluster", "ECS_CLUSTER", Text, "default", "The cluster that the machine joins"),
-    of("name", "", Text, "", "Name of the machine; its host name if unset"),
-    of("zone", "", Text, "", "Its availability zone"),
-    of("masters", "", Names, "", "Masters to begin with, as host:port of their gRPC port; the agent learns the others from them"),
-    of("join_token", "", Secret, "", "What `barque authority token` prints; needed at the first start only"),
-    of("group", "", Text, "", "The instance group that the machine belongs to, for a capacity provider"),
-    of("attributes", "ECS_INSTANCE_ATTRIBUTES", Pairs, "{}", "Attributes of the instance, which count when it registers first"),
-    of("instance_tags", "ECS_CONTAINER_INSTANCE_TAGS", Pairs, "{}", "Tags of the instance, which it gets when it has none"),
-    of("data_dir", "ECS_DATADIR", Text, "/var/lib/barque/agent", "Where containers and the checkpoint of tasks are kept"),
-    of("images_dir", "", Text, "", "Where images are kept; in `data_dir` if unset. Agents of one machine may share it"),
-    of("runtime", "", Text, "auto", "What runs containers: oci, docker, sim, or auto (oci where it works, else docker)"),
-    of("docker_host", "DOCKER_HOST", Text, "unix:///var/run/docker.sock", "The socket of the Docker Engine"),
-    of("address", "", Text, "", "Where other machines reach this one; its address on the way to the masters if unset"),
-    of("metadata_files", "ECS_ENABLE_CONTAINER_METADATA", Switch, "false", "Containers get a file in which they read about themselves (`ECS_CONTAINER_METADATA_FILE`)"),
-    of("metadata_rate", "ECS_TASK_METADATA_RPS_LIMIT", Numbers, "40, 60", "How often a container may ask its agent: so many times a second in the long run, so many at once"),
-    of("introspection_addr", "", Text, "127.0.0.1:51678", "Where the agent tells of itself and its tasks over HTTP; nowhere if empty"),
-    of("log_level", "ECS_LOGLEVEL", Text, "info", "What the agent logs, to standard error: crit, error, warn, info or debug; `BARQUE_LOG` counts more"),
-    of("stop_tasks_on_exit", "", Switch, "false", "Containers stop with the agent; else they run on, and its next start finds them"),
-    // What tasks may have.
-    of("cpu_units", "", Number, "", "CPU for tasks, 1024 for a core, with `memory_mib`; all of the machine if unset"),
-    of("memory_mib", "", Number, "", "Memory for tasks, with `cpu_units`; all of the machine if unset"),
-    of("reserved_memory_mib", "ECS_RESERVED_MEMORY", Number, "0", "Memory of the machine that tasks do not get"),
-    of("reserved_ports", "ECS_RESERVED_PORTS", Numbers, "22, 2375, 2376, 51678, 51679", "TCP ports that tasks do not get"),
-    of("reserved_ports_udp", "ECS_RESERVED_PORTS_UDP", Numbers, "[]", "UDP ports that tasks do not get"),
-    of("dynamic_ports", "ECS_DYNAMIC_HOST_PORT_RANGE", Text, "", "Ports of the machine for containers that ask for any, as `40000-41000`; those that the kernel gives out if unset"),
-    of("task_pids_max", "ECS_TASK_PIDS_LIMIT", Number, "0", "Most processes and threads of a task; 0 sets none for it as a whole"),
-    of("gpu_support", "ECS_ENABLE_GPU_SUPPORT", Switch, "false", "Tasks may have the GPUs that are found here"),
-    of("gpus", "", Table, "", "GPUs that are not found by themselves, by id, with their device files"),
-    of("metrics", "ECS_DISABLE_METRICS", Opposite, "true", "Masters are told what containers use (`barque top`)"),
+    setting("cluster", "ECS_CLUSTER", Text, "default", "Cluster to join"),
+    setting("name", "", Text, "", "Instance name; defaults to the host name"),
+    setting("zone", "", Text, "", "Availability zone of the instance"),
+    setting("masters", "", Names, "", "Seed masters, as gRPC host:port; the agent discovers the other masters from them"),
+    setting("join_token", "", Secret, "", "Token printed by `barque authority token`; required only on first start"),
+    setting("group", "", Text, "", "Instance group of the host, for use by a capacity provider"),
+    setting("attributes", "ECS_INSTANCE_ATTRIBUTES", Pairs, "{}", "Instance attributes, applied at first registration"),
+    setting("instance_tags", "ECS_CONTAINER_INSTANCE_TAGS", Pairs, "{}", "Instance tags, applied if the instance has none"),
+    setting("data_dir", "ECS_DATADIR", Text, "/var/lib/barque/agent", "Directory for containers and the task checkpoint"),
+    setting("images_dir", "", Text, "", "Image directory, which agents on one host can share; defaults to a directory in `data_dir`"),
+    setting("runtime", "", Text, "auto", "Container runtime: oci, docker, sim, or auto (oci if supported, otherwise docker)"),
+    setting("docker_host", "DOCKER_HOST", Text, "unix:///var/run/docker.sock", "Docker Engine socket"),
+    setting("address", "", Text, "", "Address at which other hosts reach this one; defaults to the source address of the route to the \
+     masters"),
+    setting("metadata_files", "ECS_ENABLE_CONTAINER_METADATA", Switch, "false", "Give each container a metadata file (`ECS_CONTAINER_METADATA_FILE`)"),
+    setting("metadata_rate", "ECS_TASK_METADATA_RPS_LIMIT", Numbers, "40, 60", "Rate limit for a container's metadata requests: steady rate per second, burst size"),
+    setting("introspection_addr", "", Text, "127.0.0.1:51678", "Listen address of the HTTP introspection API; empty disables it"),
+    setting("log_level", "ECS_LOGLEVEL", Text, "info", "Level of the log on standard error: crit, error, warn, info or debug; `BARQUE_LOG` takes precedence"),
+    setting("stop_tasks_on_exit", "", Switch, "false", "Stop containers when the agent exits; otherwise they keep running and are adopted on the next start"),
+    // Task resources.
+    setting("cpu_units", "", Number, "", "CPU units for tasks (1024 per core), set together with `memory_mib`; defaults to all of the \
+     host's CPU"),
+    setting("memory_mib", "", Number, "", "Memory for tasks, set together with `cpu_units`; defaults to all of the host's memory"),
+    setting("reserved_memory_mib", "ECS_RESERVED_MEMORY", Number, "0", "Host memory withheld from tasks"),
+    setting("reserved_ports", "ECS_RESERVED_PORTS", Numbers, "22, 2375, 2376, 51678, 51679", "TCP ports that tasks cannot bind"),
+    setting("reserved_ports_udp", "ECS_RESERVED_PORTS_UDP", Numbers, "[]", "UDP ports that tasks cannot bind"),
+    setting("dynamic_ports", "ECS_DYNAMIC_HOST_PORT_RANGE", Text, "", "Range for dynamic host ports, such as `40000-41000`; defaults to the kernel's ephemeral range"),
+    setting("task_pids_max", "ECS_TASK_PIDS_LIMIT", Number, "0", "Maximum number of processes and threads per task; 0 means no task-level limit"),
+    setting("gpu_support", "ECS_ENABLE_GPU_SUPPORT", Switch, "false", "Offer GPUs detected on the host to tasks"),
+    setting("gpus", "", Table, "", "Device files of GPUs that are not detected automatically, by GPU ID"),
+    setting("metrics", "ECS_DISABLE_METRICS", NegatedSwitch, "true", "Report container resource usage to the masters (`barque top`)"),
     // Images.
-    of("pull_behavior", "ECS_IMAGE_PULL_BEHAVIOR", Text, "default", "When a registry is asked: default (always, and without an answer the image that is here will do), always, once, prefer-cached"),
-    of("pulls_max", "", Number, "8", "Images pulled at a time"),
-    of("registries", "", Table, "", "Users of registries, and how they are reached: see `agent.toml`"),
-    of("engine_auth_type", "ECS_ENGINE_AUTH_TYPE", Secret, "", "The form of the next one: docker or dockercfg"),
-    of("engine_auth_data", "ECS_ENGINE_AUTH_DATA", Secret, "", "Users of registries in Docker's form, which count more than those of `registries`"),
-    of("http_proxy", "HTTP_PROXY", Text, "", "The way to registries; a Docker Engine has its own settings for that"),
-    of("https_proxy", "HTTPS_PROXY", Text, "", "The way to those with TLS; as `http_proxy` if unset"),
-    of("no_proxy", "NO_PROXY", Text, "", "Hosts, domains and networks that are reached directly, with commas between"),
-    // How long things may take.
-    of("timeouts.stop", "ECS_CONTAINER_STOP_TIMEOUT", Text, "30s", "Between the polite signal and the other one, if the container definition says nothing"),
-    of("timeouts.create", "ECS_CONTAINER_CREATE_TIMEOUT", Text, "4m", "Creating a container"),
-    of("timeouts.start", "ECS_CONTAINER_START_TIMEOUT", Text, "3m", "Starting a container"),
-    of("timeouts.pull", "ECS_IMAGE_PULL_TIMEOUT", Text, "2h", "Pulling an image"),
-    of("timeouts.pull_inactivity", "ECS_IMAGE_PULL_INACTIVITY_TIMEOUT", Text, "1m", "A pull during which nothing comes"),
-    of("timeouts.manifest", "ECS_MANIFEST_PULL_TIMEOUT", Text, "1m", "Asking a registry what an image consists of; not with Docker"),
-    of("starts_max", "", Number, "8", "Containers created or started at a time"),
-    // What is cleared away.
-    of("cleanup.task_wait", "ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION", Text, "3h", "From the end of a task until its remains go; at least 1s"),
-    of("cleanup.task_wait_jitter", "ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION_JITTER", Text, "0s", "Up to so much longer, another time for each task"),
-    of("stopped_tasks_max", "", Number, "100", "Finished tasks whose remains are kept at most"),
-    of("cleanup.images", "ECS_DISABLE_IMAGE_CLEANUP", Opposite, "true", "Images go that no task needs"),
-    of("cleanup.image_interval", "ECS_IMAGE_CLEANUP_INTERVAL", Text, "30m", "How often; at least 10m"),
-    of("cleanup.image_age_min", "ECS_IMAGE_MINIMUM_CLEANUP_AGE", Text, "1h", "How long no task must have asked for an image"),
-    of("cleanup.images_per_cycle", "ECS_NUM_IMAGES_DELETE_PER_CYCLE", Number, "5", "How many go at a time, those first that were not asked for the longest"),
-    of("cleanup.kept_images", "ECS_EXCLUDE_UNTRACKED_IMAGE", Names, "", "Images that always stay"),
-    of("cleanup.disk_free_percent_min", "", Number, "10", "With less free than this, and less than 4 GiB, the machine gets no more tasks; 0 never looks"),
-    // What tasks may ask for.
-    of("tasks.untrusted", "", Switch, "false", "Refuses privileged containers, host namespaces, devices, added capabilities, volume drivers and unlisted host paths"),
-    of("tasks.privileged", "ECS_DISABLE_PRIVILEGED", Opposite, "true", "Containers may be privileged"),
-    of("tasks.host_network", "", Switch, "true", "Tasks may use the network of the machine"),
-    of("tasks.host_processes", "", Switch, "true", "Tasks may see the processes of the machine"),
-    of("tasks.host_ipc", "", Switch, "true", "Tasks may use the shared memory of the machine"),
-    of("tasks.disks", "", Switch, "false", "Tasks may have disks as devices"),
-    of("block_instance_metadata", "ECS_AWSVPC_BLOCK_IMDS", Switch, "false", "Tasks with an interface of their own cannot reach 169.254.169.254, where clouds answer as the machine"),
-    of("tasks.denied_capabilities", "", Names, "", "Capabilities of the kernel that containers cannot add"),
-    of("tasks.denied_paths", "", Names, "", "Host paths that cannot be mounted, in addition to [the built-in ones](README.md#what-tasks-may-do-on-a-machine)"),
-    of("tasks.allowed_paths", "", Names, "", "Host paths that can be mounted even if they are denied"),
-    of("tasks.allowed_read_only_paths", "", Names, "", "Host paths that can be mounted read-only even if they are denied"),
-    of("tasks.only_allowed_paths", "", Switch, "false", "Only the paths in those two lists can be mounted"),
-    // What operators may do on the machine itself.
-    of("operators.commands", "", Switch, "false", "Run commands there: `barque instance run`"),
-    of("operators.updates", "", Switch, "false", "Put another program in the place of the agent: `barque instance update-agent`"),
-    // What tasks get.
-    of("secrets.environment_files", "", Text, "", "Where the environment files of task definitions are: address of an S3 (`https://...`), or a directory with them as `BUCKET/FILE.env`"),
-    of("secrets.values", "", Table, "", "Secrets that task definitions name"),
-    of("roles", "", Table, "", "What tasks of a role sign requests to AWS with"),
-    of("awslogs.endpoint", "", Text, "", "Where the log driver `awslogs` finds CloudWatch Logs; Amazon's own of the region if unset"),
-    of("awslogs.credentials", "", Table, "", "What it signs with for tasks whose execution role has nothing in `roles`"),
-    // Machines that are none.
-    of("instances", "", Number, "", "With the runtime sim: so many instances in one process"),
-    of("simulation", "", Table, "", "With the runtime sim: how the machines behave"),
+    setting("pull_behavior", "ECS_IMAGE_PULL_BEHAVIOR", Text, "default", "Image pull policy: default (always pull, fall back to the cached image), always, once or \
+     prefer-cached"),
+    setting("pulls_max", "", Number, "8", "Maximum number of concurrent image pulls"),
+    setting("registries", "", Table, "", "Registry credentials and connection settings; see `agent.toml`"),
+    setting("engine_auth_type", "ECS_ENGINE_AUTH_TYPE", Secret, "", "Format of `engine_auth_data`: docker or dockercfg"),
+    setting("engine_auth_data", "ECS_ENGINE_AUTH_DATA", Secret, "", "Registry credentials in Docker's format; they take precedence over `registries`"),
+    setting("http_proxy", "HTTP_PROXY", Text, "", "Proxy for registry requests; Docker Engine uses its own proxy settings"),
+    setting("https_proxy", "HTTPS_PROXY", Text, "", "Proxy for TLS registry requests; defaults to `http_proxy`"),
+    setting("no_proxy", "NO_PROXY", Text, "", "Comma-separated hosts, domains and networks that bypass the proxy"),
+    // Timeouts.
+    setting("timeouts.stop", "ECS_CONTAINER_STOP_TIMEOUT", Text, "30s", "Time between the stop signal and SIGKILL, unless the container definition sets one"),
+    setting("timeouts.create", "ECS_CONTAINER_CREATE_TIMEOUT", Text, "4m", "Timeout for creating a container"),
+    setting("timeouts.start", "ECS_CONTAINER_START_TIMEOUT", Text, "3m", "Timeout for starting a container"),
+    setting("timeouts.pull", "ECS_IMAGE_PULL_TIMEOUT", Text, "2h", "Timeout for pulling an image"),
+    setting("timeouts.pull_inactivity", "ECS_IMAGE_PULL_INACTIVITY_TIMEOUT", Text, "1m", "Timeout for a pull that receives no data"),
+    setting("timeouts.manifest", "ECS_MANIFEST_PULL_TIMEOUT", Text, "1m", "Timeout for fetching an image manifest; does not apply to Docker"),
+    setting("starts_max", "", Number, "8", "Maximum number of containers created or started concurrently"),
+    // Cleanup.
+    setting("cleanup.task_wait", "ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION", Text, "3h", "Time from when a task stops until its resources are removed; at least 1s"),
+    setting("cleanup.task_wait_jitter", "ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION_JITTER", Text, "0s", "Maximum random delay added to `cleanup.task_wait`, chosen per task"),
+    setting("stopped_tasks_max", "", Number, "100", "Maximum number of stopped tasks whose resources are retained"),
+    setting("cleanup.images", "ECS_DISABLE_IMAGE_CLEANUP", NegatedSwitch, "true", "Remove unused images"),
+    setting("cleanup.image_interval", "ECS_IMAGE_CLEANUP_INTERVAL", Text, "30m", "Interval between image garbage collection cycles; at least 10m"),
+    setting("cleanup.image_age_min", "ECS_IMAGE_MINIMUM_CLEANUP_AGE", Text, "1h", "How long an image must be unused before it can be removed"),
+    setting("cleanup.images_per_cycle", "ECS_NUM_IMAGES_DELETE_PER_CYCLE", Number, "5", "Maximum number of images removed per cycle, least recently used first"),
+    setting("cleanup.kept_images", "ECS_EXCLUDE_UNTRACKED_IMAGE", Names, "", "Images that are never removed"),
+    setting("cleanup.disk_free_percent_min", "", Number, "10", "The instance receives no new tasks while free disk space is below both this percentage and 4 \
+     GiB; 0 disables the check"),
+    // Task policy.
+    setting("tasks.untrusted", "", Switch, "false", "Reject privileged containers, host namespaces, devices, added capabilities, volume drivers and \
+     unlisted host paths"),
+    setting("tasks.privileged", "ECS_DISABLE_PRIVILEGED", NegatedSwitch, "true", "Allow privileged containers"),
+    setting("tasks.host_network", "", Switch, "true", "Allow tasks to use the host's network namespace"),
+    setting("tasks.host_processes", "", Switch, "true", "Allow tasks to use the host's PID namespace"),
+    setting("tasks.host_ipc", "", Switch, "true", "Allow tasks to use the host's IPC namespace"),
+    setting("tasks.disks", "", Switch, "false", "Allow tasks to use disks as devices"),
+    setting("block_instance_metadata", "ECS_AWSVPC_BLOCK_IMDS", Switch, "false", "Block `awsvpc` tasks from the cloud's instance metadata service at 169.254.169.254"),
+    setting("tasks.denied_capabilities", "", Names, "", "Linux capabilities that containers cannot add"),
+    setting("tasks.denied_paths", "", Names, "", "Host paths that cannot be mounted, in addition to [the built-in ones](README.md#what-tasks-may-do-on-a-machine)"),
+    setting("tasks.allowed_paths", "", Names, "", "Host paths that can be mounted even if they are denied"),
+    setting("tasks.allowed_read_only_paths", "", Names, "", "Host paths that can be mounted read-only even if they are denied"),
+    setting("tasks.only_allowed_paths", "", Switch, "false", "Allow mounting only the paths in `tasks.allowed_paths` and `tasks.allowed_read_only_paths`"),
+    // Operator policy.
+    setting("operators.commands", "", Switch, "false", "Allow operators to run commands on the host (`barque instance run`)"),
+    setting("operators.updates", "", Switch, "false", "Allow operators to replace the agent binary (`barque instance update-agent`)"),
+    // Secrets and credentials.
+    setting("secrets.environment_files", "", Text, "", "Location of environment files: an S3 endpoint (`https://...`), or a directory that holds them as \
+     `BUCKET/FILE.env`"),
+    setting("secrets.values", "", Table, "", "Values of the secrets that task definitions refer to"),
+    setting("roles", "", Table, "", "AWS credentials for each task role"),
+    setting("awslogs.endpoint", "", Text, "", "CloudWatch Logs endpoint for the `awslogs` log driver; defaults to the regional AWS endpoint"),
+    setting("awslogs.credentials", "", Table, "", "Credentials for the `awslogs` log driver if the task's execution role is not in `roles`"),
+    // Simulation.
+    setting("instances", "", Number, "", "Number of simulated instances in this process (sim runtime only)"),
+    setting("simulation", "", Table, "", "Behaviour of the simulated hosts (sim runtime only)"),
 ];
 
-/// Variables of ECS's agent that have no meaning here, and why.
+/// ECS agent variables that Barque does not support, with the reason.
 #[rustfmt::skip]
-pub(super) const WITHOUT_MEANING: &[(&[&str], &str)] = &[
-    (&["AWS_DEFAULT_REGION"], "Masters tell the region."),
-    (&["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "ECS_ALTERNATE_CREDENTIAL_PROFILE"], "The agent shows masters a certificate. What tasks sign with stands in `roles`."),
-    (&["ECS_CHECKPOINT"], "The agent always remembers its tasks."),
-    (&["ECS_HOST_DATA_DIR", "ECS_AGENT_LABELS", "ECS_AGENT_APPARMOR_PROFILE", "ECS_AGENT_HEALTHCHECK_HOST", "ECS_DISABLE_DOCKER_HEALTH_CHECK"], "The agent is a program and no container."),
-    (&["ECS_UPDATES_ENABLED"], "Say `operators.updates`: it lets operators do more than this variable promises."),
-    (&["ECS_LOGFILE", "ECS_LOGLEVEL_ON_INSTANCE", "ECS_LOG_DRIVER", "ECS_LOG_OPTS", "ECS_LOG_OUTPUT_FORMAT", "ECS_LOG_ROLLOVER_TYPE", "ECS_LOG_MAX_FILE_SIZE_MB", "ECS_LOG_MAX_ROLL_COUNT"], "The agent logs to standard error, which its service manager keeps."),
-    (&["ECS_POLL_METRICS", "ECS_POLLING_METRICS_WAIT_DURATION"], "What containers use is read from control groups every ten seconds, at no cost for the runtime."),
-    (&["ECS_ENABLE_RUNTIME_STATS"], "There are no profiles of the agent."),
-    (&["ECS_PULL_DEPENDENT_CONTAINERS_UPFRONT"], "All images of a task are pulled at its beginning."),
-    (&["ECS_AVAILABLE_LOGGING_DRIVERS", "ECS_SELINUX_CAPABLE", "ECS_APPARMOR_CAPABLE", "ECS_NVIDIA_RUNTIME"], "The agent asks its runtime what it can do, and advertises that."),
-    (&["ECS_ENABLE_TASK_IAM_ROLE", "ECS_ENABLE_TASK_IAM_ROLE_NETWORK_HOST"], "Tasks get credentials, in every network mode."),
-    (&["ECS_ENABLE_TASK_CPU_MEM_LIMIT"], "The limits of a task always hold."),
-    (&["ECS_CGROUP_PATH", "ECS_CGROUP_CPU_PERIOD"], "Control groups are found where the kernel says they are."),
-    (&["ECS_ENABLE_TASK_ENI", "ECS_ENABLE_HIGH_DENSITY_ENI", "ECS_CNI_PLUGINS_PATH", "ECS_AWSVPC_ADDITIONAL_LOCAL_ROUTES"], "Interfaces of tasks need no plugins: they are there where the agent is root."),
-    (&["ECS_SHARED_VOLUME_MATCH_FULL_CONFIG"], "A shared volume is known by its name."),
-    (&["ECS_CONTAINER_INSTANCE_PROPAGATE_TAGS_FROM"], "Tags of instances of Amazon EC2 are not read. Say `instance_tags`."),
-    (&["ECS_ENABLE_UNTRACKED_IMAGE_CLEANUP", "NON_ECS_IMAGE_MINIMUM_CLEANUP_AGE"], "Only what was pulled for tasks is ever cleared away."),
-    (&["ECS_ENABLE_SPOT_INSTANCE_DRAINING", "ECS_WARM_POOLS_CHECK"], "They are about instances of Amazon EC2. Drain a machine with `barque instance drain`."),
-    (&["ECS_ENABLE_AWSLOGS_EXECUTIONROLE_OVERRIDE"], "The log driver `awslogs` always signs as the execution role, if `roles` has something for it."),
-    (&["ECS_EXCLUDE_IPV6_PORTBINDING"], "Only bindings of IPv4 are told."),
-    (&["ECS_SKIP_LOCALHOST_TRAFFIC_FILTER", "ECS_ALLOW_OFFHOST_INTROSPECTION_ACCESS", "ECS_OFFHOST_INTROSPECTION_INTERFACE_NAME"], "The agent answers where `introspection_addr` says, and changes no firewall for it."),
-    (&["ECS_EBSTA_SUPPORTED", "ECS_FSX_WINDOWS_FILE_SERVER_SUPPORTED"], "There are no such volumes."),
-    (&["ECS_GMSA_SUPPORTED", "CREDENTIALS_FETCHER_HOST", "CREDENTIALS_FETCHER_SECRET_NAME_FOR_DOMAINLESS_GMSA"], "There is no Active Directory for tasks."),
-    (&["ECS_ENABLE_CPU_UNBOUNDED_WINDOWS_WORKAROUND", "ECS_ENABLE_MEMORY_UNBOUNDED_WINDOWS_WORKAROUND"], "Only Linux runs containers here."),
+pub(super) const UNSUPPORTED_VARIABLES: &[(&[&str], &str)] = &[
+    (&["AWS_DEFAULT_REGION"], "The masters provide the region."),
+    (&["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "ECS_ALTERNATE_CREDENTIAL_PROFILE"], "The agent authenticates to the masters with a certificate. Task credentials are set in `roles`."),
+    (&["ECS_CHECKPOINT"], "The agent always checkpoints its tasks."),
+    (&["ECS_HOST_DATA_DIR", "ECS_AGENT_LABELS", "ECS_AGENT_APPARMOR_PROFILE", "ECS_AGENT_HEALTHCHECK_HOST", "ECS_DISABLE_DOCKER_HEALTH_CHECK"], "The agent does not run in a container."),
+    (&["ECS_UPDATES_ENABLED"], "Set `operators.updates` instead. It grants operators more than this variable implies."),
+    (&["ECS_LOGFILE", "ECS_LOGLEVEL_ON_INSTANCE", "ECS_LOG_DRIVER", "ECS_LOG_OPTS", "ECS_LOG_OUTPUT_FORMAT", "ECS_LOG_ROLLOVER_TYPE", "ECS_LOG_MAX_FILE_SIZE_MB", "ECS_LOG_MAX_ROLL_COUNT"], "The agent logs to standard error, which the service manager captures."),
+    (&["ECS_POLL_METRICS", "ECS_POLLING_METRICS_WAIT_DURATION"], "Container usage is read from cgroups every ten seconds, without load on the runtime."),
+    (&["ECS_ENABLE_RUNTIME_STATS"], "The agent has no profiling endpoint."),
+    (&["ECS_PULL_DEPENDENT_CONTAINERS_UPFRONT"], "All images of a task are pulled when the task starts."),
+    (&["ECS_AVAILABLE_LOGGING_DRIVERS", "ECS_SELINUX_CAPABLE", "ECS_APPARMOR_CAPABLE", "ECS_NVIDIA_RUNTIME"], "The agent detects and advertises the capabilities of its runtime."),
+    (&["ECS_ENABLE_TASK_IAM_ROLE", "ECS_ENABLE_TASK_IAM_ROLE_NETWORK_HOST"], "Tasks receive credentials in every network mode."),
+    (&["ECS_ENABLE_TASK_CPU_MEM_LIMIT"], "Task-level limits are always enforced."),
+    (&["ECS_CGROUP_PATH", "ECS_CGROUP_CPU_PERIOD"], "The cgroup paths are read from the kernel."),
+    (&["ECS_ENABLE_TASK_ENI", "ECS_ENABLE_HIGH_DENSITY_ENI", "ECS_CNI_PLUGINS_PATH", "ECS_AWSVPC_ADDITIONAL_LOCAL_ROUTES"], "Task network interfaces need no plugins. They are available when the agent runs as root."),
+    (&["ECS_SHARED_VOLUME_MATCH_FULL_CONFIG"], "Shared volumes are matched by name."),
+    (&["ECS_CONTAINER_INSTANCE_PROPAGATE_TAGS_FROM"], "Amazon EC2 instance tags are not read. Set `instance_tags` instead."),
+    (&["ECS_ENABLE_UNTRACKED_IMAGE_CLEANUP", "NON_ECS_IMAGE_MINIMUM_CLEANUP_AGE"], "Only images that were pulled for tasks are removed."),
+    (&["ECS_ENABLE_SPOT_INSTANCE_DRAINING", "ECS_WARM_POOLS_CHECK"], "This applies only to Amazon EC2 instances. Drain an instance with `barque instance drain`."),
+    (&["ECS_ENABLE_AWSLOGS_EXECUTIONROLE_OVERRIDE"], "The `awslogs` log driver always uses the execution role if `roles` has credentials for it."),
+    (&["ECS_EXCLUDE_IPV6_PORTBINDING"], "Only IPv4 port bindings are reported."),
+    (&["ECS_SKIP_LOCALHOST_TRAFFIC_FILTER", "ECS_ALLOW_OFFHOST_INTROSPECTION_ACCESS", "ECS_OFFHOST_INTROSPECTION_INTERFACE_NAME"], "The agent listens on `introspection_addr` and does not change firewall rules for it."),
+    (&["ECS_EBSTA_SUPPORTED", "ECS_FSX_WINDOWS_FILE_SERVER_SUPPORTED"], "These volume types are not supported."),
+    (&["ECS_GMSA_SUPPORTED", "CREDENTIALS_FETCHER_HOST", "CREDENTIALS_FETCHER_SECRET_NAME_FOR_DOMAINLESS_GMSA"], "Active Directory is not supported for tasks."),
+    (&["ECS_ENABLE_CPU_UNBOUNDED_WINDOWS_WORKAROUND", "ECS_ENABLE_MEMORY_UNBOUNDED_WINDOWS_WORKAROUND"], "Only Linux containers are supported."),
 ];

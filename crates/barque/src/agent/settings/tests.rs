@@ -1,18 +1,18 @@
-//! Who counts more, what is passed over, and the table of all settings in the documentation.
+//! Tests of source precedence, ignored variables and the generated settings reference.
 
 use super::table::Kind;
 use super::*;
 use clap::{Args, Command, FromArgMatches};
 
-/// What an agent is told by a file, by `ecs.config`, by variables (`NAME=value`) and by flags.
-fn told(file: &str, ecs_config: &str, variables: &[&str], flags: &[&str]) -> Result<Told, String> {
+/// Loads settings from a file, `ecs.config`, variables (`NAME=value`) and flags.
+fn load(file: &str, ecs_config: &str, variables: &[&str], flags: &[&str]) -> Result<LoadedSettings, String> {
     let directory = tempfile::tempdir().unwrap();
     let (path, ecs_path) = (directory.path().join("agent.toml"), directory.path().join("ecs.config"));
     std::fs::write(&path, file).unwrap();
     std::fs::write(&ecs_path, ecs_config).unwrap();
     let environment = |name: &str| {
-        let of_name = |line: &&str| line.strip_prefix(name)?.strip_prefix('=').map(str::to_owned);
-        variables.iter().find_map(of_name)
+        let value_of = |line: &&str| line.strip_prefix(name)?.strip_prefix('=').map(str::to_owned);
+        variables.iter().find_map(value_of)
     };
     read(Some(&path), &ecs_path, environment, &parse(flags).map_err(|error| error.to_string())?)
         .map_err(|error| error.to_string())
@@ -26,39 +26,39 @@ fn parse(flags: &[&str]) -> Result<Flags, clap::Error> {
 const FILE: &str = "zone = \"z\"\nmasters = [\"m:1\"]\n";
 
 #[test]
-fn who_comes_later_counts_more() {
+fn later_sources_take_precedence() {
     let file = format!("cluster = \"file\"\n{FILE}[cleanup]\nimage_age_min = \"2h\"\n");
     let clusters = [
-        told(&file, "", &[], &[]),
-        told(&file, "# a remark\nECS_CLUSTER=machine\n", &[], &[]),
-        told(&file, "ECS_CLUSTER=machine\n", &["ECS_CLUSTER=shell"], &[]),
-        told(&file, "ECS_CLUSTER=machine\n", &["ECS_CLUSTER=shell"], &["--cluster", "flag"]),
+        load(&file, "", &[], &[]),
+        load(&file, "# a remark\nECS_CLUSTER=machine\n", &[], &[]),
+        load(&file, "ECS_CLUSTER=machine\n", &["ECS_CLUSTER=shell"], &[]),
+        load(&file, "ECS_CLUSTER=machine\n", &["ECS_CLUSTER=shell"], &["--cluster", "flag"]),
     ];
-    let clusters = clusters.map(|told| told.unwrap().file.cluster);
+    let clusters = clusters.map(|loaded| loaded.unwrap().file.cluster);
     assert_eq!(clusters, ["file", "machine", "shell", "flag"]);
 }
 
-/// `DOCKER_HOST` is often there for people who use Docker, whatever runs the containers of tasks.
+/// `DOCKER_HOST` is often set for the Docker CLI, regardless of which runtime the agent uses.
 #[test]
-fn an_engine_elsewhere_is_no_error_for_who_does_not_use_it() {
-    let agent = |host: &str| told(FILE, "", &[host], &[]).unwrap().file.agent();
+fn tolerates_remote_docker_host() {
+    let agent = |host: &str| load(FILE, "", &[host], &[]).unwrap().file.agent_config();
     agent("DOCKER_HOST=tcp://10.0.0.1:2375").unwrap();
     let denied = agent("DOCKER_HOST=unix:///srv/engine.sock").unwrap().tasks.denied_paths;
-    assert!(denied.contains(&"/srv/engine.sock".into()), "no task gets the socket of the Engine");
+    assert!(denied.contains(&"/srv/engine.sock".into()), "tasks must not mount the Docker socket");
 }
 
-/// The paths that others have mounted are mounted there, and the Engine believes what it finds.
+/// These directories hold the mounts of other tasks, and Docker Engine trusts their contents.
 #[test]
-fn no_task_gets_the_places_of_others() {
-    let file = told(FILE, "", &[], &[]).unwrap().file;
-    let (engine, denied) = (file.engine().unwrap(), file.agent().unwrap().tasks.denied_paths);
-    for place in [engine.mount_dir, engine.bridge.state] {
-        assert!(denied.iter().any(|path| place.starts_with(path)), "{}", place.display());
+fn denies_docker_runtime_directories_to_tasks() {
+    let file = load(FILE, "", &[], &[]).unwrap().file;
+    let (engine, denied) = (file.docker_config().unwrap(), file.agent_config().unwrap().tasks.denied_paths);
+    for directory in [engine.mount_dir, engine.bridge.state] {
+        assert!(denied.iter().any(|path| directory.starts_with(path)), "{}", directory.display());
     }
 }
 
 #[test]
-fn variables_are_written_as_for_the_agent_of_ecs() {
+fn parses_ecs_agent_variables() {
     let variables = [
         "ECS_RESERVED_PORTS=[22, 80]",
         "ECS_RESERVED_PORTS_UDP=[53]",
@@ -76,26 +76,26 @@ fn variables_are_written_as_for_the_agent_of_ecs() {
         "ECS_AWSVPC_BLOCK_IMDS=true",
     ];
     let file = format!("{FILE}[attributes]\ntier = \"front\"\n");
-    let told = told(&file, "", &variables, &[]).unwrap();
-    assert_eq!(told.ignored, [""; 0]);
-    let agent = told.file.agent().unwrap();
+    let loaded = load(&file, "", &variables, &[]).unwrap();
+    assert_eq!(loaded.ignored, [""; 0]);
+    let agent = loaded.file.agent_config().unwrap();
     let ports: Vec<String> = agent.reserved_ports.iter().map(ToString::to_string).collect();
     assert_eq!(ports, ["22/tcp", "80/tcp", "53/udp"]);
     let attributes: Vec<&str> = agent.attributes.iter().map(|attribute| attribute.name.as_str()).collect();
-    assert_eq!(attributes, ["stack", "tier"], "those of the file stay");
+    assert_eq!(attributes, ["stack", "tier"], "attributes from the file are retained");
     assert!(!agent.tasks.privileged && !agent.cleanup.images);
     assert_eq!(agent.cleanup.kept_images, ["b:1", "c"]);
     assert_eq!(agent.pull_behavior, barque_runtime::PullBehavior::PreferCached);
     assert_eq!(agent.stop_timeout.as_secs(), 90);
     assert_eq!((agent.metadata_rate.steady, agent.metadata_rate.burst), (100, 150));
     assert_eq!((agent.tags[0].key.as_str(), agent.tags[0].value.as_str()), ("team", "crew"));
-    assert!(told.file.engine().unwrap().bridge.blocks_instance_metadata);
-    assert_eq!(agent.registry_users.of_image("r.example/web").unwrap().user, "ann");
-    assert_eq!(told.file.pulls().unwrap().registries.proxies.http.unwrap(), "10.0.0.131:3128");
+    assert!(loaded.file.docker_config().unwrap().bridge.blocks_instance_metadata);
+    assert_eq!(agent.registry_auth.for_image("r.example/web").unwrap().user, "ann");
+    assert_eq!(loaded.file.pull_options().unwrap().registries.proxies.http.unwrap(), "10.0.0.131:3128");
 }
 
 #[test]
-fn a_variable_that_makes_no_sense_is_passed_over_and_said() {
+fn ignores_invalid_variables_with_warning() {
     let variables = [
         "ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION=500ms",
         "ECS_IMAGE_CLEANUP_INTERVAL=9m",
@@ -110,17 +110,20 @@ fn a_variable_that_makes_no_sense_is_passed_over_and_said() {
         "AWS_DEFAULT_REGION=us-east-1",
         "ECS_CLUSTER=",
     ];
-    let told = told(FILE, "", &variables, &[]).unwrap();
-    assert_eq!(told.ignored.len(), variables.len() - 2, "{:#?}", told.ignored);
+    let loaded = load(FILE, "", &variables, &[]).unwrap();
+    assert_eq!(loaded.ignored.len(), variables.len() - 2, "{:#?}", loaded.ignored);
     assert!(
-        told.ignored.iter().any(|why| why.contains("ECS_IMAGE_CLEANUP_INTERVAL") && why.contains("600 s"))
+        loaded
+            .ignored
+            .iter()
+            .any(|message| message.contains("ECS_IMAGE_CLEANUP_INTERVAL") && message.contains("600 s"))
     );
-    assert_eq!(said(&told.file), said(&toml::from_str(FILE).unwrap()));
+    assert_eq!(effective_config(&loaded.file), effective_config(&toml::from_str(FILE).unwrap()));
 }
 
 #[test]
-fn a_file_or_a_flag_that_makes_no_sense_is_an_error() {
-    for (file, flags, says) in [
+fn rejects_invalid_file_or_flag() {
+    for (file, flags, expected) in [
         ("zone = \"z\"\n", &[][..], "`masters` is required"),
         (FILE, &["--cpu-units", "many"], "expected a number, found \"many\""),
         (FILE, &["--cpu-units", "1024"], "must be set together"),
@@ -129,8 +132,8 @@ fn a_file_or_a_flag_that_makes_no_sense_is_an_error() {
         (&format!("{FILE}[cleanup]\nimages_per_cycle = 0\n"), &[], "agent.toml: cleanup.images_per_cycle"),
         (FILE, &["--join-token", "x"], "unexpected argument"),
     ] {
-        let why = told(file, "", &[], flags).map(|_| ()).unwrap_err();
-        assert!(why.contains(says), "{why}");
+        let message = load(file, "", &[], flags).map(|_| ()).unwrap_err();
+        assert!(message.contains(expected), "{message}");
     }
     let without_file = read(
         None,
@@ -141,27 +144,32 @@ fn a_file_or_a_flag_that_makes_no_sense_is_an_error() {
     assert_eq!(without_file.unwrap().file.masters, ["a:1", "b:1"]);
 }
 
-fn of_nobody() -> AgentFile {
+fn empty_file() -> AgentFile {
     toml::from_str("").unwrap()
 }
 
-/// All that comes of a file.
-fn said(file: &AgentFile) -> String {
-    format!("{:?} {:?} {:?}", file.agent().unwrap(), file.pulls().unwrap(), file.engine().unwrap())
+/// Formats all configuration derived from `file`, for comparison.
+fn effective_config(file: &AgentFile) -> String {
+    format!(
+        "{:?} {:?} {:?}",
+        file.agent_config().unwrap(),
+        file.pull_options().unwrap(),
+        file.docker_config().unwrap()
+    )
 }
 
 #[test]
-fn what_the_table_calls_the_default_is_what_holds_if_nobody_says_anything() {
+fn documented_defaults_match_actual_defaults() {
     let mut table = Table::new();
     let with_value = |setting: &&Setting| !setting.default.is_empty() && setting.has_flag();
     for setting in SETTINGS.iter().filter(with_value) {
-        table = with(&table, setting, setting.kind.read(setting.default).unwrap()).unwrap();
+        table = with_setting(&table, setting, setting.kind.read(setting.default).unwrap()).unwrap();
     }
-    assert_eq!(said(&typed(&table).unwrap()), said(&of_nobody()));
+    assert_eq!(effective_config(&parse_and_validate(&table).unwrap()), effective_config(&empty_file()));
 }
 
 #[test]
-fn every_key_of_the_file_is_in_the_table() {
+fn settings_table_lists_every_file_key() {
     let error = toml::from_str::<AgentFile>("nobody = 1\n").unwrap_err();
     let known: Vec<&str> = error.message().split('`').skip(3).step_by(2).collect();
     assert!(known.len() > 30, "{error}");
@@ -171,50 +179,40 @@ fn every_key_of_the_file_is_in_the_table() {
     }
 }
 
-const HEAD: &str = "\
-# Settings of an agent
+const PAGE_HEADER: &str = "# Agent settings\n\nEvery setting can be set in the agent's configuration file (`barque agent \
+ --config agent.toml`; see the [example](agent.toml)), and most\nalso on the command line. Many have \
+ an equivalent ECS agent variable, which is read from the environment and from `/etc/ecs/ecs.config` \
+ if\nthat file exists. The sources, in increasing precedence, are the file, `ecs.config`, the \
+ environment and the command line. An invalid variable\nis ignored with a warning; any other invalid \
+ value is an error. Durations are written like `1h30m`.\n\nThis page is generated from the agent's \
+ settings table. A test fails if it is out of date.\n\n| key | flag | variable | default | \
+ description |\n|---|---|---|---|---|\n";
 
-Each can stand in the agent's file (`barque agent --config agent.toml`; [an example](agent.toml)), and most on the command line, too. Many
-are also known by a variable of ECS's agent, which counts in the environment and in `/etc/ecs/ecs.config`, if that file is there. Who comes
-later in this list counts more: the file, `ecs.config`, the environment, the command line. A variable that makes no sense is passed over with
-a warning; everything else that makes none is an error. Times are written as `1h30m`.
-
-A test makes this page of the lists that the agent itself goes by, and fails when they differ.
-
-| in the file | flag | variable | default | |
-|---|---|---|---|---|
-";
-
-const REST: &str = "
-## Variables of ECS's agent that have no meaning here
-
-| variable | why |
-|---|---|
-";
+const UNSUPPORTED_HEADER: &str = "\n## Unsupported ECS agent variables\n\n| variable | reason |\n|---|---|\n";
 
 fn page() -> String {
     let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
-    let mut page = HEAD.to_owned();
+    let mut page = PAGE_HEADER.to_owned();
     for setting in SETTINGS {
         let flag = if setting.has_flag() { format!("`--{}`", setting.flag()) } else { String::new() };
-        let opposite = if setting.kind == Kind::Opposite { ", its opposite" } else { "" };
+        let negated = if setting.kind == Kind::NegatedSwitch { ", negated" } else { "" };
         page.push_str(&format!(
-            "| `{}` | {flag} | {}{opposite} | {} | {} |\n",
+            "| `{}` | {flag} | {}{negated} | {} | {} |\n",
             setting.key,
             code(setting.variable),
             code(setting.default),
             setting.about
         ));
     }
-    page.push_str(REST);
-    for (variables, why) in WITHOUT_MEANING {
+    page.push_str(UNSUPPORTED_HEADER);
+    for (variables, message) in UNSUPPORTED_VARIABLES {
         let variables: Vec<String> = variables.iter().map(|name| code(name)).collect();
-        page.push_str(&format!("| {} | {why} |\n", variables.join(" ")));
+        page.push_str(&format!("| {} | {message} |\n", variables.join(" ")));
     }
     page
 }
 
 #[test]
-fn the_page_of_settings_is_what_the_agent_goes_by() {
+fn settings_reference_is_up_to_date() {
     expect_test::expect_file!["../../../../../deploy/SETTINGS.md"].assert_eq(&page());
 }

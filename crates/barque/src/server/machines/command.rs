@@ -1,6 +1,6 @@
-//! Machines by a program of the owner.
+//! Machine driver that runs a user-supplied program.
 
-use barque_controller::{FleetOrder, Machines, ProviderError};
+use barque_controller::{FleetOrder, MachineProvisioner, ProviderError};
 use barque_model::fargate::Machine;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
@@ -13,7 +13,7 @@ use tokio::process::Command;
 enum CommandError {
     #[error("`command` in [machines] is empty")]
     Empty,
-    #[error("{0} timed out after {seconds} s", seconds = TIME_MAX.as_secs())]
+    #[error("{0} timed out after {seconds} s", seconds = TIMEOUT.as_secs())]
     Timeout(String),
     #[error("failed to run {executable}: {source}")]
     Spawn { executable: String, source: std::io::Error },
@@ -21,24 +21,24 @@ enum CommandError {
     Failed { executable: String, status: ExitStatus, stderr: String },
 }
 
-/// How long the program may take. It should ask for machines, not wait for them.
-const TIME_MAX: Duration = Duration::from_secs(120);
+/// Timeout of the program. It should request machines, not wait for them.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Runs the program for each order. The order is in the environment (`BARQUE_GROUP`, `BARQUE_CLUSTER`, `BARQUE_SIZE`, and
-/// `BARQUE_LEAVING` with names and blanks between them; for machines of tasks of launch type `FARGATE` also `BARQUE_CPU_UNITS`,
-/// `BARQUE_MEMORY_MIB` and `BARQUE_ZONES`, any of which will do); exit code 0 says that it is being done.
+/// Runs the program once per order, passed in `BARQUE_GROUP`, `BARQUE_CLUSTER`, `BARQUE_SIZE` and
+/// `BARQUE_LEAVING` (space-separated names). Orders for `FARGATE` tasks also set `BARQUE_CPU_UNITS`,
+/// `BARQUE_MEMORY_MIB` and `BARQUE_ZONES` (acceptable zones). Exit code 0 means that the order was accepted.
 #[derive(Debug)]
-pub(super) struct Program {
+pub(super) struct CommandDriver {
     pub(super) command: Vec<String>,
 }
 
-impl Machines for Program {
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
+impl MachineProvisioner for CommandDriver {
+    fn reconcile<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
         self.run(order).err_into().boxed()
     }
 }
 
-impl Program {
+impl CommandDriver {
     async fn run(&self, order: &FleetOrder) -> Result<(), CommandError> {
         let (program, arguments) = self.command.split_first().ok_or(CommandError::Empty)?;
         let mut command = Command::new(program);
@@ -57,7 +57,7 @@ impl Program {
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
-        let output = tokio::time::timeout(TIME_MAX, output)
+        let output = tokio::time::timeout(TIMEOUT, output)
             .await
             .map_err(|_| CommandError::Timeout(program.clone()))?
             .map_err(|source| CommandError::Spawn { executable: program.clone(), source })?;
@@ -75,12 +75,12 @@ mod tests {
     use barque_model::Resources;
 
     #[tokio::test]
-    async fn the_program_hears_the_order_and_says_whether_it_went_well() {
+    async fn passes_order_in_environment_and_reports_failure() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("heard");
         let script =
             format!("echo $BARQUE_GROUP $BARQUE_CLUSTER $BARQUE_SIZE $BARQUE_LEAVING > {}", file.display());
-        let run = |script: String| Program { command: vec!["/bin/sh".into(), "-c".into(), script] };
+        let run = |script: String| CommandDriver { command: vec!["/bin/sh".into(), "-c".into(), script] };
         let order = FleetOrder {
             group: "workers".into(),
             cluster: "default".into(),
@@ -88,18 +88,18 @@ mod tests {
             leaving: vec!["a".into(), "b".into()],
             machine: None,
         };
-        run(script.clone()).bring(&order).await.unwrap();
+        run(script.clone()).reconcile(&order).await.unwrap();
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "workers default 3 a b\n");
 
         let size = Resources { cpu_units: 256, memory_mib: 512 };
         let machine = Some(Machine { size, zones: vec!["us-east-1a".into(), "us-east-1b".into()] });
         let script = script.replace("$BARQUE_LEAVING", "$BARQUE_CPU_UNITS $BARQUE_MEMORY_MIB $BARQUE_ZONES");
-        run(script).bring(&FleetOrder { machine, ..order.clone() }).await.unwrap();
+        run(script).reconcile(&FleetOrder { machine, ..order.clone() }).await.unwrap();
         assert_eq!(
             std::fs::read_to_string(&file).unwrap(),
             "workers default 3 256 512 us-east-1a us-east-1b\n"
         );
-        let error = run("echo no quota >&2; exit 3".into()).bring(&order).await.unwrap_err().to_string();
+        let error = run("echo no quota >&2; exit 3".into()).reconcile(&order).await.unwrap_err().to_string();
         assert!(error.ends_with("exit status: 3: no quota"), "{error}");
     }
 }

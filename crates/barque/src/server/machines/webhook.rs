@@ -1,6 +1,6 @@
-//! Machines by a service of the owner.
+//! Machine driver that calls a user-supplied webhook.
 
-use barque_controller::{FleetOrder, Machines, ProviderError};
+use barque_controller::{FleetOrder, MachineProvisioner, ProviderError};
 use barque_model::fargate::Machine;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
@@ -25,94 +25,94 @@ pub(super) enum WebhookError {
     Status { url: String, status: reqwest::StatusCode, body: String },
 }
 
-/// How long one call may take. The service should ask for machines, not wait for them.
-const CALL_TIME_MAX: Duration = Duration::from_secs(30);
-/// Calls for one order before it is left for the next round, and the pause after the first; it doubles.
-const TRIES: u32 = 3;
-const PAUSE: Duration = Duration::from_millis(200);
-/// Answers are shown in the log up to so many characters.
-const ANSWER_MAX: usize = 200;
+/// Timeout of one request. The service should request machines, not wait for them.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Attempts per order before it is deferred to the next round, and the initial retry backoff, which doubles.
+const ATTEMPTS_MAX: u32 = 3;
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+/// Maximum number of response characters included in an error.
+const RESPONSE_CHARS_MAX: usize = 200;
 
-/// Sends each order as a POST. Every answer of 200 to 299 says that it is being done.
+/// Sends each order as a POST request. Any 2xx status means that the order was accepted.
 ///
-/// The number is absolute and the same order comes again and again: what is so already needs nothing. Whoever wants to skip
-/// repeats finds the same `Idempotency-Key` on them. `Barque-Signature` is `sha256=` with the hexadecimal HMAC of the body
-/// under the shared secret, which itself never travels.
+/// The size is absolute and the same order is sent repeatedly, so the service must be idempotent. Identical
+/// orders carry the same `Idempotency-Key`. `Barque-Signature` is `sha256=` followed by the hexadecimal HMAC
+/// of the body, keyed with the shared secret, which is never transmitted.
 pub(super) struct Webhook {
     client: reqwest::Client,
     url: String,
     secret: String,
 }
 
-/// The body.
+/// The request body.
 #[derive(Serialize)]
-struct Wish<'a> {
+struct Payload<'a> {
     /// Name of the instance group.
     group: &'a str,
-    /// The cluster that its machines join.
+    /// Cluster that the group's machines join.
     cluster: &'a str,
-    /// How many machines there should be, without those that leave.
+    /// Desired number of machines, excluding those in `leaving`.
     size: u32,
-    /// Names of machines that are drained and idle: to be stopped.
+    /// Names of drained, idle machines to terminate.
     leaving: &'a [String],
-    /// What each machine must be like; only for tasks of launch type `FARGATE`.
+    /// Requirements for each machine. Set only for `FARGATE` tasks.
     #[serde(skip_serializing_if = "Option::is_none")]
-    machine: Option<Shape<'a>>,
+    machine: Option<MachineSpec<'a>>,
 }
 
-/// A machine for one task.
+/// Requirements for a machine that runs a single task.
 #[derive(Serialize)]
-struct Shape<'a> {
-    /// What it must offer; 1024 are one core.
+struct MachineSpec<'a> {
+    /// Required CPU units, 1024 per core.
     cpu_units: u32,
-    /// The same of its memory.
+    /// Required memory.
     memory_mib: u32,
-    /// The availability zones that it may be in; absent for any.
+    /// Acceptable availability zones. Omitted if any zone is acceptable.
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     zones: &'a [String],
 }
 
-impl<'a> Wish<'a> {
-    fn of(FleetOrder { group, cluster, size, leaving, machine }: &'a FleetOrder) -> Self {
-        let shape = |machine: &'a Machine| Shape {
+impl<'a> Payload<'a> {
+    fn new(FleetOrder { group, cluster, size, leaving, machine }: &'a FleetOrder) -> Self {
+        let machine_spec = |machine: &'a Machine| MachineSpec {
             cpu_units: machine.size.cpu_units,
             memory_mib: machine.size.memory_mib,
             zones: &machine.zones,
         };
-        Self { group, cluster, size: *size, leaving, machine: machine.as_ref().map(shape) }
+        Self { group, cluster, size: *size, leaving, machine: machine.as_ref().map(machine_spec) }
     }
 }
 
 impl fmt::Debug for Webhook {
-    /// Without the secret.
+    /// Omits the secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Webhook").field("url", &self.url).finish_non_exhaustive()
     }
 }
 
-impl Machines for Webhook {
-    fn bring<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
+impl MachineProvisioner for Webhook {
+    fn reconcile<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>> {
         self.run(order).err_into().boxed()
     }
 }
 
 impl Webhook {
     pub(super) fn new(url: String, secret: String) -> Result<Self, WebhookError> {
-        // Another part of this program may have chosen it already.
+        // The provider may already be installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = reqwest::Client::builder().timeout(CALL_TIME_MAX).build();
+        let client = reqwest::Client::builder().timeout(REQUEST_TIMEOUT).build();
         let client = client.map_err(WebhookError::Client)?;
         Ok(Self { client, url, secret })
     }
 
     async fn run(&self, order: &FleetOrder) -> Result<(), WebhookError> {
-        let body = serde_json::to_vec(&Wish::of(order))?;
+        let body = serde_json::to_vec(&Payload::new(order))?;
         let signature = signature(&self.secret, &body)?;
         let key = hex::encode(&Sha256::digest(&body)[..16]);
         let mut outcome = Ok(());
-        for round in 0..TRIES {
-            if round > 0 {
-                tokio::time::sleep(PAUSE * 2_u32.pow(round - 1)).await;
+        for attempt in 0..ATTEMPTS_MAX {
+            if attempt > 0 {
+                tokio::time::sleep(RETRY_BACKOFF * 2_u32.pow(attempt - 1)).await;
             }
             let call = self
                 .client
@@ -122,17 +122,17 @@ impl Webhook {
                 .header("Barque-Signature", &signature)
                 .body(body.clone());
             match call.send().await {
-                Ok(answer) if answer.status().is_success() => return Ok(()),
-                Ok(answer) => {
-                    let status = answer.status();
+                Ok(response) if response.status().is_success() => return Ok(()),
+                Ok(response) => {
+                    let status = response.status();
                     let text: String =
-                        answer.text().await.unwrap_or_default().chars().take(ANSWER_MAX).collect();
+                        response.text().await.unwrap_or_default().chars().take(RESPONSE_CHARS_MAX).collect();
                     outcome = Err(WebhookError::Status {
                         url: self.url.clone(),
                         status,
                         body: text.trim().to_owned(),
                     });
-                    // What it refuses it will refuse again: the next round may have another wish.
+                    // Retrying a rejected request is pointless. The next round may send a different order.
                     if status.is_client_error() {
                         break;
                     }
@@ -159,22 +159,22 @@ mod tests {
     use barque_model::Resources;
     use std::sync::{Arc, Mutex};
 
-    type Heard = Arc<Mutex<Vec<(HeaderMap, String)>>>;
+    type Received = Arc<Mutex<Vec<(HeaderMap, String)>>>;
 
-    /// A service that gives these answers, one after the other.
-    async fn serve(answers: Vec<StatusCode>) -> (Webhook, Heard) {
-        let heard = Heard::default();
-        let (hears, answers) = (Arc::clone(&heard), Arc::new(Mutex::new(answers.into_iter())));
+    /// Starts a server that responds with `statuses` in order.
+    async fn serve(statuses: Vec<StatusCode>) -> (Webhook, Received) {
+        let received = Received::default();
+        let (recorder, statuses) = (Arc::clone(&received), Arc::new(Mutex::new(statuses.into_iter())));
         let handler = move |headers: HeaderMap, body: String| {
-            hears.lock().unwrap().push((headers, body));
-            let answer = answers.lock().unwrap().next().unwrap();
-            async move { (answer, "so it is") }
+            recorder.lock().unwrap().push((headers, body));
+            let response = statuses.lock().unwrap().next().unwrap();
+            async move { (response, "test body") }
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/fleets", listener.local_addr().unwrap());
         let app = Router::new().route("/fleets", post(handler));
         tokio::spawn(async move { axum::serve(listener, app).await });
-        (Webhook::new(url, "hush".into()).unwrap(), heard)
+        (Webhook::new(url, "hush".into()).unwrap(), received)
     }
 
     fn order() -> FleetOrder {
@@ -188,33 +188,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wish_is_signed_and_tried_again_as_the_same() {
-        let (webhook, heard) = serve(vec![StatusCode::BAD_GATEWAY, StatusCode::ACCEPTED]).await;
-        webhook.bring(&order()).await.unwrap();
-        let heard = heard.lock().unwrap();
-        let [(first, body), (second, again)] = heard.as_slice() else { panic!("{} calls", heard.len()) };
+    async fn signs_request_and_retries_with_same_key() {
+        let (webhook, received) = serve(vec![StatusCode::BAD_GATEWAY, StatusCode::ACCEPTED]).await;
+        webhook.reconcile(&order()).await.unwrap();
+        let received = received.lock().unwrap();
+        let [(first, body), (second, retry_body)] = received.as_slice() else {
+            panic!("{} calls", received.len())
+        };
         assert_eq!(body, r#"{"group":"workers","cluster":"default","size":3,"leaving":["a"]}"#);
-        assert_eq!(body, again);
+        assert_eq!(body, retry_body);
         assert_eq!(first["idempotency-key"], second["idempotency-key"]);
-        // As `openssl dgst -sha256 -hmac hush` says it of the body.
+        // Computed from the body with `openssl dgst -sha256 -hmac hush`.
         let expected = "sha256=1e53c1e255d0caefdf1fa45c9176a82cca5a615103ff9ef8e8c0535d1f9bbf82";
         assert_eq!(first["barque-signature"], expected);
     }
 
     #[test]
-    fn machines_for_one_task_are_described() {
+    fn includes_machine_spec_for_fargate() {
         let size = Resources { cpu_units: 256, memory_mib: 512 };
         let machine = Some(Machine { size, zones: vec!["us-east-1a".into()] });
-        let body = serde_json::to_string(&Wish::of(&FleetOrder { machine, ..order() })).unwrap();
+        let body = serde_json::to_string(&Payload::new(&FleetOrder { machine, ..order() })).unwrap();
         let machine = r#""machine":{"cpu_units":256,"memory_mib":512,"zones":["us-east-1a"]}}"#;
         assert!(body.ends_with(machine), "{body}");
     }
 
     #[tokio::test]
-    async fn what_is_refused_is_not_repeated() {
-        let (webhook, heard) = serve(vec![StatusCode::FORBIDDEN]).await;
-        let error = webhook.bring(&order()).await.unwrap_err().to_string();
-        assert!(error.ends_with("403 Forbidden: so it is"), "{error}");
-        assert_eq!(heard.lock().unwrap().len(), 1);
+    async fn does_not_retry_client_errors() {
+        let (webhook, received) = serve(vec![StatusCode::FORBIDDEN]).await;
+        let error = webhook.reconcile(&order()).await.unwrap_err().to_string();
+        assert!(error.ends_with("403 Forbidden: test body"), "{error}");
+        assert_eq!(received.lock().unwrap().len(), 1);
     }
 }

@@ -1,5 +1,5 @@
 use barque_model::AccountSettingName;
-use barque_model_codec::convert::word;
+use barque_model_codec::convert::parse_enum;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::SetAccountSetting;
@@ -23,6 +23,6 @@ impl FromProto<Replicated> for SetAccountSetting {
 
     fn from_proto(proto: log::SetAccountSetting) -> Result<Self, DecodeError> {
         let log::SetAccountSetting { name, principal, value } = proto;
-        Ok(Self { name: word(&name, "name", AccountSettingName::parse)?, principal, value })
+        Ok(Self { name: parse_enum(&name, "name", AccountSettingName::parse)?, principal, value })
     }
 }

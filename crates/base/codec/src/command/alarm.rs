@@ -1,5 +1,5 @@
 use barque_model::AlarmState;
-use barque_model_codec::convert::{maybe_word, time_from_proto, time_to_proto};
+use barque_model_codec::convert::{parse_optional_enum, time_from_proto, time_to_proto};
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::SetAlarmState;
@@ -25,7 +25,7 @@ impl FromProto<Replicated> for SetAlarmState {
     fn from_proto(proto: log::SetAlarmState) -> Result<Self, DecodeError> {
         Ok(Self {
             name: proto.name,
-            state: maybe_word(&proto.state, "state", AlarmState::parse)?,
+            state: parse_optional_enum(&proto.state, "state", AlarmState::parse)?,
             reason: proto.reason,
             since: time_from_proto(proto.since_ms),
         })

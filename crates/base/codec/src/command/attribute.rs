@@ -26,8 +26,8 @@ impl FromProto<Replicated> for PutAttributes {
     type Proto = log::PutAttributes;
 
     fn from_proto(proto: log::PutAttributes) -> Result<Self, DecodeError> {
-        let attribute = |of: log::InstanceAttribute| {
-            Ok((id(&of.instance, "instance")?, required(of.attribute, "attribute")?))
+        let attribute = |entry: log::InstanceAttribute| {
+            Ok((id(&entry.instance, "instance")?, required(entry.attribute, "attribute")?))
         };
         Ok(Self {
             cluster: id(&proto.cluster, "cluster")?,
@@ -55,7 +55,8 @@ impl FromProto<Replicated> for DeleteAttributes {
     type Proto = log::DeleteAttributes;
 
     fn from_proto(proto: log::DeleteAttributes) -> Result<Self, DecodeError> {
-        let attribute = |of: log::InstanceAttributeName| Ok((id(&of.instance, "instance")?, of.name));
+        let attribute =
+            |entry: log::InstanceAttributeName| Ok((id(&entry.instance, "instance")?, entry.name));
         Ok(Self {
             cluster: id(&proto.cluster, "cluster")?,
             attributes: proto.attributes.into_iter().map(attribute).collect::<Result<_, DecodeError>>()?,

@@ -1,6 +1,6 @@
 use barque_model_codec::capacity_provider::instances;
 use barque_model_codec::convert::required;
-use barque_model_codec::id::{id, texts};
+use barque_model_codec::id::{id, to_strings};
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
@@ -74,7 +74,7 @@ impl ToProto<Replicated> for ScaleFleet {
         log::ScaleFleet {
             capacity_provider: self.provider.to_string(),
             size: self.size,
-            leaving: texts(&self.leaving),
+            leaving: to_strings(&self.leaving),
         }
     }
 }

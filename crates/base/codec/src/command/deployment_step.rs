@@ -1,5 +1,5 @@
 use barque_model::{DeploymentId, FailureCause, LifecycleStage, Timestamp};
-use barque_model_codec::convert::word;
+use barque_model_codec::convert::parse_enum;
 use barque_model_codec::task_set::share;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
@@ -29,7 +29,7 @@ impl ToProto<Replicated> for DeploymentStep {
                 alarms: alarms.clone(),
                 rollback_to: revision_to_proto(*rollback_to),
             }),
-            Self::Recover { proved_at } => {
+            Self::Recover { healthy_at: proved_at } => {
                 Step::Recover(log::RecoverDeployment { proved_at_ms: proved_at.0 })
             }
             Self::Bake => Step::Bake(log::BakeDeployment {}),
@@ -37,7 +37,7 @@ impl ToProto<Replicated> for DeploymentStep {
                 from: from.as_str().to_owned(),
                 production_thousandths: production.thousandths(),
             }),
-            Self::Direct { production, test } => Step::Direct(log::DirectDeployment {
+            Self::ShiftTraffic { production, test } => Step::Direct(log::DirectDeployment {
                 production_thousandths: production.thousandths(),
                 test_thousandths: test.thousandths(),
             }),
@@ -65,22 +65,22 @@ impl FromProto<Replicated> for DeploymentStep {
                 Self::Unplaced { count, next_count_at: Timestamp(next_count_at_ms) }
             }
             Step::Fail(log::FailDeployment { cause, rollback_to }) => Self::Fail {
-                cause: word(&cause, "cause", FailureCause::parse)?,
+                cause: parse_enum(&cause, "cause", FailureCause::parse)?,
                 rollback_to: revision_from_proto(rollback_to),
             },
             Step::Alarm(log::AlarmDeployment { alarms, rollback_to }) => {
                 Self::Alarm { alarms, rollback_to: revision_from_proto(rollback_to) }
             }
             Step::Recover(log::RecoverDeployment { proved_at_ms }) => {
-                Self::Recover { proved_at: Timestamp(proved_at_ms) }
+                Self::Recover { healthy_at: Timestamp(proved_at_ms) }
             }
             Step::Bake(log::BakeDeployment {}) => Self::Bake,
             Step::Proceed(log::ProceedDeployment { from, production_thousandths }) => Self::Proceed {
-                from: word(&from, "from", LifecycleStage::parse)?,
+                from: parse_enum(&from, "from", LifecycleStage::parse)?,
                 production: share(production_thousandths, "production_thousandths")?,
             },
             Step::Direct(log::DirectDeployment { production_thousandths, test_thousandths }) => {
-                Self::Direct {
+                Self::ShiftTraffic {
                     production: share(production_thousandths, "production_thousandths")?,
                     test: share(test_thousandths, "test_thousandths")?,
                 }
@@ -91,7 +91,7 @@ impl FromProto<Replicated> for DeploymentStep {
     }
 }
 
-/// No deployment has the number 0.
+/// Encodes `None` as 0, which is never a deployment ID.
 fn revision_to_proto(revision: Option<DeploymentId>) -> u64 {
     revision.map_or(0, |revision| revision.0)
 }

@@ -1,5 +1,5 @@
 use barque_model::InstanceStatus;
-use barque_model_codec::convert::{required, word};
+use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::id::id;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
@@ -62,7 +62,7 @@ impl FromProto<Replicated> for SetInstanceStatus {
         Ok(Self {
             cluster: id(&proto.cluster, "cluster")?,
             instance: id(&proto.instance, "instance")?,
-            status: word(&proto.status, "status", InstanceStatus::parse)?,
+            status: parse_enum(&proto.status, "status", InstanceStatus::parse)?,
         })
     }
 }

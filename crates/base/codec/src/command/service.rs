@@ -1,5 +1,5 @@
 use barque_model::{DeploymentId, LaunchType, SchedulingStrategy};
-use barque_model_codec::convert::{required, word};
+use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
@@ -44,7 +44,7 @@ impl FromProto<Replicated> for CreateService {
             key: id::service_key(&proto.cluster, &proto.name)?,
             definition: id::maybe_task_definition(&proto.family, proto.revision)?,
             desired_count: proto.desired_count,
-            scheduling_strategy: word(
+            scheduling_strategy: parse_enum(
                 &proto.scheduling_strategy,
                 "scheduling_strategy",
                 SchedulingStrategy::parse,
@@ -52,7 +52,7 @@ impl FromProto<Replicated> for CreateService {
             deployment_configuration: required(proto.deployment_configuration, "deployment_configuration")?,
             placement_constraints: Vec::from_proto(proto.placement_constraints)?,
             placement_strategy: Vec::from_proto(proto.placement_strategy)?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             tags: Vec::from_proto(proto.tags)?,
             deployment: DeploymentId(proto.deployment),
             created_by: proto.created_by,
@@ -168,7 +168,7 @@ impl FromProto<Replicated> for AdvanceDeployment {
         Ok(Self {
             key: id::service_key(&proto.cluster, &proto.name)?,
             deployment: DeploymentId(proto.deployment),
-            step: FromProto::from_proto(proto.step.ok_or(DecodeError::UnknownChoice { field: "step" })?)?,
+            step: FromProto::from_proto(proto.step.ok_or(DecodeError::UnknownVariant { field: "step" })?)?,
             events: proto.events,
         })
     }

@@ -1,14 +1,14 @@
-use barque_model::{InstanceId, LaunchType, PlacementWish, StopCode, TaskId, Timestamp};
+use barque_model::{InstanceId, LaunchType, PlacementRules, StopCode, TaskId, Timestamp};
 use barque_model_codec::DecodeError;
 use barque_model_codec::FromProto;
 use barque_model_codec::ToProto;
-use barque_model_codec::convert::{required, word};
+use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::id::{self, id};
 use barque_model_codec::task::service_to_proto;
 use barque_proto::log::v1 as log;
 use barque_state::command::{
-    ClientToken, CompleteCall, ForgetStoppedTasks, NewTask, PlaceTasks, ProtectTasks, ReportTasks,
-    StartTasks, StopTasks,
+    ClientToken, CompleteCall, NewTask, PlaceTasks, ProtectTasks, PurgeStoppedTasks, ReportTasks, StartTasks,
+    StopTasks,
 };
 
 use crate::marker::Replicated;
@@ -75,13 +75,13 @@ impl FromProto<Replicated> for NewTask {
             overrides: required(proto.overrides, "overrides")?,
             group: proto.group,
             started_by: proto.started_by,
-            service: id::of_service(&proto.service, proto.deployment)?,
-            launch_type: word(&proto.launch_type, "launch_type", LaunchType::parse)?,
+            service: id::owning_service(&proto.service, proto.deployment)?,
+            launch_type: parse_enum(&proto.launch_type, "launch_type", LaunchType::parse)?,
             tags: Vec::from_proto(proto.tags)?,
             enable_execute_command: proto.enable_execute_command,
             distinct_instance: proto.distinct_instance,
             capacity_provider: id::optional(&proto.capacity_provider, "capacity_provider")?,
-            placement: PlacementWish {
+            placement: PlacementRules {
                 constraints: Vec::from_proto(proto.placement_constraints)?,
                 strategy: Vec::from_proto(proto.placement_strategy)?,
             },
@@ -94,11 +94,14 @@ impl ToProto<Replicated> for PlaceTasks {
     type Proto = log::PlaceTasks;
 
     fn to_proto(&self) -> log::PlaceTasks {
-        let place = |(task, instance): &(TaskId, InstanceId)| log::TaskPlace {
+        let place = |(task, instance): &(TaskId, InstanceId)| log::TaskPlacement {
             task: task.to_string(),
             instance: instance.to_string(),
         };
-        log::PlaceTasks { cluster: self.cluster.to_string(), places: self.places.iter().map(place).collect() }
+        log::PlaceTasks {
+            cluster: self.cluster.to_string(),
+            placements: self.placements.iter().map(place).collect(),
+        }
     }
 }
 
@@ -106,10 +109,11 @@ impl FromProto<Replicated> for PlaceTasks {
     type Proto = log::PlaceTasks;
 
     fn from_proto(proto: log::PlaceTasks) -> Result<Self, DecodeError> {
-        let place = |place: log::TaskPlace| Ok((id(&place.task, "task")?, id(&place.instance, "instance")?));
+        let place =
+            |place: log::TaskPlacement| Ok((id(&place.task, "task")?, id(&place.instance, "instance")?));
         Ok(Self {
             cluster: id(&proto.cluster, "cluster")?,
-            places: proto.places.into_iter().map(place).collect::<Result<_, DecodeError>>()?,
+            placements: proto.placements.into_iter().map(place).collect::<Result<_, DecodeError>>()?,
         })
     }
 }
@@ -141,7 +145,11 @@ impl ToProto<Replicated> for CompleteCall {
 
     fn to_proto(&self) -> log::CompleteCall {
         let Self { token, tasks, failures } = self;
-        log::CompleteCall { token: token.clone(), tasks: id::texts(tasks), failures: failures.to_proto() }
+        log::CompleteCall {
+            token: token.clone(),
+            tasks: id::to_strings(tasks),
+            failures: failures.to_proto(),
+        }
     }
 }
 
@@ -163,7 +171,7 @@ impl ToProto<Replicated> for StopTasks {
     fn to_proto(&self) -> log::StopTasks {
         log::StopTasks {
             cluster: self.cluster.to_string(),
-            tasks: id::texts(&self.tasks),
+            tasks: id::to_strings(&self.tasks),
             stop_code: self.stop_code.as_str().to_owned(),
             reason: self.reason.clone(),
         }
@@ -177,7 +185,7 @@ impl FromProto<Replicated> for StopTasks {
         Ok(Self {
             cluster: id(&proto.cluster, "cluster")?,
             tasks: id::tasks(&proto.tasks, "tasks")?,
-            stop_code: word(&proto.stop_code, "stop_code", StopCode::parse)?,
+            stop_code: parse_enum(&proto.stop_code, "stop_code", StopCode::parse)?,
             reason: proto.reason,
         })
     }
@@ -189,7 +197,7 @@ impl ToProto<Replicated> for ProtectTasks {
     fn to_proto(&self) -> log::ProtectTasks {
         log::ProtectTasks {
             cluster: self.cluster.to_string(),
-            tasks: id::texts(&self.tasks),
+            tasks: id::to_strings(&self.tasks),
             duration_ms: self.duration_ms,
         }
     }
@@ -223,18 +231,18 @@ impl FromProto<Replicated> for ReportTasks {
     }
 }
 
-impl ToProto<Replicated> for ForgetStoppedTasks {
-    type Proto = log::ForgetStoppedTasks;
+impl ToProto<Replicated> for PurgeStoppedTasks {
+    type Proto = log::PurgeStoppedTasks;
 
-    fn to_proto(&self) -> log::ForgetStoppedTasks {
-        log::ForgetStoppedTasks { stopped_before_ms: self.stopped_before.0, count_max: self.count_max }
+    fn to_proto(&self) -> log::PurgeStoppedTasks {
+        log::PurgeStoppedTasks { stopped_before_ms: self.stopped_before.0, count_max: self.count_max }
     }
 }
 
-impl FromProto<Replicated> for ForgetStoppedTasks {
-    type Proto = log::ForgetStoppedTasks;
+impl FromProto<Replicated> for PurgeStoppedTasks {
+    type Proto = log::PurgeStoppedTasks;
 
-    fn from_proto(proto: log::ForgetStoppedTasks) -> Result<Self, DecodeError> {
+    fn from_proto(proto: log::PurgeStoppedTasks) -> Result<Self, DecodeError> {
         Ok(Self { stopped_before: Timestamp(proto.stopped_before_ms), count_max: proto.count_max })
     }
 }

@@ -3,7 +3,7 @@ use barque_model_codec::convert::required;
 use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
-    DeleteTaskDefinition, DeregisterTaskDefinition, ForgetTaskDefinitions, RegisterTaskDefinition,
+    DeleteTaskDefinition, DeregisterTaskDefinition, PurgeTaskDefinitions, RegisterTaskDefinition,
 };
 
 use crate::marker::Replicated;
@@ -66,23 +66,25 @@ impl FromProto<Replicated> for DeleteTaskDefinition {
     }
 }
 
-impl ToProto<Replicated> for ForgetTaskDefinitions {
-    type Proto = log::ForgetTaskDefinitions;
+impl ToProto<Replicated> for PurgeTaskDefinitions {
+    type Proto = log::PurgeTaskDefinitions;
 
-    fn to_proto(&self) -> log::ForgetTaskDefinitions {
+    fn to_proto(&self) -> log::PurgeTaskDefinitions {
         let revision = |id: &TaskDefinitionId| log::TaskDefinitionRevision {
             family: id.family.to_string(),
             revision: id.revision,
         };
-        log::ForgetTaskDefinitions { definitions: self.ids.iter().map(revision).collect() }
+        log::PurgeTaskDefinitions { definitions: self.ids.iter().map(revision).collect() }
     }
 }
 
-impl FromProto<Replicated> for ForgetTaskDefinitions {
-    type Proto = log::ForgetTaskDefinitions;
+impl FromProto<Replicated> for PurgeTaskDefinitions {
+    type Proto = log::PurgeTaskDefinitions;
 
-    fn from_proto(proto: log::ForgetTaskDefinitions) -> Result<Self, DecodeError> {
-        let id = |of: &log::TaskDefinitionRevision| id::task_definition(&of.family, of.revision);
+    fn from_proto(proto: log::PurgeTaskDefinitions) -> Result<Self, DecodeError> {
+        let id = |definition: &log::TaskDefinitionRevision| {
+            id::task_definition(&definition.family, definition.revision)
+        };
         Ok(Self { ids: proto.definitions.iter().map(id).collect::<Result<_, _>>()? })
     }
 }

@@ -1,4 +1,4 @@
-use barque_model_codec::id::{id, ids, texts};
+use barque_model_codec::id::{id, ids, to_strings};
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_state::command::{
@@ -45,8 +45,8 @@ impl ToProto<Replicated> for ChangeUserPolicies {
     fn to_proto(&self) -> log::ChangeUserPolicies {
         log::ChangeUserPolicies {
             user: self.user.to_string(),
-            attached: texts(&self.attached),
-            detached: texts(&self.detached),
+            attached: to_strings(&self.attached),
+            detached: to_strings(&self.detached),
         }
     }
 }

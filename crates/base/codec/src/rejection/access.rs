@@ -29,7 +29,7 @@ impl FromProto<Replicated> for AccessRejection {
     type Proto = wire::AccessRejection;
 
     fn from_proto(proto: wire::AccessRejection) -> Result<Self, DecodeError> {
-        Ok(match proto.reason.ok_or(DecodeError::UnknownChoice { field: "reason" })? {
+        Ok(match proto.reason.ok_or(DecodeError::UnknownVariant { field: "reason" })? {
             Reason::UserNotFound(name) => Self::UserNotFound(id(&name, "user")?),
             Reason::UserExists(name) => Self::UserExists(id(&name, "user")?),
             Reason::TooManyKeys(name) => Self::TooManyKeys(id(&name, "user")?),

@@ -24,7 +24,7 @@ impl FromProto<Replicated> for NetworkRejection {
     type Proto = wire::NetworkRejection;
 
     fn from_proto(proto: wire::NetworkRejection) -> Result<Self, DecodeError> {
-        Ok(match proto.reason.ok_or(DecodeError::UnknownChoice { field: "reason" })? {
+        Ok(match proto.reason.ok_or(DecodeError::UnknownVariant { field: "reason" })? {
             Reason::NoInterface(text) => Self::NoInterface(id(&text, "instance")?),
             Reason::OutsideSubnets(text) => Self::OutsideSubnets(id(&text, "instance")?),
             Reason::NoAddress(text) => Self::NoAddress(id(&text, "subnet")?),

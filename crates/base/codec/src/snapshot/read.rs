@@ -1,7 +1,8 @@
-//! Messages of a snapshot: read one after the other, and decoded on several threads, because a master that starts waits for all of them.
+//! Reads snapshot messages sequentially and decodes them on several threads, because decoding delays master
+//! startup.
 
-use super::{Addition, MESSAGE_BYTES_MAX, SnapshotError, addition};
-use crate::entry::decode_whole;
+use super::{Insertion, MESSAGE_BYTES_MAX, SnapshotError, decode_value};
+use crate::entry::decode_strict;
 use barque_model_codec::DecodeError;
 use barque_proto::snapshot::v1 as wire;
 use barque_state::StateParts;
@@ -11,25 +12,26 @@ use std::num::NonZero;
 use std::panic::resume_unwind;
 use std::thread;
 
-/// So much is decoded together, and a little more: some thousand tasks. To start a thread costs as much as some ten of them.
+/// Approximate size of a decoding batch: a few thousand tasks. Spawning a thread costs as much as decoding a
+/// few dozen.
 const BATCH_BYTES: usize = 1024 * 1024;
-/// More do not help: somebody has to read and to add what they decode.
+/// More threads do not help, because reading and inserting are sequential.
 const THREADS_MAX: usize = 4;
 
-/// Reads the first message.
+/// Reads the snapshot header.
 pub(super) fn header(reader: &mut impl Read) -> Result<wire::Header, SnapshotError> {
     let mut bytes = Vec::new();
     read_message(reader, &mut bytes)?;
-    decode_whole(&bytes, "header").map_err(|source| SnapshotError::Message { number: 0, source })
+    decode_strict(&bytes, "header").map_err(|source| SnapshotError::Message { number: 0, source })
 }
 
-/// Reads so many records and adds them in their order.
+/// Reads `count` records and inserts them in order.
 pub(super) fn records(
     reader: &mut impl Read,
     count: u64,
     parts: &mut StateParts,
 ) -> Result<(), SnapshotError> {
-    let mut add_all = |additions: Vec<Addition>| additions.into_iter().for_each(|add| add(parts));
+    let mut add_all = |insertions: Vec<Insertion>| insertions.into_iter().for_each(|add| add(parts));
     let threads = thread::available_parallelism().map_or(1, NonZero::get).min(THREADS_MAX);
     thread::scope(|scope| {
         let (mut next, mut decoding) = (1, VecDeque::new());
@@ -38,7 +40,7 @@ pub(super) fn records(
                 let batch = Batch::read(reader, next, count)?;
                 next += batch.ends.len() as u64;
                 if next > count && decoding.is_empty() {
-                    // All that is left, or all there is: another thread would only be waited for.
+                    // This is the only remaining batch, so decode it inline instead of waiting for a thread.
                     add_all(batch.decode()?);
                     return Ok(());
                 }
@@ -51,12 +53,12 @@ pub(super) fn records(
     })
 }
 
-/// Records that follow each other, as bytes.
+/// A run of consecutive encoded records.
 struct Batch {
-    /// Number of the first.
+    /// Number of the first record.
     first: u64,
     bytes: Vec<u8>,
-    /// Where each ends.
+    /// End offset of each record in `bytes`.
     ends: Vec<usize>,
 }
 
@@ -73,7 +75,7 @@ impl Batch {
         Ok(batch)
     }
 
-    fn decode(&self) -> Result<Vec<Addition>, SnapshotError> {
+    fn decode(&self) -> Result<Vec<Insertion>, SnapshotError> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         let messages = starts.zip(&self.ends).map(|(start, end)| &self.bytes[start..*end]);
         let decoded = (self.first..).zip(messages).map(|(number, message)| {
@@ -83,37 +85,37 @@ impl Batch {
     }
 }
 
-fn decode(message: &[u8]) -> Result<Addition, DecodeError> {
-    let record: wire::Record = decode_whole(message, "record")?;
-    addition(record.value.ok_or(DecodeError::UnknownChoice { field: "value" })?)
+fn decode(message: &[u8]) -> Result<Insertion, DecodeError> {
+    let record: wire::Record = decode_strict(message, "record")?;
+    decode_value(record.value.ok_or(DecodeError::UnknownVariant { field: "value" })?)
 }
 
-/// Puts the next message behind what is in `bytes`.
+/// Appends the next message to `bytes`.
 fn read_message(reader: &mut impl Read, bytes: &mut Vec<u8>) -> Result<(), SnapshotError> {
     let length = read_length(reader)?;
     if length > MESSAGE_BYTES_MAX {
-        return Err(SnapshotError::Damaged("a length in it is out of bounds"));
+        return Err(SnapshotError::Damaged("a length prefix is out of bounds"));
     }
-    // Grows with what is really there, so that a false length costs nothing.
+    // The buffer grows only with the data actually read, so a corrupt length causes no large allocation.
     let read = reader.take(length).read_to_end(bytes)?;
-    if read as u64 == length { Ok(()) } else { Err(TOO_SHORT) }
+    if read as u64 == length { Ok(()) } else { Err(TRUNCATED) }
 }
 
-/// A length as a varint, read byte by byte out of the buffer.
+/// Reads a varint length prefix, one byte at a time.
 fn read_length(reader: &mut impl Read) -> Result<u64, SnapshotError> {
     let mut length = 0_u64;
     for shift in (0..64).step_by(7) {
         let mut byte = [0];
         reader.read_exact(&mut byte).map_err(|error| {
             let is_short = error.kind() == io::ErrorKind::UnexpectedEof;
-            if is_short { TOO_SHORT } else { SnapshotError::Io(error) }
+            if is_short { TRUNCATED } else { SnapshotError::Io(error) }
         })?;
         length |= u64::from(byte[0] & 0x7f) << shift;
         if byte[0] & 0x80 == 0 {
             return Ok(length);
         }
     }
-    Err(SnapshotError::Damaged("a length in it has no end"))
+    Err(SnapshotError::Damaged("a length prefix is unterminated"))
 }
 
-const TOO_SHORT: SnapshotError = SnapshotError::Damaged("it ends too early");
+const TRUNCATED: SnapshotError = SnapshotError::Damaged("unexpected end of data");

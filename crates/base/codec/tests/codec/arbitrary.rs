@@ -1,5 +1,5 @@
-//! Strategies for every value that the log and snapshots hold. Whatever the types admit, whether it makes sense or
-//! not: what encodes must decode.
+//! Proptest strategies for every value in the log and in snapshots. They generate anything the types allow,
+//! meaningful or not, because everything that encodes must decode.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use barque_model::*;
 use barque_state::command::*;
 use barque_state::{
     AccessRejection, CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome,
-    RequestUse, StateParts, TokenUse,
+    RequestRecord, StateParts, TokenRecord,
 };
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option::of;
@@ -38,7 +38,7 @@ fn time() -> impl Strategy<Value = Timestamp> {
     any::<u64>().prop_map(Timestamp)
 }
 
-/// 0 stands for "not yet" and is no point in time.
+/// Excludes 0, which encodes `None`.
 pub(crate) fn maybe_time() -> impl Strategy<Value = Option<Timestamp>> {
     of((1..=u64::MAX).prop_map(Timestamp))
 }
@@ -84,35 +84,35 @@ fn resources() -> impl Strategy<Value = Resources> {
 }
 
 pub(crate) fn constraints() -> impl Strategy<Value = Vec<PlacementConstraint>> {
-    let one = prop_oneof![
+    let item = prop_oneof![
         Just(PlacementConstraint::DistinctInstance),
         text().prop_map(PlacementConstraint::MemberOf)
     ];
-    vec(one, 0..3)
+    vec(item, 0..3)
 }
 
 fn strategies() -> impl Strategy<Value = Vec<PlacementStrategy>> {
-    let one = prop_oneof![
+    let item = prop_oneof![
         Just(PlacementStrategy::Random),
         select(vec![BinpackField::Cpu, BinpackField::Memory, BinpackField::Gpu])
             .prop_map(PlacementStrategy::Binpack),
         Just(PlacementStrategy::Spread(SpreadField::Instance)),
         text().prop_map(|name| PlacementStrategy::Spread(SpreadField::Attribute(name))),
     ];
-    vec(one, 0..3)
+    vec(item, 0..3)
 }
 
-fn wish() -> impl Strategy<Value = PlacementWish> {
-    (constraints(), strategies()).prop_map(|(constraints, strategy)| PlacementWish { constraints, strategy })
+fn placement_request() -> impl Strategy<Value = PlacementRules> {
+    (constraints(), strategies()).prop_map(|(constraints, strategy)| PlacementRules { constraints, strategy })
 }
 
 fn providers() -> impl Strategy<Value = Vec<StrategyItem>> {
-    let one = (name(), any::<(u32, u32)>()).prop_map(|(provider, (base, weight))| StrategyItem {
+    let item = (name(), any::<(u32, u32)>()).prop_map(|(provider, (base, weight))| StrategyItem {
         provider,
         base,
         weight,
     });
-    vec(one, 0..3)
+    vec(item, 0..3)
 }
 
 fn cluster() -> impl Strategy<Value = Cluster> {
@@ -209,13 +209,13 @@ fn capacity_rejection() -> impl Strategy<Value = CapacityRejection> {
         instance_id().prop_map(CapacityRejection::TooManyAttributes),
         name().prop_map(CapacityRejection::ProviderNotFound),
         name().prop_map(CapacityRejection::ProviderExists),
-        name().prop_map(CapacityRejection::GroupTaken),
+        name().prop_map(CapacityRejection::GroupInUse),
         name().prop_map(CapacityRejection::ProviderInUse),
         (name(), name())
             .prop_map(|(provider, cluster)| CapacityRejection::ProviderAssociated(provider, cluster)),
         instance_id().prop_map(CapacityRejection::InstanceNotIdle),
         (instance_id(), select(ResourceType::ALL))
-            .prop_map(|(instance, kind)| CapacityRejection::NoDevice(instance, kind)),
+            .prop_map(|(instance, kind)| CapacityRejection::InsufficientDevices(instance, kind)),
     ]
 }
 
@@ -253,9 +253,9 @@ fn instance() -> impl Strategy<Value = ContainerInstance> {
         (select(InstanceStatus::ALL), any::<bool>(), any::<u64>(), time(), time()),
         (resources(), vec(port(), 0..3), attributes(), tags(), vec(device(), 0..3)),
     )
-        .prop_map(|(words, marks, parts)| {
-            let (id, cluster, name, agent_version, runtime_version) = words;
-            let (status, connected, version, connectivity_changed_at, registered_at) = marks;
+        .prop_map(|(strings, scalars, parts)| {
+            let (id, cluster, name, agent_version, runtime_version) = strings;
+            let (status, connected, version, connectivity_changed_at, registered_at) = scalars;
             let (registered, reserved_ports, attributes, tags, devices) = parts;
             ContainerInstance {
                 id,
@@ -315,7 +315,7 @@ fn overrides() -> impl Strategy<Value = TaskOverride> {
 }
 
 fn bindings() -> impl Strategy<Value = Vec<NetworkBinding>> {
-    let one = (text(), (any::<(u16, u16)>(), 1..=u16::MAX), protocol()).prop_map(
+    let item = (text(), (any::<(u16, u16)>(), 1..=u16::MAX), protocol()).prop_map(
         |(bind_ip, ((container_port, host_port), port_count), protocol)| NetworkBinding {
             bind_ip,
             container_port,
@@ -324,7 +324,7 @@ fn bindings() -> impl Strategy<Value = Vec<NetworkBinding>> {
             protocol,
         },
     );
-    vec(one, 0..3)
+    vec(item, 0..3)
 }
 
 fn container_report() -> impl Strategy<Value = ContainerReport> {
@@ -336,9 +336,9 @@ fn container_report() -> impl Strategy<Value = ContainerReport> {
         bindings(),
         any::<(u32, bool)>(),
     )
-        .prop_map(|(words, last_status, exit_code, health, network_bindings, further)| {
-            let (restart_count, is_from_registry) = further;
-            let (name, runtime_id, image_digest, reason) = words;
+        .prop_map(|(strings, last_status, exit_code, health, network_bindings, extra)| {
+            let (restart_count, is_from_registry) = extra;
+            let (name, runtime_id, image_digest, reason) = strings;
             ContainerReport {
                 name,
                 last_status,
@@ -390,8 +390,8 @@ pub(crate) fn task() -> impl Strategy<Value = Task> {
         (select(DesiredStatus::ALL), select(TaskStatus::ALL), select(HealthStatus::ALL), time()),
         (any::<u64>(), any::<u64>(), of(select(StopCode::ALL)), maybe_time(), any::<Option<u32>>()),
     )
-        .prop_map(|((new, interface), words, lists, status, numbers)| {
-            let (cluster, stopped_reason, times, reserved) = words;
+        .prop_map(|((new, interface), strings, lists, status, numbers)| {
+            let (cluster, stopped_reason, times, reserved) = strings;
             let (ports, containers, devices) = lists;
             let (desired_status, last_status, health, health_changed_at) = status;
             let (generation, version, stop_code, protected_until, fence_after_s) = numbers;
@@ -437,15 +437,15 @@ fn new_task() -> impl Strategy<Value = NewTask> {
         (
             select(LaunchType::ALL),
             of(name()),
-            wish(),
+            placement_request(),
             tags(),
             any::<(bool, bool)>(),
-            of(configuration_of_network()),
+            of(network_configuration()),
         ),
     )
         .prop_map(|((id, instance, definition, overrides), (group, started_by, service), rest)| {
-            let (launch_type, capacity_provider, placement, tags, marks, network) = rest;
-            let (enable_execute_command, distinct_instance) = marks;
+            let (launch_type, capacity_provider, placement, tags, scalars, network) = rest;
+            let (enable_execute_command, distinct_instance) = scalars;
             NewTask {
                 id,
                 instance,
@@ -475,7 +475,7 @@ fn security_group_id() -> impl Strategy<Value = SecurityGroupId> {
 
 fn security_group_rule() -> impl Strategy<Value = SecurityGroupRule> {
     let ports = any::<(u16, u16)>()
-        .prop_map(|(one, other)| PortRange { first: one.min(other), last: one.max(other) });
+        .prop_map(|(first, second)| PortRange { first: first.min(second), last: first.max(second) });
     let traffic = prop_oneof![
         Just(Traffic::All),
         Just(Traffic::Icmp),
@@ -483,7 +483,7 @@ fn security_group_rule() -> impl Strategy<Value = SecurityGroupRule> {
         ports.prop_map(Traffic::Udp),
     ];
     let block = (any::<u32>(), 0_u8..=32)
-        .prop_map(|(bits, prefix)| Peer::Addresses(AddressBlock::around(bits.into(), prefix).unwrap()));
+        .prop_map(|(bits, prefix)| Peer::Addresses(AddressBlock::containing(bits.into(), prefix).unwrap()));
     let peer = prop_oneof![block, security_group_id().prop_map(Peer::Group)];
     let direction = select(vec![Direction::Ingress, Direction::Egress]);
     (direction, traffic, peer).prop_map(|(direction, traffic, peer)| SecurityGroupRule {
@@ -512,7 +512,7 @@ fn range(prefixes: std::ops::RangeInclusive<u8>) -> impl Strategy<Value = Addres
     })
 }
 
-fn configuration_of_network() -> impl Strategy<Value = NetworkConfiguration> {
+fn network_configuration() -> impl Strategy<Value = NetworkConfiguration> {
     let groups = vec(any::<u64>().prop_map(SecurityGroupId), 0..3);
     (vec(subnet_id(), 0..3), groups, any::<bool>()).prop_map(
         |(subnets, security_groups, assign_public_ip)| NetworkConfiguration {
@@ -538,7 +538,7 @@ fn network() -> impl Strategy<Value = Network> {
     (range(8..=24), vec((text(), any::<u32>()), 0..20)).prop_map(|(range, zones)| {
         let mut network = Network::new(range, zones.iter().map(|(zone, _)| zone.as_str())).unwrap();
         for (zone, bits) in &zones {
-            network.gave(SubnetId::of(zone), (*bits).into());
+            network.record_allocation(SubnetId::of(zone), (*bits).into());
         }
         network
     })
@@ -556,7 +556,7 @@ fn circuit_breaker() -> impl Strategy<Value = CircuitBreaker> {
 }
 
 fn steps() -> impl Strategy<Value = Steps> {
-    (share(), any::<u32>()).prop_map(|(share, bake_min)| Steps { share, bake_min })
+    (share(), any::<u32>()).prop_map(|(share, bake_min)| Steps { share, bake_minutes: bake_min })
 }
 
 fn hooks() -> impl Strategy<Value = Vec<LifecycleHook>> {
@@ -564,7 +564,7 @@ fn hooks() -> impl Strategy<Value = Vec<LifecycleHook>> {
     vec(
         hook.prop_map(|(stages, timeout_min, timeout_action)| LifecycleHook {
             stages,
-            timeout_min,
+            timeout_minutes: timeout_min,
             timeout_action,
         }),
         0..3,
@@ -584,7 +584,7 @@ fn rollout() -> impl Strategy<Value = Rollout> {
         .prop_map(|(strategy, steps, bake_min, hooks, alarms, early_success)| Rollout {
             strategy,
             steps,
-            bake_min,
+            bake_minutes: bake_min,
             hooks,
             alarms,
             early_success,
@@ -611,7 +611,7 @@ fn rollout_change() -> impl Strategy<Value = RolloutChange> {
             strategy,
             linear,
             canary,
-            bake_min,
+            bake_minutes: bake_min,
             hooks,
             alarms,
             early_success,
@@ -639,7 +639,7 @@ fn progress() -> impl Strategy<Value = Progress> {
             base,
             production,
             test,
-            is_directed,
+            is_traffic_shifted: is_directed,
             pauses,
         })
 }
@@ -699,7 +699,7 @@ fn settings() -> impl Strategy<Value = ServiceSettings> {
 fn revision() -> impl Strategy<Value = ServiceRevision> {
     (
         (deployment_id(), definition_id(), select(LaunchType::ALL)),
-        (providers(), of(configuration_of_network())),
+        (providers(), of(network_configuration())),
         (time(), btree_map(text(), text(), 0..3)),
     )
         .prop_map(
@@ -733,9 +733,9 @@ fn record() -> impl Strategy<Value = ServiceDeployment> {
         ([time(), time(), time()], maybe_time()),
         ([vec(text(), 0..3), vec(text(), 0..3)], of(progress())),
     )
-        .prop_map(|(what, how, (times, finished_at), (alarms, progress))| {
-            let (id, status, status_reason, sources) = what;
-            let (target, rollback, configuration, (failed_tasks, tripped)) = how;
+        .prop_map(|(identity, config, (times, finished_at), (alarms, progress))| {
+            let (id, status, status_reason, sources) = identity;
+            let (target, rollback, configuration, (failed_tasks, tripped)) = config;
             let [failing_since, created_at, updated_at] = times;
             let [former_alarms, triggered_alarms] = alarms;
             ServiceDeployment {
@@ -749,7 +749,7 @@ fn record() -> impl Strategy<Value = ServiceDeployment> {
                 failed_tasks,
                 failing_since,
                 tripped,
-                former_alarms,
+                preexisting_alarms: former_alarms,
                 triggered_alarms,
                 progress,
                 created_at,
@@ -766,8 +766,8 @@ fn deployment() -> impl Strategy<Value = Deployment> {
         (time(), time(), time()),
         of(task_set()),
     )
-        .prop_map(|(what, (status, rollout_state, counts), times, task_set)| {
-            let (id, definition, rollout_state_reason) = what;
+        .prop_map(|(identity, (status, rollout_state, counts), times, task_set)| {
+            let (id, definition, rollout_state_reason) = identity;
             Deployment {
                 id,
                 status,
@@ -789,7 +789,7 @@ fn share() -> impl Strategy<Value = Share> {
 }
 
 fn task_set() -> impl Strategy<Value = TaskSet> {
-    let network = of(configuration_of_network());
+    let network = of(network_configuration());
     (text(), share(), select(LaunchType::ALL), providers(), network, tags()).prop_map(
         |(external_id, scale, launch_type, capacity_provider_strategy, network, tags)| TaskSet {
             external_id,
@@ -828,11 +828,11 @@ fn create_service() -> impl Strategy<Value = CreateService> {
     (
         (service_key(), of(definition_id()), any::<u32>(), select(SchedulingStrategy::ALL)),
         (configuration(), constraints(), strategies(), select(LaunchType::ALL), providers()),
-        (tags(), deployment_id(), text(), of(token()), settings(), of(configuration_of_network())),
+        (tags(), deployment_id(), text(), of(token()), settings(), of(network_configuration())),
     )
-        .prop_map(|(what, how, rest)| {
-            let (key, definition, desired_count, scheduling_strategy) = what;
-            let (deployment_configuration, placement_constraints, placement_strategy, launch_type, providers) = how;
+        .prop_map(|(identity, config, rest)| {
+            let (key, definition, desired_count, scheduling_strategy) = identity;
+            let (deployment_configuration, placement_constraints, placement_strategy, launch_type, providers) = config;
             let (tags, deployment, created_by, token, settings, network) = rest;
             CreateService {
                 key,
@@ -930,7 +930,7 @@ fn cluster_command() -> impl Strategy<Value = Command> {
         definition_id().prop_map(|id| Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id })),
         definition_id().prop_map(|id| Command::DeleteTaskDefinition(DeleteTaskDefinition { id })),
         vec(definition_id(), 0..3)
-            .prop_map(|ids| Command::ForgetTaskDefinitions(ForgetTaskDefinitions { ids })),
+            .prop_map(|ids| Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids })),
         any::<u32>().prop_map(Command::RaiseFeatureLevel),
         (text(), text())
             .prop_map(|(master, message)| Command::RecordMasterEvent(RecordMasterEvent { master, message })),
@@ -939,17 +939,17 @@ fn cluster_command() -> impl Strategy<Value = Command> {
 
 fn instance_command() -> impl Strategy<Value = Command> {
     prop_oneof![
-        instance().prop_map(|of| {
+        instance().prop_map(|generated| {
             Command::RegisterInstance(RegisterInstance {
-                id: of.id,
-                cluster: of.cluster,
-                name: of.name,
-                registered: of.registered,
-                reserved_ports: of.reserved_ports,
-                attributes: of.attributes,
-                agent_version: of.agent_version,
-                runtime_version: of.runtime_version,
-                devices: of.devices,
+                id: generated.id,
+                cluster: generated.cluster,
+                name: generated.name,
+                registered: generated.registered,
+                reserved_ports: generated.reserved_ports,
+                attributes: generated.attributes,
+                agent_version: generated.agent_version,
+                runtime_version: generated.runtime_version,
+                devices: generated.devices,
             })
         }),
         (name(), instance_id(), select(InstanceStatus::ALL)).prop_map(|(cluster, instance, status)| {
@@ -972,7 +972,7 @@ fn task_command() -> impl Strategy<Value = Command> {
             Command::CompleteCall(CompleteCall { token, tasks, failures })
         }),
         (name(), vec((task_id(), instance_id()), 0..3))
-            .prop_map(|(cluster, places)| Command::PlaceTasks(PlaceTasks { cluster, places })),
+            .prop_map(|(cluster, places)| Command::PlaceTasks(PlaceTasks { cluster, placements: places })),
         (name(), vec(task_id(), 0..4), select(StopCode::ALL), text()).prop_map(
             |(cluster, tasks, stop_code, reason)| {
                 Command::StopTasks(StopTasks { cluster, tasks, stop_code, reason })
@@ -981,7 +981,7 @@ fn task_command() -> impl Strategy<Value = Command> {
         (instance_id(), vec(task_report(), 0..3))
             .prop_map(|(instance, reports)| Command::ReportTasks(ReportTasks { instance, reports })),
         (time(), any::<u32>()).prop_map(|(stopped_before, count_max)| {
-            Command::ForgetStoppedTasks(ForgetStoppedTasks { stopped_before, count_max })
+            Command::PurgeStoppedTasks(PurgeStoppedTasks { stopped_before, count_max })
         }),
     ]
 }
@@ -993,7 +993,7 @@ fn changes() -> impl Strategy<Value = ServiceChanges> {
         configuration_change(),
         of(constraints()),
         of(strategies()),
-        (of(providers()), any::<bool>(), settings(), any::<bool>(), of(configuration_of_network())),
+        (of(providers()), any::<bool>(), settings(), any::<bool>(), of(network_configuration())),
         of(any::<u64>().prop_map(DeploymentId)),
     )
         .prop_map(
@@ -1015,15 +1015,15 @@ fn changes() -> impl Strategy<Value = ServiceChanges> {
         )
 }
 
-fn step_of_stages() -> impl Strategy<Value = DeploymentStep> {
+fn lifecycle_step() -> impl Strategy<Value = DeploymentStep> {
     prop_oneof![
         (vec(text(), 0..3), of((1..=u64::MAX).prop_map(DeploymentId)))
             .prop_map(|(alarms, rollback_to)| DeploymentStep::Alarm { alarms, rollback_to }),
-        time().prop_map(|proved_at| DeploymentStep::Recover { proved_at }),
+        time().prop_map(|proved_at| DeploymentStep::Recover { healthy_at: proved_at }),
         Just(DeploymentStep::Bake),
         (select(LifecycleStage::ALL), share())
             .prop_map(|(from, production)| DeploymentStep::Proceed { from, production }),
-        (share(), share()).prop_map(|(production, test)| DeploymentStep::Direct { production, test }),
+        (share(), share()).prop_map(|(production, test)| DeploymentStep::ShiftTraffic { production, test }),
         any::<(u32, bool)>().prop_map(|(pause, is_timeout)| DeploymentStep::Resume { pause, is_timeout }),
     ]
 }
@@ -1038,7 +1038,7 @@ fn service_command() -> impl Strategy<Value = Command> {
         any::<u32>().prop_map(|desired_count| DeploymentStep::Resize { desired_count }),
         (select(FailureCause::ALL), of((1..=u64::MAX).prop_map(DeploymentId)))
             .prop_map(|(cause, rollback_to)| DeploymentStep::Fail { cause, rollback_to }),
-        step_of_stages(),
+        lifecycle_step(),
     ];
     let texts = || vec(text(), 0..3);
     prop_oneof![
@@ -1058,15 +1058,15 @@ fn service_command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Commands of callers about what they have.
+/// Generates API commands for tags, account settings, alarms, task protection and networking.
 fn caller_command() -> impl Strategy<Value = Command> {
     let tagged = prop_oneof![
-        name().prop_map(Tagged::Cluster),
-        (name(), instance_id()).prop_map(|(cluster, id)| Tagged::Instance(cluster, id)),
-        service_key().prop_map(Tagged::Service),
-        (name(), task_id()).prop_map(|(cluster, id)| Tagged::Task(cluster, id)),
-        definition_id().prop_map(Tagged::TaskDefinition),
-        name().prop_map(Tagged::CapacityProvider),
+        name().prop_map(TaggedResource::Cluster),
+        (name(), instance_id()).prop_map(|(cluster, id)| TaggedResource::Instance(cluster, id)),
+        service_key().prop_map(TaggedResource::Service),
+        (name(), task_id()).prop_map(|(cluster, id)| TaggedResource::Task(cluster, id)),
+        definition_id().prop_map(TaggedResource::TaskDefinition),
+        name().prop_map(TaggedResource::CapacityProvider),
     ];
     prop_oneof![
         (tagged, tags(), vec(text(), 0..3)).prop_map(|(resource, set, removed)| {
@@ -1121,9 +1121,9 @@ fn account_setting() -> impl Strategy<Value = AccountSetting> {
     })
 }
 
-/// Every command.
+/// Generates any command.
 pub(crate) fn command() -> impl Strategy<Value = Command> {
-    // Boxed: all of them together are more than the stack of a test holds.
+    // The strategies are boxed because together they would overflow the test thread's stack.
     prop_oneof![
         cluster_command().boxed(),
         instance_command().boxed(),
@@ -1136,12 +1136,12 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Every rejection.
+/// Generates any rejection.
 pub(crate) fn rejection() -> impl Strategy<Value = Rejection> {
     prop_oneof![
-        rejection_of_clusters(),
-        rejection_of_instances(),
-        rejection_of_services(),
+        cluster_rejection(),
+        instance_rejection(),
+        service_rejection(),
         prop_oneof![
             task_id().prop_map(Rejection::TaskExists),
             task_id().prop_map(Rejection::TaskNotFound),
@@ -1154,7 +1154,7 @@ pub(crate) fn rejection() -> impl Strategy<Value = Rejection> {
     ]
 }
 
-/// Commands about who may do what.
+/// Generates commands for users, policies, revocations and audit records.
 fn access_command() -> impl Strategy<Value = Command> {
     prop_oneof![
         (name(), text(), tags()).prop_map(|(name, id, tags)| Command::CreateUser(CreateUser {
@@ -1195,8 +1195,8 @@ fn user() -> impl Strategy<Value = User> {
     let key = (text(), any::<Vec<u8>>(), any::<bool>(), time()).prop_map(
         |(id, sealed_secret, is_active, created_at)| AccessKey { id, sealed_secret, is_active, created_at },
     );
-    let rights = (btree_set(name(), 0..3), any::<bool>());
-    (name(), text(), time(), tags(), rights, vec(key, 0..3)).prop_map(
+    let permissions = (btree_set(name(), 0..3), any::<bool>());
+    (name(), text(), time(), tags(), permissions, vec(key, 0..3)).prop_map(
         |(name, id, created_at, tags, (policies, is_limited), access_keys)| User {
             name,
             id,
@@ -1247,7 +1247,7 @@ fn network_rejection() -> impl Strategy<Value = NetworkRejection> {
     ]
 }
 
-fn rejection_of_clusters() -> impl Strategy<Value = Rejection> {
+fn cluster_rejection() -> impl Strategy<Value = Rejection> {
     prop_oneof![
         text().prop_map(|text| Rejection::Invalid(Invalid::Parameter(text))),
         text().prop_map(|text| Rejection::Invalid(Invalid::Client(text))),
@@ -1261,7 +1261,7 @@ fn rejection_of_clusters() -> impl Strategy<Value = Rejection> {
     ]
 }
 
-fn rejection_of_instances() -> impl Strategy<Value = Rejection> {
+fn instance_rejection() -> impl Strategy<Value = Rejection> {
     prop_oneof![
         instance_id().prop_map(Rejection::InstanceNotFound),
         (instance_id(), name()).prop_map(|(id, cluster)| Rejection::InstanceInOtherCluster(id, cluster)),
@@ -1272,16 +1272,14 @@ fn rejection_of_instances() -> impl Strategy<Value = Rejection> {
             Rejection::AttributeMissing { instance, attribute: Attribute { name, value } }
         }),
         instance_id().prop_map(Rejection::NotDistinct),
-        (instance_id(), resources(), resources()).prop_map(|(instance, free, wanted)| Rejection::NoRoom {
-            instance,
-            free,
-            wanted
+        (instance_id(), resources(), resources()).prop_map(|(instance, free, wanted)| {
+            Rejection::InsufficientResources { instance, free, required: wanted }
         }),
-        (instance_id(), port()).prop_map(|(instance, port)| Rejection::PortTaken { instance, port }),
+        (instance_id(), port()).prop_map(|(instance, port)| Rejection::PortInUse { instance, port }),
     ]
 }
 
-fn rejection_of_services() -> impl Strategy<Value = Rejection> {
+fn service_rejection() -> impl Strategy<Value = Rejection> {
     prop_oneof![
         service_key().prop_map(Rejection::ServiceNotFound),
         service_key().prop_map(Rejection::ServiceNotActive),
@@ -1294,7 +1292,7 @@ fn rejection_of_services() -> impl Strategy<Value = Rejection> {
     ]
 }
 
-fn request() -> impl Strategy<Value = (RequestId, RequestUse)> {
+fn request() -> impl Strategy<Value = (RequestId, RequestRecord)> {
     let outcome = prop_oneof![
         Just(RequestOutcome::Done),
         name().prop_map(RequestOutcome::Cluster),
@@ -1302,11 +1300,11 @@ fn request() -> impl Strategy<Value = (RequestId, RequestUse)> {
         instance_id().prop_map(RequestOutcome::Instance),
         service_key().prop_map(RequestOutcome::Service),
         (vec(task_id(), 0..3), vec((task_id(), rejection()), 0..3))
-            .prop_map(|(accepted, refused)| RequestOutcome::Tasks { accepted, refused }),
+            .prop_map(|(accepted, refused)| RequestOutcome::Tasks { accepted, rejected: refused }),
         rejection().prop_map(RequestOutcome::Rejected),
     ];
     (any::<u128>(), time(), any::<u64>(), outcome).prop_map(|(id, applied_at, index, outcome)| {
-        (RequestId(id), RequestUse { applied_at, index, outcome })
+        (RequestId(id), RequestRecord { applied_at, index, outcome })
     })
 }
 
@@ -1314,43 +1312,51 @@ fn failure() -> impl Strategy<Value = Failure> {
     (text(), text(), text()).prop_map(|(arn, reason, detail)| Failure { arn, reason, detail })
 }
 
-fn token_use() -> impl Strategy<Value = (String, TokenUse)> {
+fn token_use() -> impl Strategy<Value = (String, TokenRecord)> {
     (text(), any::<u128>(), time(), vec(task_id(), 0..4), vec(failure(), 0..3)).prop_map(
         |(token, parameters_digest, used_at, tasks, failures)| {
-            (token, TokenUse { parameters_digest, used_at, tasks, failures })
+            (token, TokenRecord { parameters_digest, used_at, tasks, failures })
         },
     )
 }
 
-/// Every state, also those that no log leads to, at a level that this release supports.
+/// Generates any state at a supported feature level, including states that no log can produce.
 pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
-    let all = |count| 0..count;
+    let up_to = |count| 0..count;
     (
         (time(), any::<u64>(), 0..=*barque_codec::FEATURE_LEVEL.end(), any::<u64>()),
-        (vec(cluster().prop_map(Arc::new), all(3)), vec(capacity_provider().prop_map(Arc::new), all(3))),
-        (vec(definition().prop_map(Arc::new), all(3)), vec(definition_id(), all(3))),
-        vec(instance().prop_map(Arc::new), all(3)),
-        vec(task().prop_map(Arc::new), all(4)),
-        vec(service().prop_map(Arc::new), all(3)),
+        (vec(cluster().prop_map(Arc::new), up_to(3)), vec(capacity_provider().prop_map(Arc::new), up_to(3))),
+        (vec(definition().prop_map(Arc::new), up_to(3)), vec(definition_id(), up_to(3))),
+        vec(instance().prop_map(Arc::new), up_to(3)),
+        vec(task().prop_map(Arc::new), up_to(4)),
+        vec(service().prop_map(Arc::new), up_to(3)),
         (
-            vec((time(), service_key()), all(3)),
-            vec(token_use(), all(3)),
-            vec(request(), all(4)),
-            vec(account_setting(), all(3)),
+            vec((time(), service_key()), up_to(3)),
+            vec(token_use(), up_to(3)),
+            vec(request(), up_to(4)),
+            vec(account_setting(), up_to(3)),
             network(),
-            vec(alarm().prop_map(Arc::new), all(3)),
-            vec(security_group().prop_map(Arc::new), all(3)),
+            vec(alarm().prop_map(Arc::new), up_to(3)),
+            vec(security_group().prop_map(Arc::new), up_to(3)),
             (
-                vec(user().prop_map(Arc::new), all(3)),
-                vec(policy().prop_map(Arc::new), all(3)),
-                vec(revocation(), all(3)),
+                vec(user().prop_map(Arc::new), up_to(3)),
+                vec(policy().prop_map(Arc::new), up_to(3)),
+                vec(revocation(), up_to(3)),
                 (any::<u64>(), any::<[u8; 32]>()).prop_map(|(count, digest)| AuditHead { count, digest }),
             ),
         ),
     )
         .prop_map(
-            |(marks, (clusters, capacity_providers), task_definitions, instances, tasks, services, rest)| {
-                let (now, last_applied, feature_level, digest) = marks;
+            |(
+                scalars,
+                (clusters, capacity_providers),
+                task_definitions,
+                instances,
+                tasks,
+                services,
+                rest,
+            )| {
+                let (now, last_applied, feature_level, digest) = scalars;
                 let (closed_services, tokens, requests, account_settings, network, alarms, groups, access) =
                     rest;
                 let (users, policies, revocations, audit) = access;

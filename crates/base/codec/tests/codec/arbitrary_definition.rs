@@ -26,14 +26,14 @@ fn number() -> impl Strategy<Value = Option<u32>> {
     any::<Option<u32>>()
 }
 
-fn one<T: Copy + std::fmt::Debug + 'static>(all: &'static [T]) -> impl Strategy<Value = T> {
+fn one_of<T: Copy + std::fmt::Debug + 'static>(all: &'static [T]) -> impl Strategy<Value = T> {
     select(all)
 }
 
 fn port_mapping() -> impl Strategy<Value = PortMapping> {
     let range = (1..u16::MAX, any::<u16>())
         .prop_map(|(first, more)| PortRange { first, last: first.saturating_add(more.max(1)) });
-    (any::<(u16, u16)>(), protocol(), text(), of(range), of(one(ApplicationProtocol::ALL))).prop_map(
+    (any::<(u16, u16)>(), protocol(), text(), of(range), of(one_of(ApplicationProtocol::ALL))).prop_map(
         |((container_port, host_port), protocol, name, container_port_range, application_protocol)| {
             PortMapping {
                 container_port,
@@ -50,7 +50,7 @@ fn port_mapping() -> impl Strategy<Value = PortMapping> {
 fn requirement() -> impl Strategy<Value = ResourceRequirement> {
     let share = any::<(u32, Option<u32>)>()
         .prop_map(|(memory_mib, max_compute_percent)| NvidiaMps { memory_mib, max_compute_percent });
-    (one(ResourceType::ALL), text(), of(share)).prop_map(|(kind, value, sharing)| ResourceRequirement {
+    (one_of(ResourceType::ALL), text(), of(share)).prop_map(|(kind, value, sharing)| ResourceRequirement {
         kind,
         value,
         sharing,
@@ -62,7 +62,7 @@ fn secret() -> impl Strategy<Value = Secret> {
 }
 
 fn linux() -> impl Strategy<Value = LinuxParameters> {
-    let device = (text(), text(), vec(one(DevicePermission::ALL), 0..3)).prop_map(
+    let device = (text(), text(), vec(one_of(DevicePermission::ALL), 0..3)).prop_map(
         |(host_path, container_path, permissions)| Device { host_path, container_path, permissions },
     );
     let tmpfs = (text(), any::<u32>(), texts()).prop_map(|(container_path, size_mib, mount_options)| Tmpfs {
@@ -87,7 +87,7 @@ fn linux() -> impl Strategy<Value = LinuxParameters> {
     )
 }
 
-/// What a container runs, and with what.
+/// Generates the process settings of a container.
 fn process() -> impl Strategy<Value = ContainerDefinition> {
     let restart = (any::<bool>(), vec(any::<i32>(), 0..3), number()).prop_map(
         |(enabled, ignored_exit_codes, attempt_period_s)| RestartPolicy {
@@ -102,11 +102,11 @@ fn process() -> impl Strategy<Value = ContainerDefinition> {
         (texts(), texts(), texts(), texts(), texts()),
         (map(), map(), vec(secret(), 0..2), vec(requirement(), 0..2), of(restart)),
     )
-        .prop_map(|((numbers, (cpu_units, essential), flags), words, lists, parts)| {
+        .prop_map(|((numbers, (cpu_units, essential), flags), strings, lists, parts)| {
             let [memory_mib, memory_reservation_mib, start_timeout_s, stop_timeout_s] = numbers;
             let [version_consistency, readonly_root_filesystem, privileged, interactive, pseudo_terminal] =
                 flags;
-            let (name, image, repository_credentials, working_directory, user) = words;
+            let (name, image, repository_credentials, working_directory, user) = strings;
             let (entry_point, command, environment_files, docker_security_options, credential_specs) = lists;
             let (environment, docker_labels, secrets, resource_requirements, restart_policy) = parts;
             ContainerDefinition {
@@ -141,8 +141,8 @@ fn process() -> impl Strategy<Value = ContainerDefinition> {
         })
 }
 
-/// What surrounds a container.
-fn surroundings() -> impl Strategy<Value = ContainerDefinition> {
+/// Generates the network, mount and kernel settings of a container.
+fn host_settings() -> impl Strategy<Value = ContainerDefinition> {
     let host = (text(), text()).prop_map(|(hostname, ip_address)| HostEntry { hostname, ip_address });
     let mount = (text(), text(), flag()).prop_map(|(source_volume, container_path, read_only)| MountPoint {
         source_volume,
@@ -151,7 +151,7 @@ fn surroundings() -> impl Strategy<Value = ContainerDefinition> {
     });
     let from =
         (text(), flag()).prop_map(|(source_container, read_only)| VolumeFrom { source_container, read_only });
-    let ulimit = (one(UlimitName::ALL), any::<(i32, i32)>())
+    let ulimit = (one_of(UlimitName::ALL), any::<(i32, i32)>())
         .prop_map(|(name, (soft_limit, hard_limit))| Ulimit { name, soft_limit, hard_limit });
     let control = (text(), text()).prop_map(|(namespace, value)| SystemControl { namespace, value });
     (
@@ -180,9 +180,9 @@ fn surroundings() -> impl Strategy<Value = ContainerDefinition> {
         })
 }
 
-/// What is watched of a container.
-fn watched() -> impl Strategy<Value = ContainerDefinition> {
-    let dependency = (text(), one(DependencyCondition::ALL))
+/// Generates the dependency, health check and logging settings of a container.
+fn monitoring() -> impl Strategy<Value = ContainerDefinition> {
+    let dependency = (text(), one_of(DependencyCondition::ALL))
         .prop_map(|(container_name, condition)| ContainerDependency { container_name, condition });
     let check = (texts(), any::<([u32; 3], Option<u32>)>()).prop_map(
         |(command, ([interval_s, timeout_s, retries], start_period_s))| HealthCheck {
@@ -193,10 +193,10 @@ fn watched() -> impl Strategy<Value = ContainerDefinition> {
             start_period_s,
         },
     );
-    let log = (one(LogDriver::ALL), map(), vec(secret(), 0..2))
+    let log = (one_of(LogDriver::ALL), map(), vec(secret(), 0..2))
         .prop_map(|(driver, options, secret_options)| LogConfiguration { driver, options, secret_options });
-    let firelens =
-        (one(FirelensType::ALL), map()).prop_map(|(kind, options)| FirelensConfiguration { kind, options });
+    let firelens = (one_of(FirelensType::ALL), map())
+        .prop_map(|(kind, options)| FirelensConfiguration { kind, options });
     (vec(dependency, 0..3), of(check), of(log), of(firelens)).prop_map(
         |(depends_on, health_check, log_configuration, firelens_configuration)| ContainerDefinition {
             depends_on,
@@ -209,19 +209,19 @@ fn watched() -> impl Strategy<Value = ContainerDefinition> {
 }
 
 fn container_definition() -> impl Strategy<Value = ContainerDefinition> {
-    (process(), surroundings(), watched()).prop_map(|(process, around, watched)| ContainerDefinition {
-        port_mappings: around.port_mappings,
-        links: around.links,
-        hostname: around.hostname,
-        disable_networking: around.disable_networking,
-        dns_servers: around.dns_servers,
-        dns_search_domains: around.dns_search_domains,
-        extra_hosts: around.extra_hosts,
-        mount_points: around.mount_points,
-        volumes_from: around.volumes_from,
-        linux_parameters: around.linux_parameters,
-        ulimits: around.ulimits,
-        system_controls: around.system_controls,
+    (process(), host_settings(), monitoring()).prop_map(|(process, host, watched)| ContainerDefinition {
+        port_mappings: host.port_mappings,
+        links: host.links,
+        hostname: host.hostname,
+        disable_networking: host.disable_networking,
+        dns_servers: host.dns_servers,
+        dns_search_domains: host.dns_search_domains,
+        extra_hosts: host.extra_hosts,
+        mount_points: host.mount_points,
+        volumes_from: host.volumes_from,
+        linux_parameters: host.linux_parameters,
+        ulimits: host.ulimits,
+        system_controls: host.system_controls,
         depends_on: watched.depends_on,
         health_check: watched.health_check,
         log_configuration: watched.log_configuration,
@@ -231,7 +231,7 @@ fn container_definition() -> impl Strategy<Value = ContainerDefinition> {
 }
 
 fn volume() -> impl Strategy<Value = Volume> {
-    let docker = (of(one(VolumeScope::ALL)), flag(), text(), map(), map()).prop_map(
+    let docker = (of(one_of(VolumeScope::ALL)), flag(), text(), map(), map()).prop_map(
         |(scope, autoprovision, driver, driver_options, labels)| DockerVolume {
             scope,
             autoprovision,
@@ -279,7 +279,7 @@ fn volume() -> impl Strategy<Value = Volume> {
 }
 
 fn platform() -> impl Strategy<Value = RuntimePlatform> {
-    (of(one(CpuArchitecture::ALL)), of(one(OperatingSystemFamily::ALL))).prop_map(
+    (of(one_of(CpuArchitecture::ALL)), of(one_of(OperatingSystemFamily::ALL))).prop_map(
         |(cpu_architecture, operating_system_family)| RuntimePlatform {
             cpu_architecture,
             operating_system_family,
@@ -291,12 +291,12 @@ pub(crate) fn spec() -> impl Strategy<Value = TaskDefinitionSpec> {
     let modes = vec![NetworkMode::Bridge, NetworkMode::Host, NetworkMode::None, NetworkMode::Awsvpc];
     let proxy = (text(), map())
         .prop_map(|(container_name, properties)| ProxyConfiguration { container_name, properties });
-    let trusted = (one(IsolationMode::ALL), text()).prop_map(|(isolation_mode, attestation_policy)| {
+    let trusted = (one_of(IsolationMode::ALL), text()).prop_map(|(isolation_mode, attestation_policy)| {
         TrustedExecution { isolation_mode, attestation_policy }
     });
     (
         (name(), vec(container_definition(), 0..3), vec(volume(), 0..3)),
-        (select(modes), of(one(PidMode::ALL)), of(one(IpcMode::ALL))),
+        (select(modes), of(one_of(PidMode::ALL)), of(one_of(IpcMode::ALL))),
         any::<(bool, [Option<u32>; 3], Option<bool>)>(),
         (text(), text(), texts(), constraints(), tags()),
         (of(proxy), of(platform()), of(trusted)),

@@ -1,11 +1,11 @@
-//! Bytes that were written once are read for ever, and the same value is still written as the same bytes.
+//! Golden tests: bytes that were ever written stay decodable, and each value still encodes to the same bytes.
 //!
-//! In reality: a master starts after an upgrade and reads its log of last year. A renumbered field would give it
-//! another state than the one it had; nothing else would notice.
+//! After an upgrade, a master reads the log that an earlier release wrote. A renumbered field would silently
+//! give it a different state, and no other test would detect that.
 //!
-//! NEVER EDIT a file in `tests/golden`, and never a sample that has one. A failure here means that the format has
-//! changed: change the code back. A new command gets a new sample; `BARQUE_WRITE_GOLDEN=1` writes the files that are
-//! missing and leaves the others alone.
+//! NEVER EDIT a file in `tests/golden` or a sample that has one. A failure here means that the format has
+//! changed: revert the code. A new command gets a new sample; `BARQUE_WRITE_GOLDEN=1` writes missing files
+//! and leaves existing ones unchanged.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,20 +20,20 @@ use prost_types::FileDescriptorSet;
 
 use crate::samples;
 
-/// What was new at a feature level.
-fn folder(level: u32) -> PathBuf {
+/// Returns the directory of the golden files introduced at a feature level.
+fn golden_dir(level: u32) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/v{level:03}"))
 }
 
-/// The frozen bytes of a file; on request they are written, if there are none.
-pub(crate) fn frozen(file: &str, now: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-    frozen_at(1, file, now)
+/// Returns the contents of a golden file. With `BARQUE_WRITE_GOLDEN` set, a missing file is generated first.
+pub(crate) fn golden_bytes(file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
+    golden_bytes_at(1, file, generate)
 }
 
-fn frozen_at(level: u32, file: &str, now: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-    let path = folder(level).join(file);
+fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
+    let path = golden_dir(level).join(file);
     if std::env::var_os("BARQUE_WRITE_GOLDEN").is_some() && !path.exists() {
-        std::fs::write(&path, now()).unwrap();
+        std::fs::write(&path, generate()).unwrap();
     }
     std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
@@ -49,11 +49,11 @@ fn entry(command: Command) -> ProposedEntry {
 }
 
 #[test]
-fn entries_read_and_write_as_ever() {
+fn entries_match_golden_files() {
     for (name, command) in samples::commands() {
         let proposed = entry(command);
         let level = level_of(&proposed.command);
-        let bytes = frozen_at(level, &format!("{name}.bin"), || encode_entry(&proposed).to_vec());
+        let bytes = golden_bytes_at(level, &format!("{name}.bin"), || encode_entry(&proposed).to_vec());
         let expected = Entry {
             index: 9,
             proposed_at: proposed.proposed_at,
@@ -68,7 +68,7 @@ fn entries_read_and_write_as_ever() {
 }
 
 #[test]
-fn snapshots_read_and_write_as_ever() {
+fn snapshots_match_golden_files() {
     for (file, parts) in [("snapshot.bin", samples::parts()), ("snapshot-later.bin", samples::later_parts())]
     {
         let encoded = || {
@@ -76,14 +76,14 @@ fn snapshots_read_and_write_as_ever() {
             encode_snapshot(&parts, &mut bytes).unwrap();
             bytes
         };
-        let bytes = frozen(file, encoded);
+        let bytes = golden_bytes(file, encoded);
         assert_eq!(decode_snapshot(&mut bytes.as_slice()).unwrap(), parts);
-        assert!(encoded() == bytes, "the same state is written differently in {file}");
+        assert!(encoded() == bytes, "the encoding of {file} has changed");
     }
 }
 
 #[test]
-fn every_command_of_the_log_has_frozen_bytes() {
+fn every_command_has_golden_file() {
     let descriptors = FileDescriptorSet::decode(barque_proto::DESCRIPTORS).unwrap();
     let entry = descriptors
         .file
@@ -92,23 +92,23 @@ fn every_command_of_the_log_has_frozen_bytes() {
         .flat_map(|file| &file.message_type)
         .find(|message| message.name() == "Entry")
         .unwrap();
-    let in_the_log: BTreeSet<&str> =
+    let log_commands: BTreeSet<&str> =
         entry.field.iter().filter(|field| field.oneof_index.is_some()).map(|field| field.name()).collect();
     let samples: Vec<&str> = samples::commands().iter().map(|(name, _)| *name).collect();
     let sampled: BTreeSet<&str> =
         samples.iter().map(|name| name.split_once('-').map_or(*name, |(command, _)| command)).collect();
-    assert_eq!(in_the_log, sampled);
+    assert_eq!(log_commands, sampled);
 }
 
 #[test]
-fn every_frozen_file_has_its_test() {
+fn every_golden_file_has_sample() {
     let mut expected: BTreeSet<(u32, String)> = samples::commands()
         .iter()
         .map(|(name, command)| (level_of(command), format!("{name}.bin")))
         .collect();
     let others = ["snapshot.bin", "snapshot-later.bin", "recorded.bin", "recorded.digest"];
     expected.extend(others.map(|name| (1, name.to_owned())));
-    let files = |level| std::fs::read_dir(folder(level)).unwrap().map(move |file| (level, file.unwrap()));
+    let files = |level| std::fs::read_dir(golden_dir(level)).unwrap().map(move |file| (level, file.unwrap()));
     let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
         .flat_map(files)
         .map(|(level, file)| (level, file.file_name().into_string().unwrap()))
@@ -117,9 +117,9 @@ fn every_frozen_file_has_its_test() {
 }
 
 #[test]
-fn every_supported_level_has_a_folder() {
+fn every_supported_level_has_golden_dir() {
     for level in FEATURE_LEVEL {
-        let folder = folder(level);
+        let folder = golden_dir(level);
         assert!(folder.is_dir(), "{}", folder.display());
     }
 }

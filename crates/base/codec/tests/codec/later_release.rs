@@ -1,7 +1,7 @@
-//! What a later release wrote is noticed, never passed over.
+//! Data written by a later release is detected, never skipped.
 //!
-//! In reality: one master of three is upgraded and proposes what the two others do not know. If they skipped it, or
-//! dropped a field of it, they would go on with another state than the first, and nobody would be told.
+//! If one upgraded master proposed a command that the other two skipped or decoded only in part, their states
+//! would silently diverge.
 
 use barque_codec::feature_level::{LevelError, check_proposal, supports};
 use barque_codec::{
@@ -34,7 +34,7 @@ fn expect_upgrade(bytes: &[u8], expected: DecodeError) {
     assert!(error.needs_upgrade(), "{error}");
 }
 
-/// A field of wire type 2 with this number, holding these bytes.
+/// Encodes a length-delimited field (wire type 2).
 fn field(number: u32, bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     prost::encoding::bytes::encode(number, &bytes.to_vec(), &mut out);
@@ -42,14 +42,14 @@ fn field(number: u32, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn an_unknown_command_halts() {
+fn unknown_command_needs_upgrade() {
     expect_upgrade(&entry(None), DecodeError::UnknownCommand);
     let bytes = [entry(None), field(1000, b"from the future")].concat();
     assert!(decode_entry(7, &bytes).unwrap_err().needs_upgrade());
 }
 
 #[test]
-fn an_unknown_field_beside_the_command_halts() {
+fn rejects_unknown_entry_field() {
     for (name, command) in samples::commands() {
         let bytes = encode_entry(&ProposedEntry {
             proposed_at: Timestamp(1),
@@ -60,20 +60,20 @@ fn an_unknown_field_beside_the_command_halts() {
         });
         let bytes = [&*bytes, &field(99, b"x")].concat();
         let error = decode_entry(7, &bytes).unwrap_err();
-        assert_eq!(error, DecodeError::UnknownField { what: "entry" }, "{name}");
+        assert_eq!(error, DecodeError::UnknownField { message_name: "entry" }, "{name}");
     }
 }
 
 #[test]
-fn an_unknown_field_deep_in_a_command_halts() {
+fn unknown_nested_field_needs_upgrade() {
     let tag = [field(1, b"key"), field(2, b"value"), field(3, b"new")].concat();
     let command = [field(1, b"prod"), field(2, &tag)].concat();
     let bytes = [field(2, &[0; 16]), field(10, &command)].concat();
-    expect_upgrade(&bytes, DecodeError::UnknownField { what: "entry" });
+    expect_upgrade(&bytes, DecodeError::UnknownField { message_name: "entry" });
 }
 
 #[test]
-fn an_unknown_step_of_a_deployment_halts() {
+fn unknown_deployment_step_needs_upgrade() {
     let command = log::AdvanceDeployment {
         cluster: "default".to_owned(),
         name: "web".to_owned(),
@@ -82,22 +82,22 @@ fn an_unknown_step_of_a_deployment_halts() {
         step: None,
     };
     let bytes = entry(Some(log::entry::Command::AdvanceDeployment(command)));
-    expect_upgrade(&bytes, DecodeError::UnknownChoice { field: "step" });
+    expect_upgrade(&bytes, DecodeError::UnknownVariant { field: "step" });
 }
 
 #[test]
-fn an_unknown_word_halts() {
+fn unknown_enum_value_needs_upgrade() {
     let command = log::SetInstanceStatus {
         cluster: "default".to_owned(),
         instance: "0".repeat(32),
         status: "HIBERNATING".to_owned(),
     };
     let bytes = entry(Some(log::entry::Command::SetInstanceStatus(command)));
-    expect_upgrade(&bytes, DecodeError::UnknownWord { field: "status", word: "HIBERNATING".to_owned() });
+    expect_upgrade(&bytes, DecodeError::UnknownValue { field: "status", value: "HIBERNATING".to_owned() });
 }
 
 #[test]
-fn malformed_names_are_damage_and_not_news() {
+fn malformed_name_is_reported_as_corruption() {
     let malformed = |name: &str| {
         let command = log::DeleteCluster { name: name.to_owned() };
         decode_entry(7, &entry(Some(log::entry::Command::DeleteCluster(command)))).unwrap_err()
@@ -109,7 +109,7 @@ fn malformed_names_are_damage_and_not_news() {
     }
 }
 
-fn snapshot_of(header: snapshot::Header, records: &[snapshot::Record]) -> Vec<u8> {
+fn snapshot_bytes(header: snapshot::Header, records: &[snapshot::Record]) -> Vec<u8> {
     let mut bytes = header.encode_length_delimited_to_vec();
     for record in records {
         bytes.extend(record.encode_length_delimited_to_vec());
@@ -118,22 +118,22 @@ fn snapshot_of(header: snapshot::Header, records: &[snapshot::Record]) -> Vec<u8
 }
 
 #[test]
-fn a_snapshot_of_a_later_release_is_refused() {
+fn rejects_snapshot_from_later_release() {
     let header = snapshot::Header { format: 1, feature_level: 1, record_count: 1, ..Default::default() };
     let read = |bytes: Vec<u8>| decode_snapshot(&mut bytes.as_slice()).unwrap_err();
-    let refusals = [
-        read(snapshot_of(snapshot::Header { format: 2, ..header }, &[])),
-        read(snapshot_of(snapshot::Header { feature_level: FEATURE_LEVEL.end() + 1, ..header }, &[])),
-        read(snapshot_of(header, &[snapshot::Record { value: None }])),
+    let errors = [
+        read(snapshot_bytes(snapshot::Header { format: 2, ..header }, &[])),
+        read(snapshot_bytes(snapshot::Header { feature_level: FEATURE_LEVEL.end() + 1, ..header }, &[])),
+        read(snapshot_bytes(header, &[snapshot::Record { value: None }])),
         read([header.encode_length_delimited_to_vec(), vec![3], field(900, b"")].concat()),
     ];
-    for refusal in refusals {
-        assert!(refusal.needs_upgrade(), "{refusal}");
+    for error in errors {
+        assert!(error.needs_upgrade(), "{error}");
     }
 }
 
 #[test]
-fn a_false_length_is_damage() {
+fn invalid_length_is_reported_as_corruption() {
     for bytes in [&[0xff; 10][..], &[0xff, 0xff, 0xff, 0xff, 0x7f], &[5, 0], &[]] {
         let error = decode_snapshot(&mut &*bytes).unwrap_err();
         assert!(matches!(error, SnapshotError::Damaged(_)), "{error}");
@@ -141,7 +141,7 @@ fn a_false_length_is_damage() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_written_says_so() {
+fn snapshot_write_failure_returns_io_error() {
     struct Full;
     impl std::io::Write for Full {
         fn write(&mut self, _: &[u8]) -> std::io::Result<usize> {
@@ -159,9 +159,9 @@ fn a_snapshot_that_cannot_be_written_says_so() {
 fn levels_gate_proposals() {
     for (_, command) in samples::commands() {
         let expected = match level_of(&command) {
-            // It is there from the start.
+            // Level 1 commands are always allowed.
             1 => Ok(()),
-            needed => Err(LevelError::NotYet { needed, level: 0 }),
+            needed => Err(LevelError::TooLow { needed, level: 0 }),
         };
         assert_eq!(check_proposal(&command, 0), expected);
         assert_eq!(check_proposal(&command, *FEATURE_LEVEL.end()), Ok(()));

@@ -1,5 +1,5 @@
-//! What the codec promises, against arbitrary values, arbitrary bytes, and bytes that were written once and for ever.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests of the codec's invariants against arbitrary values, arbitrary bytes and golden files.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod arbitrary;
 mod arbitrary_definition;

@@ -1,9 +1,10 @@
-//! A log that was recorded once gives the digest that it gave then, entry by entry.
+//! Replaying a recorded log must reproduce the recorded state digest after every entry.
 //!
-//! In reality: a command means something slightly different after an upgrade. Its bytes are the same, every other test
-//! passes, and of three masters that apply it in a rolling upgrade one ends with another state.
+//! This detects a command whose semantics change while its encoding stays the same. No other test would fail,
+//! but the masters would diverge during a rolling upgrade.
 //!
-//! NEVER EDIT the recorded files: see `golden`. The script below is what was recorded; it is not run again for them.
+//! NEVER EDIT the recorded files (see `golden`). The script below generated them and is not run again while
+//! they exist.
 
 use std::fmt::Write as _;
 
@@ -15,37 +16,37 @@ use barque_model::*;
 use barque_state::command::*;
 use barque_state::{Command, RequestId, State};
 
-use crate::golden::frozen;
+use crate::golden::golden_bytes;
 
 #[test]
-fn the_recorded_log_gives_the_recorded_digests() {
-    let log = frozen("recorded.bin", || entries().concat());
-    let digests = frozen("recorded.digest", || replay(&log).into_bytes());
+fn recorded_log_reproduces_recorded_digests() {
+    let log = golden_bytes("recorded.bin", || entries().concat());
+    let digests = golden_bytes("recorded.digest", || replay(&log).into_bytes());
     let replayed = replay(&log);
-    for (now, then) in replayed.lines().zip(std::str::from_utf8(&digests).unwrap().lines()) {
-        assert_eq!(now, then, "this entry is applied in another way than it was");
+    for (actual, recorded) in replayed.lines().zip(std::str::from_utf8(&digests).unwrap().lines()) {
+        assert_eq!(actual, recorded, "this entry is applied differently than when it was recorded");
     }
     assert_eq!(replayed.as_bytes(), digests);
 }
 
 #[test]
-fn a_snapshot_anywhere_in_the_log_changes_nothing() {
-    let log = frozen("recorded.bin", || entries().concat());
-    let mut straight = State::default();
-    let mut interrupted = State::default();
+fn snapshot_at_any_index_preserves_state() {
+    let log = golden_bytes("recorded.bin", || entries().concat());
+    let mut uninterrupted = State::default();
+    let mut restored = State::default();
     for (index, bytes) in (1..).zip(messages(&log)) {
         let entry = decode_entry(index, bytes).unwrap();
-        straight.apply(&entry);
-        interrupted.apply(&entry);
+        uninterrupted.apply(&entry);
+        restored.apply(&entry);
         let mut snapshot = Vec::new();
-        encode_snapshot(&interrupted.to_parts(), &mut snapshot).unwrap();
-        interrupted = State::from_parts(decode_snapshot(&mut snapshot.as_slice()).unwrap());
-        assert_eq!(interrupted.to_parts(), straight.to_parts(), "entry {index}");
-        assert_eq!(interrupted.check(), Vec::<String>::new(), "entry {index}");
+        encode_snapshot(&restored.to_parts(), &mut snapshot).unwrap();
+        restored = State::from_parts(decode_snapshot(&mut snapshot.as_slice()).unwrap());
+        assert_eq!(restored.to_parts(), uninterrupted.to_parts(), "entry {index}");
+        assert_eq!(restored.check(), Vec::<String>::new(), "entry {index}");
     }
 }
 
-/// One line per entry: index, what came of it, and the digest after it.
+/// Replays the log and returns one line per entry: index, outcome and the resulting digest.
 fn replay(log: &[u8]) -> String {
     let mut state = State::default();
     let mut lines = String::new();
@@ -57,7 +58,7 @@ fn replay(log: &[u8]) -> String {
     lines
 }
 
-/// The messages of a recording, each with its length before it.
+/// Splits a recording into its length-prefixed messages.
 fn messages(mut log: &[u8]) -> Vec<&[u8]> {
     let mut messages = Vec::new();
     while !log.is_empty() {
@@ -69,7 +70,7 @@ fn messages(mut log: &[u8]) -> Vec<&[u8]> {
     messages
 }
 
-/// The script as messages with their lengths, a second apart.
+/// Encodes the script as length-prefixed entries, one second apart.
 fn entries() -> Vec<Vec<u8>> {
     let mut number = 0_u64;
     let mut entry = |command| {
@@ -87,7 +88,7 @@ fn entries() -> Vec<Vec<u8>> {
         message
     };
     let mut all: Vec<Vec<u8>> = script().into_iter().map(&mut entry).collect();
-    // A proposal that was tried again: its entry is in the log twice.
+    // A retried proposal appears in the log twice.
     all.push(all[3].clone());
     all
 }
@@ -136,18 +137,18 @@ fn instance(number: u128, cpu_units: u32) -> Command {
     })
 }
 
-fn task(id: u128, on: u128, of: u32, deployment: Option<u64>) -> NewTask {
+fn task(id: u128, instance_id: u128, revision_number: u32, deployment: Option<u64>) -> NewTask {
     NewTask {
         id: TaskId(id),
-        instance: Some(InstanceId(on)),
-        definition: revision(of),
+        instance: Some(InstanceId(instance_id)),
+        definition: revision(revision_number),
         overrides: TaskOverride::default(),
         group: if deployment.is_some() { "service:front".into() } else { "family:web".into() },
         started_by: deployment.map(|number| DeploymentId(number).to_string()).unwrap_or_default(),
         service: deployment.map(|number| (key().name, DeploymentId(number))),
         launch_type: LaunchType::Ec2,
         capacity_provider: None,
-        placement: PlacementWish::default(),
+        placement: PlacementRules::default(),
         tags: Vec::new(),
         enable_execute_command: false,
         distinct_instance: deployment.is_some(),
@@ -155,14 +156,17 @@ fn task(id: u128, on: u128, of: u32, deployment: Option<u64>) -> NewTask {
     }
 }
 
-/// One that waits for capacity.
+/// Returns a task that is waiting for capacity.
 fn waiting(id: u128) -> NewTask {
     let capacity_provider = Some(CapacityProviderName::new("spot").unwrap());
     NewTask { instance: None, capacity_provider, ..task(id, 0, 1, None) }
 }
 
-fn place(id: u128, on: u128) -> Command {
-    Command::PlaceTasks(PlaceTasks { cluster: cluster(), places: vec![(TaskId(id), InstanceId(on))] })
+fn place(id: u128, instance_id: u128) -> Command {
+    Command::PlaceTasks(PlaceTasks {
+        cluster: cluster(),
+        placements: vec![(TaskId(id), InstanceId(instance_id))],
+    })
 }
 
 fn start(tasks: Vec<NewTask>, token: Option<&str>) -> Command {
@@ -170,7 +174,7 @@ fn start(tasks: Vec<NewTask>, token: Option<&str>) -> Command {
     Command::StartTasks(StartTasks { cluster: cluster(), tasks, token })
 }
 
-fn report(on: u128, id: u128, last_status: TaskStatus) -> Command {
+fn report(instance_id: u128, id: u128, last_status: TaskStatus) -> Command {
     let ended = last_status == TaskStatus::Stopped;
     let container = ContainerReport {
         name: "web".into(),
@@ -196,7 +200,7 @@ fn report(on: u128, id: u128, last_status: TaskStatus) -> Command {
         started_at: (last_status == TaskStatus::Running).then_some(Timestamp(1_700_000_000_300)),
         execution_stopped_at: ended.then_some(Timestamp(1_700_000_000_400)),
     };
-    Command::ReportTasks(ReportTasks { instance: InstanceId(on), reports: vec![report] })
+    Command::ReportTasks(ReportTasks { instance: InstanceId(instance_id), reports: vec![report] })
 }
 
 fn stop(ids: &[u128]) -> Command {
@@ -243,15 +247,15 @@ fn create_service() -> Command {
 }
 
 fn script() -> Vec<Command> {
-    let mut script = beginnings();
-    script.extend(life_of_a_service());
+    let mut script = setup();
+    script.extend(service_lifecycle());
     script.extend(task_sets());
-    script.extend(wishes());
-    script.extend(endings());
+    script.extend(api_commands());
+    script.extend(teardown());
     script
 }
 
-fn beginnings() -> Vec<Command> {
+fn setup() -> Vec<Command> {
     let create = || Command::CreateCluster(CreateCluster { name: cluster(), tags: Vec::new() });
     vec![
         Command::RaiseFeatureLevel(1),
@@ -267,7 +271,7 @@ fn beginnings() -> Vec<Command> {
         instance(3, 600),
         start(vec![task(1, 1, 1, None), task(2, 3, 2, None), task(3, 9, 1, None)], Some("run")),
         start(vec![task(4, 1, 1, None)], Some("run")),
-        // More than is left, and the same id again.
+        // Exceeds the remaining capacity and reuses a task ID.
         start(vec![task(5, 1, 2, None), task(6, 1, 2, None), task(1, 2, 1, None)], None),
         report(1, 1, TaskStatus::Running),
         report(1, 1, TaskStatus::Pending),
@@ -300,7 +304,7 @@ fn beginnings() -> Vec<Command> {
     ]
 }
 
-fn life_of_a_service() -> Vec<Command> {
+fn service_lifecycle() -> Vec<Command> {
     vec![
         create_service(),
         create_service(),
@@ -339,7 +343,7 @@ fn life_of_a_service() -> Vec<Command> {
     ]
 }
 
-/// Another service, steered by somebody else.
+/// Returns the commands for a second service, which has an external deployment controller.
 fn task_sets() -> Vec<Command> {
     let key = ServiceKey { cluster: cluster(), name: ServiceName::new("steered").unwrap() };
     let (id, definition) = (DeploymentId(200), revision(2));
@@ -351,7 +355,9 @@ fn task_sets() -> Vec<Command> {
         network: None,
         tags: Vec::new(),
     };
-    let Command::CreateService(service) = create_service() else { unreachable!("it is that command") };
+    let Command::CreateService(service) = create_service() else {
+        unreachable!("create_service returns a CreateService command")
+    };
     let new = CreateTaskSet { key: key.clone(), id, definition, task_set, token: None };
     let delete = |force| Command::DeleteTaskSet(DeleteTaskSet { key: key.clone(), id, force });
     vec![
@@ -367,8 +373,8 @@ fn task_sets() -> Vec<Command> {
     ]
 }
 
-/// What callers do with what they have.
-fn wishes() -> Vec<Command> {
+/// Returns the commands for tags, account settings, task protection and the network range.
+fn api_commands() -> Vec<Command> {
     let tag = Tag { key: "team".into(), value: "sea".into() };
     let change = |resource, set: &[Tag], removed: &[&str]| {
         let removed = removed.iter().map(ToString::to_string).collect();
@@ -387,13 +393,13 @@ fn wishes() -> Vec<Command> {
         Command::ProtectTasks(ProtectTasks { cluster: cluster(), tasks, duration_ms })
     };
     vec![
-        change(Tagged::Cluster(cluster()), tags, &[]),
-        change(Tagged::Cluster(cluster()), &[], &["team"]),
-        change(Tagged::Instance(cluster(), InstanceId(1)), tags, &[]),
-        change(Tagged::Service(key()), tags, &[]),
-        change(Tagged::Task(cluster(), TaskId(22)), tags, &[]),
-        change(Tagged::Task(cluster(), TaskId(99)), tags, &[]),
-        change(Tagged::TaskDefinition(revision(2)), tags, &[]),
+        change(TaggedResource::Cluster(cluster()), tags, &[]),
+        change(TaggedResource::Cluster(cluster()), &[], &["team"]),
+        change(TaggedResource::Instance(cluster(), InstanceId(1)), tags, &[]),
+        change(TaggedResource::Service(key()), tags, &[]),
+        change(TaggedResource::Task(cluster(), TaskId(22)), tags, &[]),
+        change(TaggedResource::Task(cluster(), TaskId(99)), tags, &[]),
+        change(TaggedResource::TaskDefinition(revision(2)), tags, &[]),
         setting(Some("enabled")),
         setting(None),
         protect(Some(60_000)),
@@ -402,7 +408,7 @@ fn wishes() -> Vec<Command> {
     ]
 }
 
-fn endings() -> Vec<Command> {
+fn teardown() -> Vec<Command> {
     let delete = |force| Command::DeleteService(DeleteService { key: key(), force });
     let deregister = |instance, force| {
         let instance = InstanceId(instance);
@@ -427,7 +433,7 @@ fn endings() -> Vec<Command> {
         deregister_definition(),
         deregister_definition(),
         Command::DeleteTaskDefinition(DeleteTaskDefinition { id: revision(2) }),
-        Command::ForgetTaskDefinitions(ForgetTaskDefinitions { ids: vec![revision(1), revision(2)] }),
+        Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids: vec![revision(1), revision(2)] }),
         start(vec![task(31, 2, 2, None)], None),
         deregister(1, false),
         deregister(1, true),
@@ -435,7 +441,7 @@ fn endings() -> Vec<Command> {
         deregister(2, true),
         deregister(3, true),
         delete_cluster(),
-        Command::ForgetStoppedTasks(ForgetStoppedTasks {
+        Command::PurgeStoppedTasks(PurgeStoppedTasks {
             stopped_before: Timestamp(1_800_000_000_000),
             count_max: 3,
         }),

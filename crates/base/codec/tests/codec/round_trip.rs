@@ -1,4 +1,4 @@
-//! Values survive, damage is noticed, nothing panics.
+//! Property tests: values round-trip, corruption is detected, and no input causes a panic.
 
 use barque_codec::{
     FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry, encode_snapshot,
@@ -18,7 +18,7 @@ fn snapshot_bytes(parts: &StateParts) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn every_entry_survives(
+    fn entry_round_trips(
         command in arbitrary::command(),
         (index, time, id) in any::<(u64, u64, u128)>(),
         principal in any::<String>(),
@@ -38,41 +38,41 @@ proptest! {
     }
 
     #[test]
-    fn every_state_survives(parts in arbitrary::parts()) {
+    fn state_round_trips(parts in arbitrary::parts()) {
         let bytes = snapshot_bytes(&parts);
         prop_assert_eq!(decode_snapshot(&mut bytes.as_slice()).unwrap(), parts);
     }
 
     #[test]
-    fn every_rejection_survives(rejection in arbitrary::rejection()) {
+    fn rejection_round_trips(rejection in arbitrary::rejection()) {
         prop_assert_eq!(Rejection::from_proto(rejection.to_proto()).unwrap(), rejection);
     }
 
     #[test]
-    fn every_task_survives_the_agent_protocol(task in arbitrary::task()) {
+    fn task_round_trips(task in arbitrary::task()) {
         prop_assert_eq!(Task::from_proto(task.to_proto()).unwrap(), task);
     }
 
     #[test]
-    fn every_past_event_survives(event in arbitrary::past_event()) {
+    fn past_event_round_trips(event in arbitrary::past_event()) {
         prop_assert_eq!(PastEvent::from_proto(event.to_proto()).unwrap(), event);
     }
 
     #[test]
-    fn a_value_has_one_encoding(parts in arbitrary::parts()) {
+    fn encoding_is_canonical(parts in arbitrary::parts()) {
         let bytes = snapshot_bytes(&parts);
         let again = decode_snapshot(&mut bytes.as_slice()).unwrap();
         prop_assert_eq!(snapshot_bytes(&again), bytes);
     }
 
     #[test]
-    fn no_bytes_make_the_codec_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = decode_entry(1, &bytes);
         let _ = decode_snapshot(&mut bytes.as_slice());
     }
 
     #[test]
-    fn no_damage_makes_the_codec_panic(
+    fn corrupted_bytes_never_panic(
         command in arbitrary::command(),
         parts in arbitrary::parts(),
         at in any::<prop::sample::Index>(),
@@ -97,23 +97,23 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_cut_short_is_refused(parts in arbitrary::parts(), at in any::<prop::sample::Index>()) {
+    fn rejects_truncated_snapshot(parts in arbitrary::parts(), at in any::<prop::sample::Index>()) {
         let bytes = snapshot_bytes(&parts);
         let cut = at.index(bytes.len());
         prop_assert!(decode_snapshot(&mut &bytes[..cut]).is_err());
     }
 
     #[test]
-    fn a_snapshot_that_goes_on_is_refused(parts in arbitrary::parts(), more in any::<u8>()) {
+    fn rejects_snapshot_with_trailing_data(parts in arbitrary::parts(), more in any::<u8>()) {
         let mut bytes = snapshot_bytes(&parts);
         bytes.push(more);
         prop_assert!(decode_snapshot(&mut bytes.as_slice()).is_err());
     }
 }
 
-/// So large that several threads decode it.
+/// The snapshot is large enough to be decoded on several threads.
 #[test]
-fn a_large_snapshot_keeps_its_order_and_says_where_it_is_damaged() {
+fn large_snapshot_preserves_order_and_locates_corruption() {
     const COUNT: u32 = 20_000;
     let family = Family::new(&"f".repeat(200)).unwrap();
     let last_revisions =

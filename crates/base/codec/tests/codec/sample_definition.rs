@@ -1,4 +1,4 @@
-//! A task definition with every field set, fixed for ever.
+//! A task definition with every field set. It backs golden files and must never change.
 
 use barque_model::container_definition::*;
 use barque_model::task_definition::*;
@@ -113,12 +113,12 @@ fn web() -> ContainerDefinition {
         interactive: Some(true),
         pseudo_terminal: Some(false),
         docker_labels: map(&[("app", "front")]),
-        ..surroundings(secret)
+        ..host_settings(secret)
     }
 }
 
-/// What surrounds it, and how it is watched.
-fn surroundings(secret: Secret) -> ContainerDefinition {
+/// Returns the network, mount, kernel, health check and logging settings of the container.
+fn host_settings(secret: Secret) -> ContainerDefinition {
     ContainerDefinition {
         port_mappings: vec![
             PortMapping {

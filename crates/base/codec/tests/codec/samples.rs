@@ -1,4 +1,5 @@
-//! One value per command with every field set, fixed for ever: their bytes lie in `tests/golden`.
+//! One sample per command with every field set. Their encodings are in `tests/golden`, so they must never
+//! change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use barque_model::*;
 use barque_state::command::*;
 use barque_state::{
     AccessRejection, CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome,
-    RequestUse, StateParts, TokenUse,
+    RequestRecord, StateParts, TokenRecord,
 };
 
 use crate::sample_definition::spec;
@@ -141,7 +142,7 @@ fn new_task() -> NewTask {
         service: Some((key().name, DEPLOYMENT)),
         launch_type: LaunchType::Ec2,
         capacity_provider: Some(provider()),
-        placement: PlacementWish { constraints: constraints(), strategy: strategies() },
+        placement: PlacementRules { constraints: constraints(), strategy: strategies() },
         tags: tags(),
         enable_execute_command: true,
         distinct_instance: true,
@@ -159,7 +160,7 @@ fn network_configuration() -> NetworkConfiguration {
 
 fn network() -> Network {
     let mut network = Network::new("10.0.0.0/16".parse().unwrap(), ["us-east-1a"]).unwrap();
-    network.gave(SubnetId::of("us-east-1a"), "10.0.0.4".parse().unwrap());
+    network.record_allocation(SubnetId::of("us-east-1a"), "10.0.0.4".parse().unwrap());
     network
 }
 
@@ -212,11 +213,11 @@ fn settings() -> ServiceSettings {
 fn rollout() -> Rollout {
     Rollout {
         strategy: DeploymentStrategy::Canary,
-        steps: Steps { share: Share::percent(5), bake_min: 10 },
-        bake_min: 7,
+        steps: Steps { share: Share::percent(5), bake_minutes: 10 },
+        bake_minutes: 7,
         hooks: vec![LifecycleHook {
             stages: vec![LifecycleStage::PreScaleUp, LifecycleStage::PostScaleUp],
-            timeout_min: 60,
+            timeout_minutes: 60,
             timeout_action: HookAction::Rollback,
         }],
         alarms: AlarmGuard { enable: true, rollback: true, names: texts(&["errors"]) },
@@ -231,7 +232,7 @@ fn progress() -> Progress {
         base: Some(DeploymentId(7)),
         production: Share::percent(5),
         test: Share::WHOLE,
-        is_directed: true,
+        is_traffic_shifted: true,
         pauses: vec![Pause {
             id: 1,
             stage: LifecycleStage::PostScaleUp,
@@ -242,7 +243,7 @@ fn progress() -> Progress {
     }
 }
 
-fn steps_of_stages() -> Vec<(&'static str, Command)> {
+fn lifecycle_steps() -> Vec<(&'static str, Command)> {
     let (production, test) = (Share::percent(5), Share::WHOLE);
     vec![
         (
@@ -251,14 +252,14 @@ fn steps_of_stages() -> Vec<(&'static str, Command)> {
         ),
         (
             "advance_deployment-recover",
-            advance(DeploymentStep::Recover { proved_at: Timestamp(1_700_000_060_000) }),
+            advance(DeploymentStep::Recover { healthy_at: Timestamp(1_700_000_060_000) }),
         ),
         ("advance_deployment-bake", advance(DeploymentStep::Bake)),
         (
             "advance_deployment-proceed",
             advance(DeploymentStep::Proceed { from: LifecycleStage::ScaleUp, production }),
         ),
-        ("advance_deployment-direct", advance(DeploymentStep::Direct { production, test })),
+        ("advance_deployment-direct", advance(DeploymentStep::ShiftTraffic { production, test })),
         ("advance_deployment-resume", advance(DeploymentStep::Resume { pause: 1, is_timeout: true })),
         (
             "set_alarm_state",
@@ -405,7 +406,7 @@ fn service_commands() -> Vec<(&'static str, Command)> {
 }
 
 fn task_commands() -> Vec<(&'static str, Command)> {
-    let lone = NewTask {
+    let standalone = NewTask {
         instance: None,
         overrides: TaskOverride::default(),
         service: None,
@@ -419,7 +420,7 @@ fn task_commands() -> Vec<(&'static str, Command)> {
             "start_tasks",
             Command::StartTasks(StartTasks {
                 cluster: cluster(),
-                tasks: vec![new_task(), lone],
+                tasks: vec![new_task(), standalone],
                 token: Some(token()),
             }),
         ),
@@ -433,7 +434,7 @@ fn task_commands() -> Vec<(&'static str, Command)> {
         ),
         (
             "place_tasks",
-            Command::PlaceTasks(PlaceTasks { cluster: cluster(), places: vec![(TASK, INSTANCE)] }),
+            Command::PlaceTasks(PlaceTasks { cluster: cluster(), placements: vec![(TASK, INSTANCE)] }),
         ),
         (
             "stop_tasks",
@@ -447,7 +448,7 @@ fn task_commands() -> Vec<(&'static str, Command)> {
         ("report_tasks", Command::ReportTasks(ReportTasks { instance: INSTANCE, reports: vec![report()] })),
         (
             "forget_stopped_tasks",
-            Command::ForgetStoppedTasks(ForgetStoppedTasks {
+            Command::PurgeStoppedTasks(PurgeStoppedTasks {
                 stopped_before: Timestamp(1_700_000_000_000),
                 count_max: 500,
             }),
@@ -470,7 +471,7 @@ fn caller_commands() -> Vec<(&'static str, Command)> {
         (
             "change_tags",
             Command::ChangeTags(ChangeTags {
-                resource: Tagged::Service(key()),
+                resource: TaggedResource::Service(key()),
                 set: tags(),
                 removed: texts(&["old"]),
             }),
@@ -492,7 +493,7 @@ fn caller_commands() -> Vec<(&'static str, Command)> {
             Command::ChangeSecurityGroupRules(ChangeSecurityGroupRules {
                 group: SecurityGroupId::of("web"),
                 allowed: security_group_rules(),
-                revoked: vec![SecurityGroupRule::everything(Direction::Egress)],
+                revoked: vec![SecurityGroupRule::allow_all(Direction::Egress)],
             }),
         ),
         (
@@ -583,7 +584,8 @@ fn capacity_commands() -> Vec<(&'static str, Command)> {
     ]
 }
 
-/// Samples by the name of their file: the command's field in the log, and what is special after a hyphen.
+/// Returns the samples keyed by file name: the command's field name in the log, optionally followed by a
+/// hyphen and a variant name.
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let mut all = vec![
         ("create_cluster", Command::CreateCluster(CreateCluster { name: cluster(), tags: tags() })),
@@ -604,7 +606,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ("delete_task_definition", Command::DeleteTaskDefinition(DeleteTaskDefinition { id: definition() })),
         (
             "forget_task_definitions",
-            Command::ForgetTaskDefinitions(ForgetTaskDefinitions { ids: vec![definition()] }),
+            Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids: vec![definition()] }),
         ),
         ("register_instance", Command::RegisterInstance(register_instance())),
         (
@@ -636,7 +638,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     all.extend(task_commands());
     all.extend(service_commands());
     all.extend(task_set_commands());
-    all.extend(steps_of_stages());
+    all.extend(lifecycle_steps());
     all.extend(access_commands());
     all
 }
@@ -712,12 +714,12 @@ fn rejections() -> Vec<Rejection> {
         Rejection::InstanceNotActive(INSTANCE),
         Rejection::InstanceDisconnected(INSTANCE),
         Rejection::InstanceHasTasks(INSTANCE),
-        Rejection::NoRoom {
+        Rejection::InsufficientResources {
             instance: INSTANCE,
             free: Resources { cpu_units: 1, memory_mib: 2 },
-            wanted: Resources { cpu_units: 3, memory_mib: 4 },
+            required: Resources { cpu_units: 3, memory_mib: 4 },
         },
-        Rejection::PortTaken { instance: INSTANCE, port: Port { protocol: Protocol::Udp, number: 53 } },
+        Rejection::PortInUse { instance: INSTANCE, port: Port { protocol: Protocol::Udp, number: 53 } },
         Rejection::AttributeMissing { instance: INSTANCE, attribute: attributes().remove(0) },
         Rejection::NotDistinct(INSTANCE),
         Rejection::TaskExists(TASK),
@@ -769,32 +771,32 @@ fn capacity_rejections() -> impl Iterator<Item = CapacityRejection> {
         CapacityRejection::TooManyAttributes(INSTANCE),
         CapacityRejection::ProviderNotFound(provider()),
         CapacityRejection::ProviderExists(provider()),
-        CapacityRejection::GroupTaken(provider()),
+        CapacityRejection::GroupInUse(provider()),
         CapacityRejection::ProviderInUse(provider()),
         CapacityRejection::ProviderAssociated(provider(), cluster()),
         CapacityRejection::InstanceNotIdle(INSTANCE),
-        CapacityRejection::NoDevice(INSTANCE, ResourceType::Gpu),
+        CapacityRejection::InsufficientDevices(INSTANCE, ResourceType::Gpu),
     ]
     .into_iter()
 }
 
-fn requests() -> Vec<(RequestId, RequestUse)> {
+fn requests() -> Vec<(RequestId, RequestRecord)> {
     let done = [
         RequestOutcome::Done,
         RequestOutcome::Cluster(cluster()),
         RequestOutcome::TaskDefinition(definition()),
         RequestOutcome::Instance(INSTANCE),
         RequestOutcome::Service(key()),
-        RequestOutcome::Tasks { accepted: vec![TASK], refused: vec![(TASK, Rejection::TaskExists(TASK))] },
+        RequestOutcome::Tasks { accepted: vec![TASK], rejected: vec![(TASK, Rejection::TaskExists(TASK))] },
     ];
     numbered(done.into_iter().chain(rejections().into_iter().map(RequestOutcome::Rejected)))
 }
 
-fn numbered(outcomes: impl Iterator<Item = RequestOutcome>) -> Vec<(RequestId, RequestUse)> {
+fn numbered(outcomes: impl Iterator<Item = RequestOutcome>) -> Vec<(RequestId, RequestRecord)> {
     (1..)
         .zip(outcomes)
         .map(|(index, outcome)| {
-            let used = RequestUse { applied_at: Timestamp(1_700_000_000_000 + index), index, outcome };
+            let used = RequestRecord { applied_at: Timestamp(1_700_000_000_000 + index), index, outcome };
             (RequestId(u128::from(index) << 64), used)
         })
         .collect()
@@ -902,7 +904,7 @@ fn service() -> Service {
             failed_tasks: 3,
             failing_since: Timestamp(1_700_000_000_002),
             tripped: true,
-            former_alarms: texts(&["slowness"]),
+            preexisting_alarms: texts(&["slowness"]),
             triggered_alarms: texts(&["errors"]),
             progress: Some(progress()),
             created_at: Timestamp(1_700_000_000_000),
@@ -930,20 +932,20 @@ fn service() -> Service {
 }
 
 fn instance() -> ContainerInstance {
-    let of = register_instance();
+    let command = register_instance();
     ContainerInstance {
-        id: of.id,
-        cluster: of.cluster,
-        name: of.name,
+        id: command.id,
+        cluster: command.cluster,
+        name: command.name,
         status: InstanceStatus::Active,
         connected: true,
         connectivity_changed_at: Timestamp(1_700_000_000_001),
-        registered: of.registered,
-        reserved_ports: of.reserved_ports,
-        attributes: of.attributes,
-        devices: of.devices,
-        agent_version: of.agent_version,
-        runtime_version: of.runtime_version,
+        registered: command.registered,
+        reserved_ports: command.reserved_ports,
+        attributes: command.attributes,
+        devices: command.devices,
+        agent_version: command.agent_version,
+        runtime_version: command.runtime_version,
         registered_at: Timestamp(1_700_000_000_000),
         version: 2,
         tags: tags(),
@@ -964,8 +966,8 @@ fn security_group_rules() -> Vec<SecurityGroupRule> {
     ]
 }
 
-fn token_use(failures: Vec<Failure>) -> TokenUse {
-    TokenUse {
+fn token_use(failures: Vec<Failure>) -> TokenRecord {
+    TokenRecord {
         parameters_digest: token().parameters_digest,
         used_at: Timestamp(1_700_000_000_000),
         tasks: vec![TASK],
@@ -985,7 +987,7 @@ fn known_provider() -> CapacityProvider {
     }
 }
 
-/// A state with the kinds of values that came after those of [`parts`].
+/// Returns a state with the kinds of values that were added after [`parts`] was frozen.
 pub(crate) fn later_parts() -> StateParts {
     let group = SecurityGroup {
         id: SecurityGroupId::of("web"),
@@ -1003,7 +1005,9 @@ pub(crate) fn later_parts() -> StateParts {
         security_groups: vec![Arc::new(group)],
         capacity_providers: vec![Arc::new(CapacityProvider { machine: Some(machine), ..known_provider() })],
         tokens: vec![(token().token, token_use(vec![failure()]))],
-        requests: numbered(access_rejections().map(|why| RequestOutcome::Rejected(Rejection::Access(why)))),
+        requests: numbered(
+            access_rejections().map(|rejection| RequestOutcome::Rejected(Rejection::Access(rejection))),
+        ),
         users: vec![Arc::new(User {
             name: ann(),
             id: "AIDAEXAMPLE".into(),
@@ -1030,7 +1034,7 @@ pub(crate) fn later_parts() -> StateParts {
     }
 }
 
-/// A state with at least one value of every kind, but for [`later_parts`].
+/// Returns a state with at least one value of every kind, except those in [`later_parts`].
 pub(crate) fn parts() -> StateParts {
     StateParts {
         now: Timestamp(1_700_000_100_000),

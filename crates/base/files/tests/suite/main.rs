@@ -1,6 +1,6 @@
-//! Trees of files, packed and unpacked.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests for packing and unpacking file trees.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
-mod hostile;
+mod malicious;
 mod round_trip;
 mod tree;

@@ -1,7 +1,7 @@
-//! What is copied is the same afterwards.
+//! Copies preserve contents and metadata.
 
 use crate::tree::{copy, open, show, tree};
-use barque_files::{FileKind, Owners, Top, pack, stat, unpack};
+use barque_files::{FileKind, Ownership, TopLevel, pack, stat, unpack};
 use expect_test::{Expect, expect};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,17 +17,17 @@ const TREE: &str = "
 ";
 
 /// Copies a path of the tree into an empty directory.
-async fn check(path: &str, top: Top, expected: Expect) {
+async fn check(path: &str, top: TopLevel, expected: Expect) {
     let (from, to) = (tree(TREE), tree(""));
     copy((from.path(), path), (to.path(), "/"), top).await.unwrap();
     expected.assert_eq(&show(to.path()));
 }
 
 #[tokio::test]
-async fn a_tree_keeps_its_names_modes_and_times() {
+async fn preserves_names_modes_and_times() {
     check(
         "/etc",
-        Top::Kept,
+        TopLevel::Kept,
         expect![[r#"
         etc/ 755 +0
         etc/away -> /nowhere
@@ -40,7 +40,7 @@ async fn a_tree_keeps_its_names_modes_and_times() {
     .await;
     check(
         "etc/",
-        Top::Called("new".into()),
+        TopLevel::Renamed("new".into()),
         expect![[r#"
         new/ 755 +0
         new/away -> /nowhere
@@ -54,12 +54,12 @@ async fn a_tree_keeps_its_names_modes_and_times() {
 }
 
 #[tokio::test]
-async fn what_is_below_comes_without_its_directory() {
-    check("/etc/web/.", Top::Kept, expect!["conf 640 +2 one"]).await;
-    check("/etc/web", Top::Dropped, expect!["conf 640 +2 one"]).await;
+async fn copies_contents_without_top_directory() {
+    check("/etc/web/.", TopLevel::Kept, expect!["conf 640 +2 one"]).await;
+    check("/etc/web", TopLevel::Dropped, expect!["conf 640 +2 one"]).await;
     check(
         "/",
-        Top::Called("all".into()),
+        TopLevel::Renamed("all".into()),
         expect![[r#"
         all/ 755
         all/etc/ 755 +0
@@ -74,11 +74,11 @@ async fn what_is_below_comes_without_its_directory() {
 }
 
 #[tokio::test]
-async fn a_link_is_a_link_unless_a_slash_comes_after_it() {
-    check("/etc/in", Top::Kept, expect!["in -> /etc/web"]).await;
+async fn follows_link_only_with_trailing_slash() {
+    check("/etc/in", TopLevel::Kept, expect!["in -> /etc/web"]).await;
     check(
         "/etc/in/",
-        Top::Kept,
+        TopLevel::Kept,
         expect![[r#"
         in/ 750 +1
         in/conf 640 +2 one"#]],
@@ -87,18 +87,18 @@ async fn a_link_is_a_link_unless_a_slash_comes_after_it() {
 }
 
 #[tokio::test]
-async fn only_who_wants_it_keeps_the_bits_that_lend_rights() {
+async fn preserves_setuid_when_keeping_ownership() {
     let (from, to) = (tree(TREE), tree(""));
-    let archive = pack(open(from.path()), PathBuf::from("etc/tool"), Top::Kept, Owners::Kept);
-    unpack(open(to.path()), PathBuf::from("."), archive, Top::Kept, Owners::Kept).await.unwrap();
+    let archive = pack(open(from.path()), PathBuf::from("etc/tool"), TopLevel::Kept, Ownership::Kept);
+    unpack(open(to.path()), PathBuf::from("."), archive, TopLevel::Kept, Ownership::Kept).await.unwrap();
     expect!["tool 4755 +3 two"].assert_eq(&show(to.path()));
 }
 
 #[tokio::test]
-async fn directories_are_merged_and_files_replaced() {
+async fn merges_directories_and_replaces_files() {
     let from = tree("755 a/\n644 a/new new\n644 a/both after");
     let to = tree("700 a/\n600 a/both before\n600 a/old old");
-    copy((from.path(), "a"), (to.path(), "."), Top::Kept).await.unwrap();
+    copy((from.path(), "a"), (to.path(), "."), TopLevel::Kept).await.unwrap();
     expect![[r#"
         a/ 700
         a/both 644 +2 after
@@ -108,27 +108,30 @@ async fn directories_are_merged_and_files_replaced() {
 }
 
 #[tokio::test]
-async fn long_names_and_large_files_come_through() {
+async fn copies_long_names_and_large_files() {
     let from = tree("");
     let deep = from.path().join("d".repeat(120)).join("e".repeat(200));
     fs::create_dir_all(&deep).unwrap();
     let text: String = (0..100_000).map(|number| number.to_string()).collect();
     fs::write(deep.join("f".repeat(255)), &text).unwrap();
     let to = tree("");
-    copy((from.path(), "/."), (to.path(), "."), Top::Kept).await.unwrap();
-    assert!(show(to.path()) == show(from.path()), "they differ");
+    copy((from.path(), "/."), (to.path(), "."), TopLevel::Kept).await.unwrap();
+    assert!(show(to.path()) == show(from.path()), "the copy differs from the source");
 }
 
 #[test]
-fn a_path_is_looked_at() {
+fn stat_reports_kind_size_mode_and_target() {
     let root = tree(TREE);
-    let look = |path: &str| stat(&open(root.path()), Path::new(path)).unwrap();
-    let seen = |path| look(path).map(|stat| (stat.kind, stat.size_bytes, stat.mode, stat.target));
-    assert_eq!(seen("/etc/web/conf"), Some((FileKind::File, 3, 0o640, String::new())));
-    assert_eq!(look("/etc/web").unwrap().modified_at_ms, 1_000_000_001_000);
-    assert_eq!(look("/etc/in/").unwrap().kind, FileKind::Directory);
-    assert_eq!(look("/etc/link").unwrap().target, "/etc/web/conf");
-    assert_eq!(look("/etc/away").unwrap().target, "/nowhere");
-    assert_eq!((look("/none"), look("/none/below")), (None, None));
-    assert!(stat(&open(root.path()), Path::new("/etc/tool/")).is_err(), "it is no directory");
+    let stat_path = |path: &str| stat(&open(root.path()), Path::new(path)).unwrap();
+    let summary = |path| stat_path(path).map(|stat| (stat.kind, stat.size_bytes, stat.mode, stat.target));
+    assert_eq!(summary("/etc/web/conf"), Some((FileKind::File, 3, 0o640, String::new())));
+    assert_eq!(stat_path("/etc/web").unwrap().modified_at_ms, 1_000_000_001_000);
+    assert_eq!(stat_path("/etc/in/").unwrap().kind, FileKind::Directory);
+    assert_eq!(stat_path("/etc/link").unwrap().target, "/etc/web/conf");
+    assert_eq!(stat_path("/etc/away").unwrap().target, "/nowhere");
+    assert_eq!((stat_path("/none"), stat_path("/none/below")), (None, None));
+    assert!(
+        stat(&open(root.path()), Path::new("/etc/tool/")).is_err(),
+        "a trailing slash requires a directory"
+    );
 }

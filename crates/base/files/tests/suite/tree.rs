@@ -1,4 +1,4 @@
-//! Trees of files as texts.
+//! Textual descriptions of file trees.
 
 use std::fs::{self, File};
 use std::os::fd::OwnedFd;
@@ -6,15 +6,16 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use barque_files::{Archive, FilesError, Owners, Top, pack, unpack};
+use barque_files::{Archive, FilesError, Ownership, TopLevel, pack, unpack};
 use bytes::Bytes;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
-/// Everything in a fixture was changed so many seconds after 1970, plus its number.
-const CHANGED_S: u64 = 1_000_000_000;
+/// Base modification time of fixtures, in Unix seconds. Each file adds its line number.
+const BASE_MTIME_S: u64 = 1_000_000_000;
 
-/// A directory of its own, with a tree in it: a line for each file, `MODE PATH TEXT`; directories end with `/`, links have `->`.
+/// Creates a temporary directory from one `MODE PATH TEXT` line per file. Directories end with `/`, and links
+/// use `->`.
 pub(crate) fn tree(lines: &str) -> TempDir {
     let root = tempfile::tempdir().unwrap();
     fs::set_permissions(root.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -34,16 +35,16 @@ pub(crate) fn tree(lines: &str) -> TempDir {
         }
         fs::set_permissions(&path, fs::Permissions::from_mode(u32::from_str_radix(mode, 8).unwrap()))
             .unwrap();
-        times.push((path, UNIX_EPOCH + Duration::from_secs(CHANGED_S + number)));
+        times.push((path, UNIX_EPOCH + Duration::from_secs(BASE_MTIME_S + number)));
     }
-    // What comes into a directory changes it.
+    // Set times in reverse order, because creating an entry changes its directory's time.
     for (path, time) in times.iter().rev() {
         File::open(path).unwrap().set_modified(*time).unwrap();
     }
     root
 }
 
-/// A tree as such a text, in the order of names; `+N` stands before what was changed at the time of the fixture's line N.
+/// Renders a tree as text, sorted by name. `+N` marks a file with the modification time of fixture line N.
 pub(crate) fn show(root: &Path) -> String {
     let mut lines = Vec::new();
     walk(root, root, &mut lines);
@@ -55,14 +56,14 @@ fn walk(root: &Path, directory: &Path, lines: &mut Vec<String>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.strip_prefix(root).unwrap().display().to_string();
-        let found = path.symlink_metadata().unwrap();
-        let mode = found.permissions().mode() & 0o7777;
-        let changed = found.modified().unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
-        let number = changed.checked_sub(CHANGED_S).filter(|number| *number < 1000);
+        let metadata = path.symlink_metadata().unwrap();
+        let mode = metadata.permissions().mode() & 0o7777;
+        let mtime_s = metadata.modified().unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
+        let number = mtime_s.checked_sub(BASE_MTIME_S).filter(|number| *number < 1000);
         let number = number.map(|number| format!(" +{number}")).unwrap_or_default();
-        if found.is_symlink() {
+        if metadata.is_symlink() {
             lines.push(format!("{name} -> {}", fs::read_link(&path).unwrap().display()));
-        } else if found.is_dir() {
+        } else if metadata.is_dir() {
             lines.push(format!("{name}/ {mode:o}{number}"));
             walk(root, &path, lines);
         } else {
@@ -79,18 +80,18 @@ pub(crate) fn open(root: &Path) -> OwnedFd {
 pub(crate) async fn copy(
     (from, path): (&Path, &str),
     (to, directory): (&Path, &str),
-    top: Top,
+    top: TopLevel,
 ) -> Result<usize, FilesError> {
-    let archive = pack(open(from), PathBuf::from(path), Top::Kept, Owners::Dropped);
-    unpack(open(to), PathBuf::from(directory), archive, top, Owners::Dropped).await
+    let archive = pack(open(from), PathBuf::from(path), TopLevel::Kept, Ownership::Dropped);
+    unpack(open(to), PathBuf::from(directory), archive, top, Ownership::Dropped).await
 }
 
-/// An archive of these bytes, whole or not.
-pub(crate) fn archive(bytes: Vec<u8>, is_whole: bool) -> Archive {
-    let (pieces, archive) = mpsc::channel(2);
-    pieces.try_send(Ok(Bytes::from(bytes))).unwrap();
-    if is_whole {
-        pieces.try_send(Ok(Bytes::new())).unwrap();
+/// Returns an archive stream of `bytes`, with an end marker if `is_complete`.
+pub(crate) fn archive(bytes: Vec<u8>, is_complete: bool) -> Archive {
+    let (chunks, archive) = mpsc::channel(2);
+    chunks.try_send(Ok(Bytes::from(bytes))).unwrap();
+    if is_complete {
+        chunks.try_send(Ok(Bytes::new())).unwrap();
     }
     archive
 }

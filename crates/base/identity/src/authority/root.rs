@@ -1,4 +1,4 @@
-//! One root of an authority: a key that signs certificates, and the certificate by which others trust it.
+//! A CA root: a signing key and its self-signed certificate.
 
 use crate::error::IdentityError;
 use crate::name::{Identity, Role};
@@ -12,16 +12,17 @@ use std::ops::Range;
 use std::time::{Duration, SystemTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Clocks may differ by so much.
-pub(crate) const BACKDATED: Duration = Duration::from_secs(60 * 60);
-/// How long a root lasts, if no other one takes its place before.
-const LASTS: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
-/// The name that every master's certificate has: clients look for it, wherever the master is.
+/// Certificates are backdated by this much to tolerate clock skew.
+pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(60 * 60);
+/// Lifetime of a root certificate.
+const ROOT_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+/// DNS name in every master's certificate. Clients verify this name, regardless of the master's address.
 pub(crate) const MASTER_HOST: &str = "master.barque.internal";
-/// The name of the first root. Its successors have their number behind it: TLS libraries look for roots by name.
+/// Common name of the first root. Later roots append their number, because TLS libraries look up roots by
+/// name.
 const NAME: &str = "Barque authority";
 
-/// A key that signs, and its certificate.
+/// A signing key and its certificate.
 pub(super) struct Root {
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
@@ -29,35 +30,38 @@ pub(super) struct Root {
 }
 
 impl Root {
-    /// A new one. The first of an installation is 1, the one that takes its place is 2.
+    /// Generates a root. An installation's roots are numbered from 1.
     pub(super) fn generate(number: u32) -> Result<Self, IdentityError> {
-        let key = KeyPair::generate().map_err(broken)?;
+        let key = KeyPair::generate().map_err(certificate_error)?;
         let name = if number == 1 { NAME.to_owned() } else { format!("{NAME} {number}") };
-        let mut params = params(valid_for(LASTS), &name);
+        let mut params = params(valid_for(ROOT_LIFETIME), &name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(broken)?.der().clone();
+        let certificate = params.self_signed(&key).map_err(certificate_error)?.der().clone();
         Self::new(certificate, key)
     }
 
     fn new(certificate: CertificateDer<'static>, key: KeyPair) -> Result<Self, IdentityError> {
         let number = number(&parse(&certificate)?);
         let issuer = Issuer::from_ca_cert_der(&certificate, key)
-            .map_err(|error| IdentityError::malformed("authority", &error))?;
+            .map_err(|error| IdentityError::malformed("certificate authority", &error))?;
         Ok(Self { certificate, issuer, number })
     }
 
-    /// The one with this certificate, whose key is taken out of `keys`.
+    /// Builds the root for `certificate`, removing the matching key from `keys`.
     pub(super) fn find(
         certificate: CertificateDer<'static>,
         keys: &mut Vec<KeyPair>,
     ) -> Result<Self, IdentityError> {
         let public = parse(&certificate)?.public_key().subject_public_key.data.to_vec();
-        let place = keys.iter().position(|key| key.public_key_raw() == public);
-        let place = place.ok_or_else(|| {
-            IdentityError::malformed("authority", &"the key of one of its certificates is missing")
+        let index = keys.iter().position(|key| key.public_key_raw() == public);
+        let index = index.ok_or_else(|| {
+            IdentityError::malformed(
+                "certificate authority",
+                &"the private key of a root certificate is missing",
+            )
         })?;
-        let key = keys.remove(place);
+        let key = keys.remove(index);
         Self::new(certificate, key)
     }
 
@@ -65,17 +69,17 @@ impl Root {
         &self.certificate
     }
 
-    /// Its key, for what is derived from it.
+    /// Returns the private key, for key derivation.
     pub(super) fn secret(&self) -> &[u8] {
         self.issuer.key().serialized_der()
     }
 
-    /// Which one of the installation's it is.
+    /// Returns the root's sequence number within the installation.
     pub(super) const fn number(&self) -> u32 {
         self.number
     }
 
-    /// A certificate for a key, of somebody who is reached at these hosts (names or addresses).
+    /// Issues a certificate for `key` to `identity`, reachable at `hosts` (DNS names or IP addresses).
     pub(super) fn certify(
         &self,
         key: &KeyPair,
@@ -83,28 +87,30 @@ impl Root {
         hosts: &[String],
         valid: Range<SystemTime>,
     ) -> Result<CertificateDer<'static>, IdentityError> {
-        let certificate = owned_by(identity, hosts, valid)?.signed_by(key, &self.issuer).map_err(broken)?;
+        let certificate =
+            leaf_params(identity, hosts, valid)?.signed_by(key, &self.issuer).map_err(certificate_error)?;
         Ok(certificate.der().clone())
     }
 
-    /// A certificate for the key of a signing request. Of the request only the key counts.
+    /// Issues a certificate for the key in a certificate signing request. The request's other fields are
+    /// ignored.
     pub(super) fn sign(
         &self,
         request: &[u8],
         identity: &Identity,
-        lasts: Duration,
+        lifetime: Duration,
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let mut request =
             CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(request))
                 .map_err(|error| IdentityError::malformed("signing request", &error))?;
-        request.params = owned_by(identity, &[], valid_for(lasts))?;
-        Ok(request.signed_by(&self.issuer).map_err(broken)?.der().clone())
+        request.params = leaf_params(identity, &[], valid_for(lifetime))?;
+        Ok(request.signed_by(&self.issuer).map_err(certificate_error)?.der().clone())
     }
 }
 
 fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, IdentityError> {
     let parsed = X509Certificate::from_der(certificate);
-    Ok(parsed.map_err(|error| IdentityError::malformed("authority", &error))?.1)
+    Ok(parsed.map_err(|error| IdentityError::malformed("certificate authority", &error))?.1)
 }
 
 fn number(certificate: &X509Certificate<'_>) -> u32 {
@@ -112,13 +118,13 @@ fn number(certificate: &X509Certificate<'_>) -> u32 {
     name.and_then(|name| name.strip_prefix(NAME)?.trim().parse().ok()).unwrap_or(1)
 }
 
-fn owned_by(
+fn leaf_params(
     identity: &Identity,
     hosts: &[String],
     valid: Range<SystemTime>,
 ) -> Result<CertificateParams, IdentityError> {
     let mut params = params(valid, &identity.to_string());
-    let text = |text: String| text.try_into().map_err(broken);
+    let text = |text: String| text.try_into().map_err(certificate_error);
     params.subject_alt_names.push(SanType::URI(text(identity.uri())?));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -135,10 +141,10 @@ fn owned_by(
     Ok(params)
 }
 
-/// From now on.
-pub(super) fn valid_for(lasts: Duration) -> Range<SystemTime> {
+/// Returns a backdated validity period that ends `lifetime` from now.
+pub(super) fn valid_for(lifetime: Duration) -> Range<SystemTime> {
     let now = SystemTime::now();
-    now - BACKDATED..now + lasts
+    now - CLOCK_SKEW_MAX..now + lifetime
 }
 
 fn params(valid: Range<SystemTime>, name: &str) -> CertificateParams {
@@ -151,6 +157,6 @@ fn params(valid: Range<SystemTime>, name: &str) -> CertificateParams {
     params
 }
 
-pub(super) fn broken(error: rcgen::Error) -> IdentityError {
+pub(super) fn certificate_error(error: rcgen::Error) -> IdentityError {
     IdentityError::malformed("certificate", &error)
 }

@@ -1,42 +1,44 @@
-//! How another root takes the place of one, while everybody works on.
+//! Certificate rotation: replaces the CA's root without downtime.
 //!
 //! ```text
-//! [old]       -> [old, new]   everybody learns to trust the new one, and nobody needs that yet
-//!             -> [new, old]   the new one signs; what the old one signed is still good
-//!             -> [new]        the old one is trusted no more; its key still opens what was sealed with it
+//! [old]       -> [old, new]   the new root is distributed as trusted, but not yet required
+//!             -> [new, old]   the new root signs; certificates from the old root remain valid
+//!             -> [new]        the old root is no longer trusted; its key still decrypts what it sealed
 //! ```
 //!
-//! **Invariant**: what is signed by a root is shown only when everybody has had the time to learn to trust it. That is why there are
-//! three steps, each of which goes to all masters and to the certificates of all agents before the next.
+//! **Invariant**: a certificate is presented only after every peer has had time to trust its root. Each of
+//! the three steps must therefore reach all masters and the credentials of all agents before the next one
+//! begins.
 
 use super::root::Root;
-use super::{Authority, Roots};
+use super::{CertificateAuthority, Roots};
 use crate::error::IdentityError;
 use std::mem;
 use std::sync::Arc;
 
-/// What [`Authority::rotate`] has done.
+/// The step that [`CertificateAuthority::rotate`] performed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rotation {
-    /// A new root is trusted beside the old one, which signs on.
-    Begun,
-    /// The new one signs; the old one is trusted on.
+    /// A new root is trusted alongside the old one, which still signs.
+    Started,
+    /// The new root signs, and the old one is still trusted.
     Switched,
-    /// The old one is trusted no more.
+    /// The old root is no longer trusted.
     Finished,
 }
 
-impl Authority {
-    /// Does the next step of replacing its root.
+impl CertificateAuthority {
+    /// Performs the next step of a root rotation.
     ///
     /// # Errors
-    /// If the machine has no randomness to give.
+    ///
+    /// Returns an error if the system's random number generator fails.
     pub fn rotate(&self) -> Result<Rotation, IdentityError> {
         let mut roots = self.0.write();
         let newest = Arc::clone(roots.newest());
         if roots.others.is_empty() {
             roots.others.push(Arc::new(Root::generate(newest.number() + 1)?));
-            return Ok(Rotation::Begun);
+            return Ok(Rotation::Started);
         }
         if newest.number() > roots.signing.number() {
             roots.others.retain(|root| !Arc::ptr_eq(root, &newest));
@@ -44,35 +46,36 @@ impl Authority {
             roots.others.push(old);
             return Ok(Rotation::Switched);
         }
-        let gone = mem::take(&mut roots.others);
-        roots.retired.extend(gone.iter().map(|root| root.secret().to_vec()));
+        let removed = mem::take(&mut roots.others);
+        roots.retired.extend(removed.iter().map(|root| root.secret().to_vec()));
         Ok(Rotation::Finished)
     }
 
-    /// Becomes what its file says now. Whether that is anything new.
+    /// Replaces the roots with those of a reloaded CA file. Returns whether anything changed.
     ///
     /// # Errors
-    /// If it has no root in common with what it was: then it is another installation's, and nobody here would know us any more.
+    ///
+    /// Returns an error if the two CAs share no root. The file then belongs to another installation, and no
+    /// peer would trust this process.
     pub(crate) fn replace(&self, new: Self) -> Result<bool, IdentityError> {
         if new.to_pem() == self.to_pem() {
             return Ok(false);
         }
         let (known, new) = (self.certificates(), new.0.into_inner());
         if !new.trusted().any(|root| known.contains(root.certificate())) {
-            let message =
-                "this authority has nothing in common with the one in use, and counts only after a restart";
+            let message = "this CA shares no root with the CA in use and takes effect only after a restart";
             return Err(IdentityError::Malformed(message.to_owned()));
         }
         *self.0.write() = new;
         Ok(true)
     }
 
-    /// Whether this is `earlier`, or what has become of it.
+    /// Returns whether this CA is `earlier` or results from rotating it.
     #[must_use]
-    pub fn continues(&self, earlier: &Self) -> bool {
-        let (now, earlier) = (self.0.read(), earlier.0.read());
-        let (now, earlier): (&Roots, &Roots) = (&now, &earlier);
-        earlier.secrets().all(|secret| now.secrets().any(|known| known == secret))
+    pub fn is_successor_of(&self, earlier: &Self) -> bool {
+        let (current, earlier) = (self.0.read(), earlier.0.read());
+        let (current, earlier): (&Roots, &Roots) = (&current, &earlier);
+        earlier.secrets().all(|secret| current.secrets().any(|known| known == secret))
     }
 }
 
@@ -85,36 +88,36 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn a_root_takes_the_place_of_another_in_three_steps_that_survive_their_file() {
-        let first = Authority::generate().unwrap();
-        let mut authority = Authority::read(&first.to_pem()).unwrap();
+    fn rotation_takes_three_steps_and_round_trips_through_pem() {
+        let first = CertificateAuthority::generate().unwrap();
+        let mut ca = CertificateAuthority::from_pem(&first.to_pem()).unwrap();
         let mut signed = Vec::new();
-        for (step, trusted) in [(Rotation::Begun, 2), (Rotation::Switched, 2), (Rotation::Finished, 1)] {
-            assert_eq!(authority.rotate().unwrap(), step);
-            authority = Authority::read(&authority.to_pem()).unwrap();
-            assert_eq!(authority.certificates().len(), trusted, "{step:?}");
-            assert!(authority.continues(&first) && !first.continues(&authority), "{step:?}");
-            signed.push(authority.0.read().signing.number());
+        for (step, trusted) in [(Rotation::Started, 2), (Rotation::Switched, 2), (Rotation::Finished, 1)] {
+            assert_eq!(ca.rotate().unwrap(), step);
+            ca = CertificateAuthority::from_pem(&ca.to_pem()).unwrap();
+            assert_eq!(ca.certificates().len(), trusted, "{step:?}");
+            assert!(ca.is_successor_of(&first) && !first.is_successor_of(&ca), "{step:?}");
+            signed.push(ca.0.read().signing.number());
         }
         assert_eq!(signed, [1, 2, 2]);
-        assert_eq!(authority.rotate().unwrap(), Rotation::Begun, "the next one");
-        assert_eq!(authority.0.read().newest().number(), 3);
+        assert_eq!(ca.rotate().unwrap(), Rotation::Started, "a new rotation should begin");
+        assert_eq!(ca.0.read().newest().number(), 3);
     }
 
     #[test]
-    fn what_was_sealed_before_is_read_after_by_every_master() {
-        let authority = Arc::new(Authority::generate().unwrap());
-        let sealer = Sealer::of_authority(&authority);
+    fn sealed_data_stays_readable_throughout_rotation() {
+        let ca = Arc::new(CertificateAuthority::generate().unwrap());
+        let sealer = Sealer::from_ca(&ca);
         let mut sealed = vec![sealer.seal("AKIA1", b"secret").unwrap()];
-        let mut steps = vec![Authority::read(&authority.to_pem()).unwrap()];
+        let mut steps = vec![CertificateAuthority::from_pem(&ca.to_pem()).unwrap()];
         for _ in 0..3 {
-            authority.rotate().unwrap();
+            ca.rotate().unwrap();
             sealed.push(sealer.seal("AKIA1", b"secret").unwrap());
-            steps.push(Authority::read(&authority.to_pem()).unwrap());
+            steps.push(CertificateAuthority::from_pem(&ca.to_pem()).unwrap());
         }
-        // One master has the file of a step already, another one still that of the step before.
+        // Masters can be one rotation step apart.
         for (step, file) in steps.into_iter().enumerate() {
-            let master = Sealer::of_authority(&Arc::new(file));
+            let master = Sealer::from_ca(&Arc::new(file));
             for sealed in &sealed[..sealed.len().min(step + 2)] {
                 assert_eq!(master.open("AKIA1", sealed).as_deref(), Some(b"secret".as_slice()), "{step}");
             }
@@ -122,40 +125,45 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_is_made_on_the_way_is_good_until_the_end() {
-        let authority = Authority::generate().unwrap();
-        let before = JoinToken::new(&authority, HOUR);
-        authority.rotate().unwrap();
-        let between = JoinToken::read(&JoinToken::new(&authority, HOUR).to_string()).unwrap();
-        assert_eq!(between.authorities(), authority.certificates());
+    fn token_issued_during_rotation_stays_valid() {
+        let ca = CertificateAuthority::generate().unwrap();
+        let before = JoinToken::new(&ca, HOUR);
+        ca.rotate().unwrap();
+        let between = JoinToken::parse(&JoinToken::new(&ca, HOUR).to_string()).unwrap();
+        assert_eq!(between.ca_roots(), ca.certificates());
         for _ in 0..2 {
-            assert!(
-                before.check(&authority, Role::Agent).is_ok()
-                    && between.check(&authority, Role::Agent).is_ok()
-            );
-            authority.rotate().unwrap();
+            assert!(before.verify(&ca, Role::Agent).is_ok() && between.verify(&ca, Role::Agent).is_ok());
+            ca.rotate().unwrap();
         }
-        assert!(between.check(&authority, Role::Agent).is_ok());
+        assert!(between.verify(&ca, Role::Agent).is_ok());
+        assert!(before.verify(&ca, Role::Agent).unwrap_err().to_string().contains("another installation"));
+    }
+
+    #[test]
+    fn replace_rejects_ca_of_another_installation() {
+        let ca = CertificateAuthority::generate().unwrap();
+        let before = ca.to_pem();
         assert!(
-            before.check(&authority, Role::Agent).unwrap_err().to_string().contains("another installation")
+            !ca.replace(CertificateAuthority::from_pem(&before).unwrap()).unwrap(),
+            "an identical file should change nothing"
         );
+        assert!(ca.replace(CertificateAuthority::generate().unwrap()).is_err());
+        assert_eq!(ca.to_pem(), before);
     }
 
     #[test]
-    fn a_file_of_another_installation_changes_nothing() {
-        let authority = Authority::generate().unwrap();
-        let before = authority.to_pem();
-        assert!(!authority.replace(Authority::read(&before).unwrap()).unwrap(), "it is the same");
-        assert!(authority.replace(Authority::generate().unwrap()).is_err());
-        assert_eq!(authority.to_pem(), before);
-    }
-
-    #[test]
-    fn a_certificate_needs_its_key() {
-        let (one, other) = (Authority::generate().unwrap(), Authority::generate().unwrap());
-        let key = other.to_pem().replace(&other.certificate_pem(), "");
-        let error = Authority::read(&(one.certificate_pem() + &key)).unwrap_err().to_string();
-        assert!(error.contains("the key of one of its certificates is missing"), "{error}");
-        assert!(Authority::read(&key).unwrap_err().to_string().contains("it has no certificate"));
+    fn rejects_missing_key_or_certificate() {
+        let (first, second) =
+            (CertificateAuthority::generate().unwrap(), CertificateAuthority::generate().unwrap());
+        let key = second.to_pem().replace(&second.certificate_pem(), "");
+        let error =
+            CertificateAuthority::from_pem(&(first.certificate_pem() + &key)).unwrap_err().to_string();
+        assert!(error.contains("the private key of a root certificate is missing"), "{error}");
+        assert!(
+            CertificateAuthority::from_pem(&key)
+                .unwrap_err()
+                .to_string()
+                .contains("the file contains no certificate")
+        );
     }
 }

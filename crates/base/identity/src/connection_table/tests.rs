@@ -1,4 +1,4 @@
-//! A full port, on loopback sockets.
+//! Eviction tests on loopback sockets.
 
 use super::*;
 use tokio::io::AsyncReadExt;
@@ -45,7 +45,7 @@ fn open_count(clients: &[Client]) -> usize {
 }
 
 #[tokio::test]
-async fn idle_connections_displace_only_each_other() {
+async fn idle_connections_evict_only_each_other() {
     let port = Port::new().await;
     let others = [port.connect(2, true).await.unwrap(), port.connect(1, false).await.unwrap()];
     let mut flood = Vec::new();
@@ -57,13 +57,13 @@ async fn idle_connections_displace_only_each_other() {
 }
 
 #[tokio::test]
-async fn one_authenticated_client_cannot_keep_others_out() {
+async fn authenticated_client_cannot_lock_out_others() {
     let port = Port::new().await;
     let mut greedy = Vec::new();
     while let Some(client) = port.connect(2, true).await {
         greedy.push(client);
         assert!(greedy.len() <= CAPACITY);
     }
-    let _other = port.connect(3, true).await.expect("room is made");
+    let _other = port.connect(3, true).await.expect("a connection should be evicted");
     assert_eq!((open_count(&greedy[..CAPACITY - 1]), open_count(&greedy)), (CAPACITY - 1, CAPACITY - 1));
 }

@@ -3,7 +3,7 @@ use barque_model::container_definition::{
 };
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, same_fields, word};
+use crate::convert::{FromProto, ToProto, parse_enum, same_fields};
 use crate::error::DecodeError;
 
 same_fields!(SystemControl { namespace, value });
@@ -13,16 +13,16 @@ impl ToProto for LinuxParameters {
     type Proto = wire::LinuxParameters;
 
     fn to_proto(&self) -> wire::LinuxParameters {
-        let of = self.clone();
+        let parameters = self.clone();
         wire::LinuxParameters {
-            capabilities_add: of.capabilities_add,
-            capabilities_drop: of.capabilities_drop,
-            devices: of.devices.to_proto(),
-            init_process_enabled: of.init_process_enabled,
-            max_swap_mib: of.max_swap_mib,
-            swappiness: of.swappiness,
-            shared_memory_size_mib: of.shared_memory_size_mib,
-            tmpfs: of.tmpfs.to_proto(),
+            capabilities_add: parameters.capabilities_add,
+            capabilities_drop: parameters.capabilities_drop,
+            devices: parameters.devices.to_proto(),
+            init_process_enabled: parameters.init_process_enabled,
+            max_swap_mib: parameters.max_swap_mib,
+            swappiness: parameters.swappiness,
+            shared_memory_size_mib: parameters.shared_memory_size_mib,
+            tmpfs: parameters.tmpfs.to_proto(),
         }
     }
 }
@@ -60,7 +60,7 @@ impl FromProto for Device {
     type Proto = wire::Device;
 
     fn from_proto(proto: wire::Device) -> Result<Self, DecodeError> {
-        let permission = |text: &String| word(text, "permissions", DevicePermission::parse);
+        let permission = |text: &String| parse_enum(text, "permissions", DevicePermission::parse);
         Ok(Self {
             host_path: proto.host_path,
             container_path: proto.container_path,
@@ -83,6 +83,6 @@ impl FromProto for Ulimit {
 
     fn from_proto(proto: wire::Ulimit) -> Result<Self, DecodeError> {
         let wire::Ulimit { name, soft_limit, hard_limit } = proto;
-        Ok(Self { name: word(&name, "name", UlimitName::parse)?, soft_limit, hard_limit })
+        Ok(Self { name: parse_enum(&name, "name", UlimitName::parse)?, soft_limit, hard_limit })
     }
 }

@@ -1,7 +1,7 @@
 use barque_model::container_definition::{FirelensConfiguration, FirelensType, LogConfiguration, LogDriver};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, word};
+use crate::convert::{FromProto, ToProto, parse_enum};
 use crate::error::DecodeError;
 
 impl ToProto for LogConfiguration {
@@ -21,7 +21,7 @@ impl FromProto for LogConfiguration {
 
     fn from_proto(proto: wire::LogConfiguration) -> Result<Self, DecodeError> {
         Ok(Self {
-            driver: word(&proto.driver, "driver", LogDriver::parse)?,
+            driver: parse_enum(&proto.driver, "driver", LogDriver::parse)?,
             options: proto.options,
             secret_options: Vec::from_proto(proto.secret_options)?,
         })
@@ -40,6 +40,6 @@ impl FromProto for FirelensConfiguration {
     type Proto = wire::FirelensConfiguration;
 
     fn from_proto(proto: wire::FirelensConfiguration) -> Result<Self, DecodeError> {
-        Ok(Self { kind: word(&proto.r#type, "type", FirelensType::parse)?, options: proto.options })
+        Ok(Self { kind: parse_enum(&proto.r#type, "type", FirelensType::parse)?, options: proto.options })
     }
 }

@@ -1,7 +1,7 @@
 use barque_model::container_definition::{ApplicationProtocol, PortMapping, PortRange};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto, maybe_word};
+use crate::convert::{FromProto, ToProto, parse_optional_enum};
 use crate::error::DecodeError;
 use crate::id::port;
 use crate::resource::protocol;
@@ -33,7 +33,7 @@ impl FromProto for PortMapping {
     fn from_proto(proto: wire::PortMapping) -> Result<Self, DecodeError> {
         Ok(Self {
             container_port: port(proto.container_port, "container_port")?,
-            container_port_range: maybe_word(
+            container_port_range: parse_optional_enum(
                 &proto.container_port_range,
                 "container_port_range",
                 PortRange::parse,
@@ -41,7 +41,7 @@ impl FromProto for PortMapping {
             host_port: port(proto.host_port, "host_port")?,
             protocol: protocol(&proto.protocol)?,
             name: proto.name,
-            application_protocol: maybe_word(
+            application_protocol: parse_optional_enum(
                 &proto.application_protocol,
                 "application_protocol",
                 ApplicationProtocol::parse,

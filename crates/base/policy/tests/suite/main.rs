@@ -1,13 +1,13 @@
-//! Documents and the calls that they are asked about.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests for policy validation and evaluation.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
-mod refused;
-mod rights;
+mod evaluation;
+mod validation;
 mod variables;
 
-use barque_policy::{Decision, Document, Fact, Facts, Principal, Rights};
+use barque_policy::{ConditionValue, Decision, Document, Permissions, Principal, RequestContext};
 
-/// Ann of the team `sea`.
+/// Returns the user `ann` of team `sea`.
 fn ann() -> Principal {
     Principal {
         arn: "arn:aws:iam::000000000000:user/ann".into(),
@@ -18,28 +18,28 @@ fn ann() -> Principal {
     }
 }
 
-/// One statement as a document.
+/// Wraps one statement in a document.
 fn statement(text: &str) -> String {
     format!(r#"{{"Version": "2012-10-17", "Statement": [{{{text}}}]}}"#)
 }
 
-fn rights(documents: &[&str]) -> Rights {
+fn permissions(documents: &[&str]) -> Permissions {
     let documents: Vec<Document> = documents.iter().map(|text| Document::parse(text).unwrap()).collect();
-    Rights::new(&ann(), &documents).unwrap()
+    Permissions::new(&ann(), &documents).unwrap()
 }
 
-fn one(facts: &[(&str, &str)]) -> Facts {
-    facts.iter().map(|(name, value)| ((*name).to_owned(), Fact::One((*value).to_owned()))).collect()
+fn context(keys: &[(&str, &str)]) -> RequestContext {
+    keys.iter().map(|(name, value)| ((*name).to_owned(), ConditionValue::One((*value).to_owned()))).collect()
 }
 
-/// `TYPE/NAME` in full.
+/// Expands `TYPE/NAME` to a full ARN.
 fn arn(resource: &str) -> String {
     format!("arn:aws:ecs:us-east-1:000000000000:{resource}")
 }
 
-/// Whether these statements, a document each, let Ann do something under these circumstances.
-fn decide(statements: &[&str], action: &str, resource: &str, facts: &[(&str, &str)]) -> Decision {
+/// Evaluates a request by `ann` against `statements`, each in its own document.
+fn decide(statements: &[&str], action: &str, resource: &str, keys: &[(&str, &str)]) -> Decision {
     let documents: Vec<String> = statements.iter().map(|text| statement(text)).collect();
     let documents: Vec<&str> = documents.iter().map(String::as_str).collect();
-    rights(&documents).decide(action, Some(&arn(resource)), &one(facts))
+    permissions(&documents).decide(action, Some(&arn(resource)), &context(keys))
 }

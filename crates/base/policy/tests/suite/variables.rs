@@ -1,12 +1,12 @@
-use crate::{arn, decide, one, rights, statement};
+use crate::{arn, context, decide, permissions, statement};
 use barque_policy::Decision::{Allowed, Denied, NotAllowed};
 
-fn on(effect: &str, resource: &str) -> String {
+fn cluster_statement(effect: &str, resource: &str) -> String {
     format!(r#""Effect": "{effect}", "Action": "*", "Resource": "arn:aws:ecs:*:*:cluster/{resource}""#)
 }
 
 #[test]
-fn variables_stand_for_the_user() {
+fn variables_resolve_to_user_attributes() {
     for (pattern, cluster, expected) in [
         ("${aws:username}-*", "cluster/ann-test", Allowed),
         ("${aws:username}-*", "cluster/bob-test", NotAllowed),
@@ -14,7 +14,7 @@ fn variables_stand_for_the_user() {
         ("${aws:PrincipalTag/stage, 'test'}", "cluster/test", Allowed),
     ] {
         assert_eq!(
-            decide(&[&on("Allow", pattern)], "ecs:UpdateCluster", cluster, &[]),
+            decide(&[&cluster_statement("Allow", pattern)], "ecs:UpdateCluster", cluster, &[]),
             expected,
             "{pattern}"
         );
@@ -25,23 +25,23 @@ fn variables_stand_for_the_user() {
     assert_eq!(decide(&[own], "ecs:StopTask", "task/a/b", &[("aws:ResourceTag/team", "sky")]), NotAllowed);
 }
 
-/// `cluster/${aws:PrincipalTag/stage}*` must not become `cluster/*` for somebody without that tag.
+/// `cluster/${aws:PrincipalTag/stage}*` must not become `cluster/*` for a user without that tag.
 #[test]
-fn a_variable_without_a_value_allows_nothing_and_denies_no_other() {
-    let open = on("Allow", "${aws:PrincipalTag/stage}*");
+fn unset_variable_matches_nothing() {
+    let open = cluster_statement("Allow", "${aws:PrincipalTag/stage}*");
     assert_eq!(decide(&[&open], "ecs:UpdateCluster", "cluster/prod", &[]), NotAllowed);
-    let all = on("Allow", "*");
-    let deny = on("Deny", "${aws:PrincipalTag/stage}");
+    let all = cluster_statement("Allow", "*");
+    let deny = cluster_statement("Deny", "${aws:PrincipalTag/stage}");
     assert_eq!(decide(&[&all, &deny], "ecs:UpdateCluster", "cluster/prod", &[]), Allowed);
-    let but_own = r#""Effect": "Deny", "Action": "*", "Resource": "*",
+    let deny_other_stages = r#""Effect": "Deny", "Action": "*", "Resource": "*",
         "Condition": {"StringNotEquals": {"aws:ResourceTag/stage": "${aws:PrincipalTag/stage}"}}"#;
-    assert_eq!(decide(&[&all, but_own], "ecs:UpdateCluster", "cluster/prod", &[]), Denied);
+    assert_eq!(decide(&[&all, deny_other_stages], "ecs:UpdateCluster", "cluster/prod", &[]), Denied);
 }
 
 #[test]
-fn without_a_version_a_variable_would_be_text_and_is_refused() {
-    let text = statement(&on("Allow", "a")).replace(r#""Version": "2012-10-17", "#, "");
-    assert_eq!(rights(&[&text]).decide("ecs:X", Some(&arn("cluster/a")), &one(&[])), Allowed);
+fn rejects_variable_without_version() {
+    let text = statement(&cluster_statement("Allow", "a")).replace(r#""Version": "2012-10-17", "#, "");
+    assert_eq!(permissions(&[&text]).decide("ecs:X", Some(&arn("cluster/a")), &context(&[])), Allowed);
     let text = text.replace("cluster/a", "cluster/${aws:username}");
     assert!(barque_policy::Document::parse(&text).is_err());
 }

@@ -2,25 +2,25 @@ use alloc::string::String;
 
 use crate::status::wire_enum;
 
-/// One container waits for another.
+/// A startup dependency on another container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerDependency {
-    /// The other's name.
+    /// Name of the other container.
     pub container_name: String,
-    /// How far it must have come.
+    /// The condition that the other container must meet.
     pub condition: DependencyCondition,
 }
 
 wire_enum!(
-    /// How far a container must have come before its dependents start.
+    /// The condition that a container must meet before its dependents start.
     DependencyCondition {
-        /// Started.
+        /// The container has started.
         Start = "START",
-        /// Ended, with whatever code.
+        /// The container has exited with any code.
         Complete = "COMPLETE",
-        /// Ended with code 0.
+        /// The container has exited with code 0.
         Success = "SUCCESS",
-        /// Its health check passes.
+        /// The container's health check passes.
         Healthy = "HEALTHY",
     }
 );

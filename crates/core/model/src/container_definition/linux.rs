@@ -3,78 +3,78 @@ use alloc::vec::Vec;
 
 use crate::status::wire_enum;
 
-/// What only Linux knows of a container (`linuxParameters`).
+/// Linux-specific settings of a container (`linuxParameters`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LinuxParameters {
-    /// Capabilities beyond the default ones, without `CAP_`; `ALL` is all.
+    /// Capabilities to add to the defaults, without `CAP_`; `ALL` adds all.
     pub capabilities_add: Vec<String>,
-    /// Capabilities to take away.
+    /// Capabilities to drop.
     pub capabilities_drop: Vec<String>,
-    /// Devices of the machine.
+    /// Host devices to expose.
     pub devices: Vec<Device>,
-    /// A small first process passes signals on and reaps children.
+    /// Whether to run an init process that forwards signals and reaps children.
     pub init_process_enabled: Option<bool>,
-    /// Swap in MiB; 0 is none.
+    /// Swap limit in MiB; 0 disables swap.
     pub max_swap_mib: Option<u32>,
-    /// How readily it is swapped out, 0 to 100.
+    /// Swappiness, 0 to 100.
     pub swappiness: Option<u32>,
     /// Size of `/dev/shm` in MiB.
     pub shared_memory_size_mib: Option<u32>,
-    /// File systems in memory.
+    /// Mounts of type tmpfs.
     pub tmpfs: Vec<Tmpfs>,
 }
 
-/// A device of the machine in a container.
+/// A host device exposed to a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Device {
-    /// Its path on the machine.
+    /// Path on the host.
     pub host_path: String,
-    /// Its path in the container; empty means the same.
+    /// Path in the container; empty means the host path.
     pub container_path: String,
-    /// What the container may do with it; empty means everything.
+    /// Permissions on the device; empty means all.
     pub permissions: Vec<DevicePermission>,
 }
 
 wire_enum!(
-    /// What a container may do with a device.
+    /// A container's permission on a device.
     DevicePermission {
-        /// Read from it.
+        /// Read from the device.
         Read = "read",
-        /// Write to it.
+        /// Write to the device.
         Write = "write",
-        /// Make a node for it.
+        /// Create a device node.
         Mknod = "mknod",
     }
 );
 
-/// A file system in memory.
+/// A tmpfs mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tmpfs {
-    /// Where it is mounted.
+    /// Mount path in the container.
     pub container_path: String,
-    /// Most it can hold, in MiB.
+    /// Maximum size, in MiB.
     pub size_mib: u32,
     /// Options of `mount`.
     pub mount_options: Vec<String>,
 }
 
-/// A limit of the processes of a container. -1 is no limit.
+/// A resource limit for a container's processes. -1 means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ulimit {
-    /// What is limited.
+    /// The limited resource.
     pub name: UlimitName,
-    /// What holds; a process may raise it up to the other.
+    /// Soft limit; a process may raise it up to the hard limit.
     pub soft_limit: i32,
-    /// What it can be raised to.
+    /// Hard limit.
     pub hard_limit: i32,
 }
 
 wire_enum!(
-    /// What a ulimit limits.
+    /// The resource that a ulimit applies to.
     UlimitName {
         /// Size of core dumps.
         Core = "core",
-        /// Processor time.
+        /// CPU time.
         Cpu = "cpu",
         /// Size of the data segment.
         Data = "data",
@@ -96,7 +96,7 @@ wire_enum!(
         Rss = "rss",
         /// Real-time priority.
         Rtprio = "rtprio",
-        /// Real-time processor time.
+        /// Real-time CPU time.
         Rttime = "rttime",
         /// Queued signals.
         Sigpending = "sigpending",
@@ -105,11 +105,11 @@ wire_enum!(
     }
 );
 
-/// A kernel parameter of the container's namespaces.
+/// A namespaced kernel parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SystemControl {
-    /// Its name, such as `net.core.somaxconn`.
+    /// Parameter name, such as `net.core.somaxconn`.
     pub namespace: String,
-    /// Its value.
+    /// The value.
     pub value: String,
 }

@@ -5,21 +5,21 @@ use alloc::vec::Vec;
 use super::Secret;
 use crate::status::wire_enum;
 
-/// Where the output of a container goes.
+/// The log driver configuration of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogConfiguration {
-    /// Who takes it.
+    /// The log driver.
     pub driver: LogDriver,
-    /// The driver's own settings.
+    /// Driver options.
     pub options: BTreeMap<String, String>,
-    /// Settings whose values are secret.
+    /// Options whose values come from a secret store.
     pub secret_options: Vec<Secret>,
 }
 
 wire_enum!(
-    /// Who takes the output of a container.
+    /// A log driver.
     LogDriver {
-        /// Files on the machine.
+        /// Files on the host.
         JsonFile = "json-file",
         /// syslog.
         Syslog = "syslog",
@@ -38,17 +38,17 @@ wire_enum!(
     }
 );
 
-/// Makes a container the log router of the others.
+/// Makes a container the log router for the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirelensConfiguration {
-    /// Which program it is.
+    /// The log router implementation.
     pub kind: FirelensType,
-    /// Its settings.
+    /// Router options.
     pub options: BTreeMap<String, String>,
 }
 
 wire_enum!(
-    /// Programs that route logs.
+    /// A log router implementation.
     FirelensType {
         /// Fluentd.
         Fluentd = "fluentd",

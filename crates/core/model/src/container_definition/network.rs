@@ -5,6 +5,6 @@ use alloc::string::String;
 pub struct HostEntry {
     /// The name.
     pub hostname: String,
-    /// Its address.
+    /// IP address.
     pub ip_address: String,
 }

@@ -9,22 +9,22 @@ use crate::status::wire_enum;
 pub struct PortMapping {
     /// Port inside the container; 0 where a range is given.
     pub container_port: u16,
-    /// Ports inside the container, published on as many dynamic ones in a row.
+    /// Range of container ports, published on the same number of consecutive dynamic host ports.
     pub container_port_range: Option<PortRange>,
-    /// Port on the host; 0 asks for a dynamic one.
+    /// Port on the host; 0 requests a dynamic port.
     pub host_port: u16,
     /// Transport protocol.
     pub protocol: Protocol,
     /// Name of the mapping; may be empty.
     pub name: String,
-    /// What is spoken on it.
+    /// Application protocol.
     pub application_protocol: Option<ApplicationProtocol>,
 }
 
 impl PortMapping {
-    /// The first port inside the container, and how many there are in a row.
+    /// Returns the first container port and the number of consecutive ports.
     #[must_use]
-    pub fn row(&self) -> (u16, u16) {
+    pub fn container_span(&self) -> (u16, u16) {
         match self.container_port_range {
             Some(range) => (range.first, range.count()),
             None => (self.container_port, 1),
@@ -32,23 +32,23 @@ impl PortMapping {
     }
 }
 
-/// Ports in a row.
+/// An inclusive range of ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PortRange {
-    /// The first.
+    /// First port.
     pub first: u16,
-    /// The last, which is above the first.
+    /// Last port; greater than `first`.
     pub last: u16,
 }
 
 impl PortRange {
-    /// How many there are.
+    /// Returns the number of ports.
     #[must_use]
     pub const fn count(self) -> u16 {
         self.last.saturating_sub(self.first).saturating_add(1)
     }
 
-    /// Reads `first-last`. `None` for anything else.
+    /// Parses `first-last`, returning `None` for anything else.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (first, last) = text.split_once('-')?;
@@ -65,7 +65,7 @@ impl fmt::Display for PortRange {
 }
 
 wire_enum!(
-    /// What is spoken on a port.
+    /// The application protocol of a port.
     ApplicationProtocol {
         /// HTTP/1.
         Http = "http",

@@ -1,12 +1,12 @@
 use alloc::vec::Vec;
 
-/// Whether a container is started again in place when it ends, without a new task.
+/// Policy for restarting a container in place when it exits, without starting a new task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestartPolicy {
-    /// Whether it is.
+    /// Whether restarts are enabled.
     pub enabled: bool,
-    /// Exit codes after which it is not.
+    /// Exit codes that do not trigger a restart.
     pub ignored_exit_codes: Vec<i32>,
-    /// Seconds it must have run to be started again: 60 to 1800, 300 if unset.
+    /// Minimum run time in seconds before a restart is attempted: 60 to 1800, 300 if unset.
     pub attempt_period_s: Option<u32>,
 }

@@ -1,21 +1,21 @@
 use alloc::string::String;
 
-/// A volume in a container.
+/// A volume mounted in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MountPoint {
     /// Name of the volume in the task definition.
     pub source_volume: String,
-    /// Where it is mounted.
+    /// Mount path in the container.
     pub container_path: String,
-    /// No writes.
+    /// Whether the mount is read-only.
     pub read_only: Option<bool>,
 }
 
-/// All volumes of another container, where they are there.
+/// Mounts all volumes of another container at the same paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeFrom {
-    /// The other's name.
+    /// Name of the other container.
     pub source_container: String,
-    /// No writes.
+    /// Whether the mount is read-only.
     pub read_only: Option<bool>,
 }

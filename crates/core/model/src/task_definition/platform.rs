@@ -2,27 +2,27 @@ use alloc::string::String;
 
 use crate::status::wire_enum;
 
-/// What a task must find on its machine.
+/// The CPU architecture and operating system that a task requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RuntimePlatform {
-    /// Its processors.
+    /// CPU architecture.
     pub cpu_architecture: Option<CpuArchitecture>,
-    /// Its operating system.
+    /// Operating system family.
     pub operating_system_family: Option<OperatingSystemFamily>,
 }
 
 wire_enum!(
-    /// Processors.
+    /// A CPU architecture.
     CpuArchitecture {
-        /// Intel's and AMD's.
+        /// 64-bit x86.
         X86_64 = "X86_64",
-        /// ARM's.
+        /// 64-bit ARM.
         Arm64 = "ARM64",
     }
 );
 
 wire_enum!(
-    /// Operating systems.
+    /// An operating system family.
     OperatingSystemFamily {
         /// Linux.
         Linux = "LINUX",
@@ -47,23 +47,23 @@ wire_enum!(
     }
 );
 
-/// How far a task is kept apart from its machine.
+/// The isolation of a task from its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustedExecution {
-    /// How far.
+    /// Isolation mode.
     pub isolation_mode: IsolationMode,
-    /// What the sandbox must prove; only for CONFIDENTIAL_SANDBOX.
+    /// Attestation policy; only for CONFIDENTIAL_SANDBOX.
     pub attestation_policy: String,
 }
 
 wire_enum!(
-    /// How far a task is kept apart from its machine.
+    /// The level of isolation of a task from its host.
     IsolationMode {
-        /// As any container.
+        /// Ordinary container isolation.
         Shared = "SHARED",
-        /// In a machine of its own.
+        /// A dedicated virtual machine.
         IsolatedSandbox = "ISOLATED_SANDBOX",
-        /// In one whose memory the host cannot read.
+        /// A dedicated virtual machine whose memory the host cannot read.
         ConfidentialSandbox = "CONFIDENTIAL_SANDBOX",
     }
 );

@@ -1,11 +1,11 @@
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-/// App Mesh's proxy in front of the containers of a task.
+/// Configuration of the App Mesh proxy for a task's containers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProxyConfiguration {
-    /// The container that is the proxy.
+    /// Name of the proxy container.
     pub container_name: String,
-    /// Its settings: `ProxyIngressPort` and others.
+    /// Proxy settings, such as `ProxyIngressPort`.
     pub properties: BTreeMap<String, String>,
 }

@@ -1,23 +1,23 @@
 use crate::status::wire_enum;
 
 wire_enum!(
-    /// `pidMode`: which processes containers see beside their own.
+    /// `pidMode`: the PID namespace that containers share.
     PidMode {
-        /// Those of the machine.
+        /// The host's namespace.
         Host = "host",
-        /// Those of the task.
+        /// One namespace per task.
         Task = "task",
     }
 );
 
 wire_enum!(
-    /// `ipcMode`: whose shared memory, semaphores and queues containers use.
+    /// `ipcMode`: the IPC namespace (shared memory, semaphores and queues) that containers share.
     IpcMode {
-        /// Those of the machine.
+        /// The host's namespace.
         Host = "host",
-        /// Those of the task.
+        /// One namespace per task.
         Task = "task",
-        /// Each its own.
+        /// A private namespace per container.
         None = "none",
     }
 );

@@ -1,4 +1,4 @@
-//! The documented rules for a task definition, each with ECS's message where it is known.
+//! Validation of task definitions against ECS's documented rules, with ECS's messages where they are known.
 
 mod container;
 mod dependencies;
@@ -22,10 +22,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Checks everything that can be checked of a task definition by itself.
+/// Validates a task definition in isolation.
 ///
 /// # Errors
-/// `ClientException` or `InvalidParameterException` with the first rule broken, as ECS answers.
+///
+/// Returns `ClientException` or `InvalidParameterException`, as ECS does, for the first violated rule.
 pub fn validate(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     tag::validate(&spec.tags)?;
     let count = spec.containers.len();
@@ -54,47 +55,49 @@ pub fn validate(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     size::check(spec)?;
     ports::check(spec)?;
     volumes::check(spec)?;
-    placement_constraints(&spec.placement_constraints)?;
+    check_placement_constraints(&spec.placement_constraints)?;
     dependencies::check(spec)?;
     proxy(spec)?;
-    trusted_execution(spec)?;
-    requires_compatibilities(spec)
+    check_trusted_execution(spec)?;
+    check_required_compatibilities(spec)
 }
 
-/// Checks what is to be changed for one task of a definition.
+/// Validates a task's overrides against its definition.
 ///
 /// # Errors
-/// `InvalidParameterException` for a container that is not there, else what [`validate`] says of the same in a definition.
+///
+/// Returns `InvalidParameterException` for an unknown container, or the error that [`validate`] returns for
+/// the same value in a definition.
 pub fn validate_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Result<(), Invalid> {
-    for over in &overrides.containers {
-        if spec.container(&over.name).is_none() {
+    for container_override in &overrides.containers {
+        if spec.container(&container_override.name).is_none() {
             return Err(Invalid::parameter(format!(
                 "Override for container named {} is not a container in the TaskDefinition.",
-                over.name
+                container_override.name
             )));
         }
-        container::environment_files(&over.name, &over.environment_files)?;
-        container::resources(&over.name, &over.resource_requirements)?;
+        container::check_environment_files(&container_override.name, &container_override.environment_files)?;
+        container::check_resources(&container_override.name, &container_override.resource_requirements)?;
     }
     Ok(())
 }
 
-/// Launch types that the definition is valid for, in ECS's order.
+/// Returns the launch types that the definition is compatible with, in ECS's order.
 #[must_use]
 pub fn compatibilities(spec: &TaskDefinitionSpec) -> Vec<String> {
     let all = [
-        ("EXTERNAL", external(spec).is_ok()),
-        ("EC2", ec2(spec).is_ok()),
+        ("EXTERNAL", check_external(spec).is_ok()),
+        ("EC2", check_ec2(spec).is_ok()),
         ("FARGATE", fargate::check(spec).is_ok()),
     ];
-    all.into_iter().filter(|(_, fits)| *fits).map(|(name, _)| name.into()).collect()
+    all.into_iter().filter(|(_, is_compatible)| *is_compatible).map(|(name, _)| name.into()).collect()
 }
 
-fn requires_compatibilities(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+fn check_required_compatibilities(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     for name in &spec.requires_compatibilities {
         match name.as_str() {
-            "EC2" => ec2(spec)?,
-            "EXTERNAL" => external(spec)?,
+            "EC2" => check_ec2(spec)?,
+            "EXTERNAL" => check_external(spec)?,
             "FARGATE" => fargate::check(spec)?,
             _ => {
                 return Err(Invalid::client(format!(
@@ -103,40 +106,40 @@ fn requires_compatibilities(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
             }
         }
     }
-    // What only Fargate has must not be dropped in silence elsewhere.
+    // A Fargate-only field must not be silently ignored on other launch types.
     if spec.requires_compatibilities.is_empty() && spec.ephemeral_storage_gib.is_some() {
-        return ec2(spec);
+        return check_ec2(spec);
     }
     Ok(())
 }
 
-fn ec2(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+fn check_ec2(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     match spec.ephemeral_storage_gib {
         None => Ok(()),
         Some(_) => Err(Invalid::client("Tasks using the EC2 launch type do not support EphemeralStorage.")),
     }
 }
 
-fn external(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
-    let refuse = |what: &str| {
-        Err(Invalid::client(format!("Tasks using the External launch type do not support {what}.")))
+fn check_external(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+    let reject = |feature: &str| {
+        Err(Invalid::client(format!("Tasks using the External launch type do not support {feature}.")))
     };
     if spec.network_mode == NetworkMode::Awsvpc {
-        return refuse("networkMode 'awsvpc'");
+        return reject("networkMode 'awsvpc'");
     }
     let is_remote = |source: &VolumeSource| {
         matches!(source, VolumeSource::Efs(_) | VolumeSource::FsxWindows(_) | VolumeSource::AtLaunch)
     };
     if spec.volumes.iter().any(|volume| is_remote(&volume.source)) {
-        return refuse("volumes of Amazon EFS, FSx or EBS");
+        return reject("volumes of Amazon EFS, FSx or EBS");
     }
     if spec.ephemeral_storage_gib.is_some() {
-        return refuse("EphemeralStorage");
+        return reject("EphemeralStorage");
     }
     Ok(())
 }
 
-fn placement_constraints(constraints: &[PlacementConstraint]) -> Result<(), Invalid> {
+fn check_placement_constraints(constraints: &[PlacementConstraint]) -> Result<(), Invalid> {
     if constraints.len() > limits::PLACEMENT_CONSTRAINTS_MAX {
         return Err(Invalid::client("Too many placement constraints: at most 10."));
     }
@@ -146,7 +149,7 @@ fn placement_constraints(constraints: &[PlacementConstraint]) -> Result<(), Inva
     Ok(())
 }
 
-/// App Mesh's proxy is a container of the task, and needs to know what to catch.
+/// Checks that the App Mesh proxy is a container of the task and has the required properties.
 fn proxy(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     let Some(proxy) = &spec.proxy_configuration else { return Ok(()) };
     if spec.network_mode != NetworkMode::Awsvpc {
@@ -155,19 +158,19 @@ fn proxy(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     if spec.container(&proxy.container_name).is_none() {
         return Err(Invalid::client(format!("Proxy container [{}] does not exist.", proxy.container_name)));
     }
-    let wanted = [
+    let required = [
         ("ProxyIngressPort", "Ingress port"),
         ("ProxyEgressPort", "Egress port"),
         ("AppPorts", "App ports"),
         ("EgressIgnoredIPs", "Egress ignored IPs"),
     ];
-    match wanted.iter().find(|(key, _)| !proxy.properties.contains_key(*key)) {
-        Some((_, what)) => Err(Invalid::client(format!("{what} not found."))),
+    match required.iter().find(|(key, _)| !proxy.properties.contains_key(*key)) {
+        Some((_, description)) => Err(Invalid::client(format!("{description} not found."))),
         None => Ok(()),
     }
 }
 
-fn trusted_execution(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+fn check_trusted_execution(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     let Some(trusted) = &spec.trusted_execution else { return Ok(()) };
     let is_confidential = trusted.isolation_mode == IsolationMode::ConfidentialSandbox;
     if is_confidential == trusted.attestation_policy.is_empty() {

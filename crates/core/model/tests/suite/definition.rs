@@ -1,4 +1,4 @@
-//! What a task definition may say of its surroundings, and what it then asks of its machine.
+//! Task definition validation and the instance attributes that definitions require.
 
 use barque_model::container_definition::*;
 use barque_model::task_definition::{
@@ -17,26 +17,29 @@ fn spec() -> TaskDefinitionSpec {
         essential: true,
         ..ContainerDefinition::default()
     };
-    TaskDefinitionSpec::new(Family::new("web").expect("a name"), vec![container("main"), container("side")])
+    TaskDefinitionSpec::new(
+        Family::new("web").expect("valid family name"),
+        vec![container("main"), container("side")],
+    )
 }
 
 type Change = fn(&mut TaskDefinitionSpec);
 
-/// One line per change: refused, or what an instance must have for it.
+/// Prints one line per change: the validation error, or the required attributes.
 fn check(changes: &[(&str, Change)], expected: Expect) {
     let line = |(name, change): &(&str, Change)| {
         let mut spec = spec();
         change(&mut spec);
-        let said = match validate(&spec) {
-            Err(invalid) => format!("refused: {invalid}"),
+        let outcome = match validate(&spec) {
+            Err(invalid) => format!("rejected: {invalid}"),
             Ok(()) => {
                 let value =
-                    |value: &Option<String>| value.as_ref().map_or(String::new(), |it| format!("={it}"));
+                    |value: &Option<String>| value.as_ref().map_or(String::new(), |item| format!("={item}"));
                 let required = capability::required(&spec);
-                required.iter().map(|it| format!("{}{} ", it.name, value(&it.value))).collect()
+                required.iter().map(|item| format!("{}{} ", item.name, value(&item.value))).collect()
             }
         };
-        format!("{name}: {}\n", said.trim_end())
+        format!("{name}: {}\n", outcome.trim_end())
     };
     expected.assert_eq(&changes.iter().map(line).collect::<String>());
 }
@@ -58,7 +61,7 @@ fn from(source_container: &str) -> VolumeFrom {
 }
 
 #[test]
-fn volumes_and_containers_name_each_other() {
+fn validates_volumes_and_mounts() {
     check(
         &[
             ("scratch", |spec| {
@@ -67,12 +70,12 @@ fn volumes_and_containers_name_each_other() {
             }),
             ("host", |spec| spec.volumes = vec![volume("a", VolumeSource::Host("/srv".into()))]),
             ("host, relative", |spec| spec.volumes = vec![volume("a", VolumeSource::Host("srv".into()))]),
-            ("host, upwards", |spec| {
+            ("host, parent traversal", |spec| {
                 spec.volumes = vec![volume("a", VolumeSource::Host("/srv/../etc".into()))]
             }),
             ("twice", |spec| spec.volumes = vec![volume("a", VolumeSource::Scratch); 2]),
             ("unknown", |spec| spec.containers[0].mount_points = vec![mount("b", "/b")]),
-            ("over the root", |spec| {
+            ("mounted at the root", |spec| {
                 spec.volumes = vec![volume("a", VolumeSource::Scratch)];
                 spec.containers[0].mount_points = vec![mount("a", "/")];
             }),
@@ -88,16 +91,16 @@ fn volumes_and_containers_name_each_other() {
                 let docker = DockerVolume { driver: "rexray/ebs:latest".into(), ..DockerVolume::default() };
                 spec.volumes = vec![volume("a", VolumeSource::Docker(docker))];
             }),
-            ("autoprovision of a task's own", |spec| {
+            ("autoprovision with task scope", |spec| {
                 let scope = Some(VolumeScope::Task);
                 let docker = DockerVolume { scope, autoprovision: Some(true), ..DockerVolume::default() };
                 spec.volumes = vec![volume("a", VolumeSource::Docker(docker))];
             }),
-            ("EFS with IAM in the clear", |spec| {
+            ("EFS with IAM, unencrypted", |spec| {
                 let efs = EfsVolume { iam: Some(true), ..EfsVolume::default() };
                 spec.volumes = vec![volume("a", VolumeSource::Efs(efs))];
             }),
-            ("at launch, for nobody", |spec| spec.volumes = vec![volume("a", VolumeSource::AtLaunch)]),
+            ("at launch, not mounted", |spec| spec.volumes = vec![volume("a", VolumeSource::AtLaunch)]),
             ("from another", |spec| spec.containers[0].volumes_from = vec![from("side")]),
             ("from itself", |spec| spec.containers[0].volumes_from = vec![from("main")]),
             ("from each other", |spec| {
@@ -127,7 +130,7 @@ fn volumes_and_containers_name_each_other() {
 }
 
 #[test]
-fn what_a_network_mode_rules_out() {
+fn validates_settings_against_network_mode() {
     check(
         &[
             ("awsvpc", |spec| spec.network_mode = NetworkMode::Awsvpc),
@@ -141,7 +144,7 @@ fn what_a_network_mode_rules_out() {
                     vec![PortMapping { container_port: 80, host_port: 81, ..PortMapping::default() }];
             }),
             ("links", |spec| spec.containers[0].links = vec!["side:db".into()]),
-            ("links to nobody", |spec| spec.containers[0].links = vec!["nobody".into()]),
+            ("link to unknown container", |spec| spec.containers[0].links = vec!["nobody".into()]),
             ("a range", |spec| {
                 let container_port_range = PortRange::parse("90-99");
                 spec.containers[0].port_mappings =
@@ -162,16 +165,16 @@ fn what_a_network_mode_rules_out() {
                 };
                 spec.containers[0].port_mappings = vec![mapping(80), mapping(81)];
             }),
-            ("a host that is none", |spec| {
+            ("invalid extra host address", |spec| {
                 let entry = HostEntry { hostname: "db".into(), ip_address: "here".into() };
                 spec.containers[0].extra_hosts = vec![entry];
             }),
-            ("the host's kernel", |spec| {
+            ("network sysctl in host mode", |spec| {
                 spec.network_mode = NetworkMode::Host;
                 let control = SystemControl { namespace: "net.core.somaxconn".into(), value: "1".into() };
                 spec.containers[0].system_controls = vec![control];
             }),
-            ("everybody's kernel", |spec| {
+            ("non-namespaced sysctl", |spec| {
                 let control = SystemControl { namespace: "kernel.panic".into(), value: "1".into() };
                 spec.containers[0].system_controls = vec![control];
             }),
@@ -199,7 +202,7 @@ fn what_a_network_mode_rules_out() {
 }
 
 #[test]
-fn what_is_asked_of_linux() {
+fn validates_linux_parameters() {
     check(
         &[
             ("everything", |spec| {
@@ -263,7 +266,7 @@ fn what_is_asked_of_linux() {
 }
 
 #[test]
-fn what_is_kept_elsewhere_and_what_comes_again() {
+fn validates_secrets_restarts_logs_and_gpus() {
     check(
         &[
             ("secrets without a role", |spec| {
@@ -275,7 +278,7 @@ fn what_is_kept_elsewhere_and_what_comes_again() {
                 let asm = "arn:aws:secretsmanager:us-east-1:1:secret:a";
                 spec.containers[0].secrets = vec![secret("A", "a"), secret("B", asm)];
             }),
-            ("a secret that is no secret", |spec| {
+            ("secret name collides with a variable", |spec| {
                 spec.execution_role_arn = "role".into();
                 spec.containers[0].secrets = vec![Secret { name: "A".into(), value_from: "a".into() }];
                 spec.containers[0].environment.insert("A".into(), "b".into());
@@ -287,7 +290,7 @@ fn what_is_kept_elsewhere_and_what_comes_again() {
                     RestartPolicy { enabled: true, ignored_exit_codes: vec![], attempt_period_s: None };
                 spec.containers[0].restart_policy = Some(policy);
             }),
-            ("restarts at once", |spec| {
+            ("restart period too short", |spec| {
                 let policy =
                     RestartPolicy { enabled: true, ignored_exit_codes: vec![], attempt_period_s: Some(59) };
                 spec.containers[0].restart_policy = Some(policy);
@@ -309,7 +312,7 @@ fn what_is_kept_elsewhere_and_what_comes_again() {
                 spec.containers[0].log_configuration = Some(log);
             }),
             ("half a GPU", |spec| gpu(spec, "0.5")),
-            ("one and a half", |spec| gpu(spec, "1.5")),
+            ("one and a half GPUs", |spec| gpu(spec, "1.5")),
             ("no GPU", |spec| gpu(spec, "0")),
         ],
         expect![[r#"
@@ -330,8 +333,8 @@ fn what_is_kept_elsewhere_and_what_comes_again() {
 }
 
 fn gpu(spec: &mut TaskDefinitionSpec, value: &str) {
-    let wanted = ResourceRequirement { kind: ResourceType::Gpu, value: value.into(), sharing: None };
-    spec.containers[0].resource_requirements = vec![wanted];
+    let requirement = ResourceRequirement { kind: ResourceType::Gpu, value: value.into(), sharing: None };
+    spec.containers[0].resource_requirements = vec![requirement];
 }
 
 fn fargate(spec: &mut TaskDefinitionSpec, cpu_units: u32, memory_mib: u32) {
@@ -342,7 +345,7 @@ fn fargate(spec: &mut TaskDefinitionSpec, cpu_units: u32, memory_mib: u32) {
 }
 
 #[test]
-fn what_fargate_refuses() {
+fn enforces_fargate_restrictions() {
     check(
         &[
             ("fine", |spec| fargate(spec, 256, 512)),
@@ -359,16 +362,16 @@ fn what_fargate_refuses() {
                 fargate(spec, 256, 512);
                 spec.containers[0].privileged = Some(true);
             }),
-            ("host's processes", |spec| {
+            ("host PID mode", |spec| {
                 fargate(spec, 256, 512);
                 spec.pid_mode = Some(PidMode::Host);
             }),
-            ("too small a disk", |spec| {
+            ("ephemeral storage too small", |spec| {
                 fargate(spec, 256, 512);
                 spec.ephemeral_storage_gib = Some(20);
             }),
-            ("a disk elsewhere", |spec| spec.ephemeral_storage_gib = Some(30)),
-            ("host's files", |spec| {
+            ("ephemeral storage on EC2", |spec| spec.ephemeral_storage_gib = Some(30)),
+            ("host volume", |spec| {
                 fargate(spec, 256, 512);
                 spec.volumes = vec![volume("a", VolumeSource::Host("/srv".into()))];
             }),
@@ -388,7 +391,7 @@ fn what_fargate_refuses() {
 }
 
 #[test]
-fn sizes_of_fargate_are_those_of_its_table() {
+fn fargate_sizes_match_documented_table() {
     let sizes = [
         (256, 1024),
         (256, 1536),
@@ -403,7 +406,7 @@ fn sizes_of_fargate_are_those_of_its_table() {
 }
 
 #[test]
-fn where_a_definition_may_run_is_worked_out() {
+fn derives_compatible_launch_types() {
     let mut spec = spec();
     assert_eq!(compatibilities(&spec), ["EXTERNAL", "EC2"]);
     spec.network_mode = NetworkMode::Awsvpc;

@@ -1,5 +1,5 @@
-//! What the model accepts, refuses and derives.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Tests of model validation and derived values.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod definition;
 mod names;

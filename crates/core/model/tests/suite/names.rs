@@ -1,4 +1,4 @@
-//! Names, ids and ARNs: what is read, what is printed, what is refused and in which words.
+//! Parsing, formatting and error messages of names, IDs and ARNs.
 
 use barque_model::id::{ServiceKey, is_name};
 use barque_model::{
@@ -16,9 +16,9 @@ fn cluster() -> ClusterName {
     ClusterName::new("blue").unwrap()
 }
 
-/// One line per input: what became of it.
-fn check<T: Display>(read: impl Fn(&str) -> Result<T, Invalid>, inputs: &[&str], expected: Expect) {
-    let line = |input: &&str| match read(input) {
+/// Prints one line per input with its parse result.
+fn check<T: Display>(parse: impl Fn(&str) -> Result<T, Invalid>, inputs: &[&str], expected: Expect) {
+    let line = |input: &&str| match parse(input) {
         Ok(value) => format!("{input:?} is {value}\n"),
         Err(Invalid::Parameter(message)) => format!("{input:?} InvalidParameterException: {message}\n"),
         Err(Invalid::Client(message)) => format!("{input:?} ClientException: {message}\n"),
@@ -27,7 +27,7 @@ fn check<T: Display>(read: impl Fn(&str) -> Result<T, Invalid>, inputs: &[&str],
 }
 
 #[test]
-fn names_are_letters_digits_hyphens_and_underscores() {
+fn validates_name_characters_and_length() {
     let (longest, too_long) = ("x".repeat(255), "x".repeat(256));
     assert!(is_name(&longest) && !is_name(&too_long));
     check(
@@ -61,10 +61,10 @@ fn names_are_letters_digits_hyphens_and_underscores() {
 }
 
 #[test]
-fn ids_are_32_lower_case_hexadecimal_digits() {
-    let read = |text: &str| text.parse::<TaskId>();
+fn ids_require_32_lowercase_hex_digits() {
+    let parse = |text: &str| text.parse::<TaskId>();
     check(
-        read,
+        parse,
         &[
             "0123456789abcdef0123456789abcdef",
             "00000000000000000000000000000001",
@@ -87,10 +87,10 @@ fn ids_are_32_lower_case_hexadecimal_digits() {
 }
 
 #[test]
-fn deployment_ids_print_as_ecs_does() {
-    let read = |text: &str| text.parse::<DeploymentId>();
+fn deployment_ids_use_ecs_format() {
+    let parse = |text: &str| text.parse::<DeploymentId>();
     check(
-        read,
+        parse,
         &[
             "ecs-svc/1234567890123456789",
             "ecs-svc/",
@@ -109,7 +109,7 @@ fn deployment_ids_print_as_ecs_does() {
 }
 
 #[test]
-fn arns_are_of_the_long_format() {
+fn arns_use_long_format() {
     let (scope, cluster) = (scope(), cluster());
     let key = ServiceKey { cluster: cluster.clone(), name: ServiceName::new("web").unwrap() };
     let definition = TaskDefinitionId { family: Family::new("web").unwrap(), revision: 3 };
@@ -137,7 +137,7 @@ fn arns_are_of_the_long_format() {
 }
 
 #[test]
-fn clusters_are_named_by_name_or_arn() {
+fn parses_cluster_name_or_arn() {
     check(
         |text| scope().parse_cluster(Some(text)),
         &[
@@ -167,7 +167,7 @@ fn clusters_are_named_by_name_or_arn() {
 }
 
 #[test]
-fn services_are_named_by_name_or_arn_of_their_cluster() {
+fn parses_service_name_or_arn() {
     check(
         |text| scope().parse_service(&cluster(), text),
         &[
@@ -189,12 +189,12 @@ fn services_are_named_by_name_or_arn_of_their_cluster() {
 }
 
 #[test]
-fn tasks_and_instances_are_named_by_id_or_arn() {
+fn parses_task_and_instance_id_or_arn() {
     let id = "0123456789abcdef0123456789abcdef";
-    let of = |kind: &str, cluster: &str| format!("arn:aws:ecs:us-east-1:000000000000:{kind}/{cluster}/{id}");
+    let arn = |kind: &str, cluster: &str| format!("arn:aws:ecs:us-east-1:000000000000:{kind}/{cluster}/{id}");
     check(
         |text| scope().parse_task(&cluster(), text),
-        &[id, &of("task", "blue"), &of("task", "red"), &of("container-instance", "blue"), "nonsense"],
+        &[id, &arn("task", "blue"), &arn("task", "red"), &arn("container-instance", "blue"), "nonsense"],
         expect![[r#"
             "0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
             "arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
@@ -205,7 +205,7 @@ fn tasks_and_instances_are_named_by_id_or_arn() {
     );
     check(
         |text| scope().parse_instance(&cluster(), text),
-        &[id, &of("container-instance", "blue"), &of("task", "blue"), "nonsense"],
+        &[id, &arn("container-instance", "blue"), &arn("task", "blue"), "nonsense"],
         expect![[r#"
             "0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
             "arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
@@ -216,13 +216,13 @@ fn tasks_and_instances_are_named_by_id_or_arn() {
 }
 
 #[test]
-fn task_definitions_are_named_by_family_revision_or_arn() {
-    let read = |text: &str| {
+fn parses_task_definition_references() {
+    let parse = |text: &str| {
         let (family, revision) = scope().parse_task_definition(text)?;
         Ok(format!("{family} {revision:?}"))
     };
     check(
-        read,
+        parse,
         &[
             "web",
             "web:3",
@@ -254,7 +254,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn ids_read_what_they_print(number in any::<u128>(), entropy in any::<u64>()) {
+    fn ids_round_trip(number in any::<u128>(), entropy in any::<u64>()) {
         prop_assert_eq!(TaskId(number).to_string().parse(), Ok(TaskId(number)));
         prop_assert_eq!(InstanceId(number).to_string().parse(), Ok(InstanceId(number)));
         let deployment = DeploymentId::from_entropy(entropy);
@@ -264,19 +264,19 @@ proptest! {
     }
 
     #[test]
-    fn arns_read_what_they_print(number in any::<u128>(), name in "[A-Za-z0-9_-]{1,255}", revision in 1..=u32::MAX) {
+    fn arns_round_trip(number in any::<u128>(), name in "[A-Za-z0-9_-]{1,255}", revision in 1..=u32::MAX) {
         let (scope, cluster) = (scope(), cluster());
         let service = ServiceName::new(&name).unwrap();
         let key = ServiceKey { cluster: cluster.clone(), name: service.clone() };
         prop_assert_eq!(scope.parse_task(&cluster, &scope.task(&cluster, TaskId(number))), Ok(TaskId(number)));
         prop_assert_eq!(scope.parse_service(&cluster, &scope.service(&key)), Ok(service));
         let definition = TaskDefinitionId { family: Family::new(&name).unwrap(), revision };
-        let read = scope.parse_task_definition(&scope.task_definition(&definition));
-        prop_assert_eq!(read, Ok((definition.family, Some(revision))));
+        let parse = scope.parse_task_definition(&scope.task_definition(&definition));
+        prop_assert_eq!(parse, Ok((definition.family, Some(revision))));
     }
 
     #[test]
-    fn no_text_makes_a_reader_panic(text in ".{0,80}") {
+    fn parsers_never_panic(text in ".{0,80}") {
         let (scope, cluster) = (scope(), cluster());
         let _ = scope.parse_cluster(Some(&text));
         let _ = scope.parse_service(&cluster, &text);

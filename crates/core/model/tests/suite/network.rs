@@ -1,4 +1,4 @@
-//! The task network: which subnets there are, and in which order their addresses are given.
+//! Subnets of the task network and their address allocation order.
 
 use barque_model::network::{AddressRange, attachment_id, interface_id};
 use barque_model::{Network, NetworkConfiguration, SecurityGroupId, SubnetId, TaskId};
@@ -18,10 +18,10 @@ fn check(network: &Network, expected: Expect) {
 }
 
 #[test]
-fn each_zone_has_a_subnet_of_its_own() {
+fn each_zone_gets_own_subnet() {
     let mut network = Network::default();
     assert!(network.add_zone("us-east-1a") && network.add_zone("us-east-1b"));
-    assert!(!network.add_zone("us-east-1a"), "it has one already");
+    assert!(!network.add_zone("us-east-1a"), "the zone already has a subnet");
     check(
         &network,
         expect![[r#"
@@ -33,32 +33,32 @@ fn each_zone_has_a_subnet_of_its_own() {
 }
 
 #[test]
-fn a_seventeenth_zone_has_none() {
+fn seventeenth_zone_gets_no_subnet() {
     let zones: Vec<String> = (0..17).map(|number| format!("z{number}")).collect();
     let network = Network::new("10.0.0.0/24".parse().unwrap(), zones.iter().map(String::as_str)).unwrap();
     assert_eq!(network.subnets().len(), 16);
     assert_eq!(network.subnets()[15].range.to_string(), "10.0.0.240/28");
-    assert!(network.subnet_of("z16").is_none());
+    assert!(network.subnet_for_zone("z16").is_none());
 }
 
 #[test]
-fn an_address_just_given_comes_again_last() {
+fn last_allocated_address_is_reused_last() {
     let mut network = Network::new("10.0.0.0/24".parse().unwrap(), ["a"]).unwrap();
     let id = SubnetId::of("a");
-    network.gave(id, "10.0.0.6".parse().unwrap());
+    network.record_allocation(id, "10.0.0.6".parse().unwrap());
     let order: Vec<String> =
         network.subnet(id).unwrap().addresses().map(|address| address.to_string()).collect();
     assert_eq!(order.join(" ").replace("10.0.0.", ""), "7 8 9 10 11 12 13 14 4 5 6");
 }
 
 #[test]
-fn ranges_are_read_as_they_are_written() {
-    let read = |text: &str| match text.parse::<AddressRange>() {
+fn parses_cidr_blocks() {
+    let parse = |text: &str| match text.parse::<AddressRange>() {
         Ok(range) => format!("{range} to {}\n", range.last()),
         Err(invalid) => format!("{invalid}\n"),
     };
     let lines: String =
-        ["10.0.0.0/8", "10.0.0.1/8", "10.0.0.0", "10.0.0.0/33", "0.0.0.0/0"].map(read).concat();
+        ["10.0.0.0/8", "10.0.0.1/8", "10.0.0.0", "10.0.0.0/33", "0.0.0.0/0"].map(parse).concat();
     expect![[r#"
         10.0.0.0/8 to 10.255.255.255
         Invalid CIDR block: 10.0.0.1/8
@@ -72,7 +72,7 @@ fn ranges_are_read_as_they_are_written() {
 }
 
 #[test]
-fn ids_look_like_those_of_aws() {
+fn ids_use_aws_formats() {
     let subnet = SubnetId::of("us-east-1a");
     assert_eq!(subnet.to_string().parse(), Ok(subnet));
     let task = TaskId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
@@ -94,10 +94,11 @@ fn ids_look_like_those_of_aws() {
 }
 
 #[test]
-fn a_configuration_without_subnets_allows_all() {
+fn empty_subnet_list_allows_all_subnets() {
     let network = Network::new("10.0.0.0/16".parse().unwrap(), ["a", "b"]).unwrap();
-    let some = NetworkConfiguration { subnets: vec![SubnetId::of("b")], ..NetworkConfiguration::default() };
+    let restricted =
+        NetworkConfiguration { subnets: vec![SubnetId::of("b")], ..NetworkConfiguration::default() };
     assert_eq!(network.zones(Some(&NetworkConfiguration::default())), None);
-    assert_eq!(network.zones(Some(&some)), Some(vec!["b".into()]));
-    assert!(some.allows(SubnetId::of("b")) && !some.allows(SubnetId::of("a")));
+    assert_eq!(network.zones(Some(&restricted)), Some(vec!["b".into()]));
+    assert!(restricted.allows(SubnetId::of("b")) && !restricted.allows(SubnetId::of("a")));
 }

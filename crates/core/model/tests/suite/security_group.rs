@@ -1,4 +1,4 @@
-//! What a security group may allow, as people write it.
+//! Parsing and limits of security group rules.
 
 use barque_model::security_group::{AddressBlock, Direction, Traffic};
 use barque_model::{SecurityGroup, SecurityGroupRule, Timestamp};
@@ -15,12 +15,13 @@ fn rule(text: &str) -> Result<SecurityGroupRule, barque_model::Invalid> {
 }
 
 fn check(lines: &[&str], expected: Expect) {
-    let read = |line: &&str| rule(line).map_or_else(|invalid| invalid.to_string(), |rule| rule.to_string());
-    expected.assert_eq(&(lines.iter().map(read).collect::<Vec<_>>().join("\n") + "\n"));
+    let describe =
+        |line: &&str| rule(line).map_or_else(|invalid| invalid.to_string(), |rule| rule.to_string());
+    expected.assert_eq(&(lines.iter().map(describe).collect::<Vec<_>>().join("\n") + "\n"));
 }
 
 #[test]
-fn rules_read_as_they_are_written() {
+fn parses_and_formats_rules() {
     check(
         &[
             "tcp 80 80 0.0.0.0/0",
@@ -54,17 +55,17 @@ fn rules_read_as_they_are_written() {
 }
 
 #[test]
-fn a_group_takes_sixty_rules_in_each_direction() {
+fn limits_rules_to_sixty_per_direction() {
     let mut group = SecurityGroup::new("web", "", Timestamp(1)).unwrap();
     let rule = |last: u8| SecurityGroupRule {
         direction: Direction::Ingress,
         traffic: Traffic::All,
         peer: barque_model::security_group::Peer::Addresses(
-            AddressBlock::around([10, 0, 0, last].into(), 32).unwrap(),
+            AddressBlock::containing([10, 0, 0, last].into(), 32).unwrap(),
         ),
     };
     let rules: Vec<_> = (0..60).map(rule).collect();
-    group.change(&rules, &[]).unwrap();
-    group.clone().change(&[rule(60)], &[]).unwrap_err();
-    group.change(&[rule(60)], &[rule(0)]).unwrap();
+    group.change_rules(&rules, &[]).unwrap();
+    group.clone().change_rules(&[rule(60)], &[]).unwrap_err();
+    group.change_rules(&[rule(60)], &[rule(0)]).unwrap();
 }

@@ -1,4 +1,4 @@
-//! What is refused by itself, in which words, as which kind of error.
+//! Validation errors: their messages and exception types.
 
 use barque_model::container_definition::{
     ContainerDependency, DependencyCondition, FirelensConfiguration, FirelensType, HealthCheck,
@@ -12,7 +12,7 @@ use barque_model::{
 };
 use expect_test::{Expect, expect};
 
-fn said(result: Result<(), Invalid>) -> String {
+fn describe(result: Result<(), Invalid>) -> String {
     match result {
         Ok(()) => "accepted".to_string(),
         Err(Invalid::Parameter(message)) => format!("InvalidParameterException: {message}"),
@@ -31,17 +31,20 @@ fn container(name: &str) -> ContainerDefinition {
 }
 
 fn spec() -> TaskDefinitionSpec {
-    TaskDefinitionSpec::new(Family::new("web").expect("a name"), vec![container("main"), container("side")])
+    TaskDefinitionSpec::new(
+        Family::new("web").expect("valid family name"),
+        vec![container("main"), container("side")],
+    )
 }
 
 type Change = fn(&mut TaskDefinitionSpec);
 
-/// One line per change of a definition that is accepted without it.
+/// Prints the validation result of each change to an otherwise valid definition.
 fn check(changes: &[(&str, Change)], expected: Expect) {
     let line = |(name, change): &(&str, Change)| {
         let mut spec = spec();
         change(&mut spec);
-        format!("{name}: {}\n", said(validate(&spec)))
+        format!("{name}: {}\n", describe(validate(&spec)))
     };
     expected.assert_eq(&changes.iter().map(line).collect::<String>());
 }
@@ -50,28 +53,30 @@ fn port(container_port: u16, host_port: u16) -> PortMapping {
     PortMapping { container_port, host_port, ..PortMapping::default() }
 }
 
-fn after(container_name: &str, condition: DependencyCondition) -> ContainerDependency {
+fn dependency_on(container_name: &str, condition: DependencyCondition) -> ContainerDependency {
     ContainerDependency { container_name: container_name.into(), condition }
 }
 
-fn healthy_check() -> HealthCheck {
+fn valid_health_check() -> HealthCheck {
     let command = vec!["CMD-SHELL".into(), "true".into()];
     HealthCheck { command, interval_s: 30, timeout_s: 5, retries: 3, start_period_s: None }
 }
 
 #[test]
-fn containers_have_names_images_and_one_is_essential() {
+fn validates_container_names_images_and_essential() {
     check(
         &[
-            ("as it is", |_| {}),
+            ("unchanged", |_| {}),
             ("no containers", |spec| spec.containers.clear()),
-            ("eleven", |spec| spec.containers = (0..11).map(|at| container(&format!("c{at}"))).collect()),
-            ("twice the same", |spec| spec.containers[1].name = "main".into()),
+            ("eleven", |spec| {
+                spec.containers = (0..11).map(|index| container(&format!("c{index}"))).collect()
+            }),
+            ("duplicate name", |spec| spec.containers[1].name = "main".into()),
             ("no name", |spec| spec.containers[0].name.clear()),
             ("bad name", |spec| spec.containers[0].name = "a b".into()),
             ("no image", |spec| spec.containers[0].image.clear()),
             ("bad image", |spec| spec.containers[0].image = "a b".into()),
-            ("none essential", |spec| spec.containers.iter_mut().for_each(|it| it.essential = false)),
+            ("none essential", |spec| spec.containers.iter_mut().for_each(|item| item.essential = false)),
             ("bad variable", |spec| {
                 spec.containers[0].environment.insert("A=B".into(), String::new());
             }),
@@ -94,32 +99,32 @@ fn containers_have_names_images_and_one_is_essential() {
 }
 
 #[test]
-fn memory_and_cpu_fit_together() {
+fn validates_memory_and_cpu() {
     check(
         &[
             ("no memory", |spec| spec.containers[0].memory_mib = None),
-            ("soft alone", |spec| {
+            ("soft limit only", |spec| {
                 spec.containers[0].memory_mib = None;
                 spec.containers[0].memory_reservation_mib = Some(32);
             }),
-            ("of the task alone", |spec| {
-                spec.containers.iter_mut().for_each(|it| it.memory_mib = None);
+            ("task-level memory only", |spec| {
+                spec.containers.iter_mut().for_each(|item| item.memory_mib = None);
                 spec.memory_mib = Some(512);
             }),
             ("soft above hard", |spec| spec.containers[0].memory_reservation_mib = Some(128)),
-            ("soft is hard", |spec| spec.containers[0].memory_reservation_mib = Some(64)),
+            ("soft equals hard", |spec| spec.containers[0].memory_reservation_mib = Some(64)),
             ("too little", |spec| spec.containers[0].memory_mib = Some(5)),
             ("task below its containers", |spec| spec.memory_mib = Some(127)),
-            ("task as its containers", |spec| spec.memory_mib = Some(128)),
+            ("task equals its containers", |spec| spec.memory_mib = Some(128)),
             ("task CPU too small", |spec| spec.cpu_units = Some(127)),
             ("task CPU too large", |spec| spec.cpu_units = Some(196_609)),
             ("task CPU below its containers", |spec| {
                 spec.cpu_units = Some(256);
                 spec.containers[0].cpu_units = 257;
             }),
-            ("CPU beyond all numbers", |spec| {
+            ("CPU sum overflows", |spec| {
                 spec.cpu_units = Some(256);
-                spec.containers.iter_mut().for_each(|it| it.cpu_units = u32::MAX);
+                spec.containers.iter_mut().for_each(|item| item.cpu_units = u32::MAX);
             }),
         ],
         expect![[r#"
@@ -140,7 +145,7 @@ fn memory_and_cpu_fit_together() {
 }
 
 #[test]
-fn ports_follow_the_network_mode() {
+fn validates_ports_against_network_mode() {
     check(
         &[
             ("dynamic", |spec| spec.containers[0].port_mappings = vec![port(80, 0)]),
@@ -170,7 +175,9 @@ fn ports_follow_the_network_mode() {
                 spec.network_mode = NetworkMode::None;
                 spec.containers[0].port_mappings = vec![port(80, 0)];
             }),
-            ("too many", |spec| spec.containers[0].port_mappings = (1..=101).map(|it| port(it, 0)).collect()),
+            ("too many", |spec| {
+                spec.containers[0].port_mappings = (1..=101).map(|item| port(item, 0)).collect()
+            }),
         ],
         expect![[r#"
             dynamic: accepted
@@ -187,26 +194,30 @@ fn ports_follow_the_network_mode() {
 }
 
 #[test]
-fn dependencies_can_come_true() {
+fn validates_container_dependencies() {
     use DependencyCondition::{Complete, Healthy, Start, Success};
     check(
         &[
-            ("start", |spec| spec.containers[0].depends_on = vec![after("side", Start)]),
-            ("nobody", |spec| spec.containers[0].depends_on = vec![after("nobody", Start)]),
-            ("itself", |spec| spec.containers[0].depends_on = vec![after("main", Start)]),
+            ("start", |spec| spec.containers[0].depends_on = vec![dependency_on("side", Start)]),
+            ("nobody", |spec| spec.containers[0].depends_on = vec![dependency_on("nobody", Start)]),
+            ("itself", |spec| spec.containers[0].depends_on = vec![dependency_on("main", Start)]),
             ("circle", |spec| {
-                spec.containers[0].depends_on = vec![after("side", Start)];
-                spec.containers[1].depends_on = vec![after("main", Start)];
+                spec.containers[0].depends_on = vec![dependency_on("side", Start)];
+                spec.containers[1].depends_on = vec![dependency_on("main", Start)];
             }),
-            ("end of an essential one", |spec| spec.containers[0].depends_on = vec![after("side", Complete)]),
+            ("exit of an essential container", |spec| {
+                spec.containers[0].depends_on = vec![dependency_on("side", Complete)]
+            }),
             ("success of another", |spec| {
                 spec.containers[1].essential = false;
-                spec.containers[0].depends_on = vec![after("side", Success)];
+                spec.containers[0].depends_on = vec![dependency_on("side", Success)];
             }),
-            ("healthy without a check", |spec| spec.containers[0].depends_on = vec![after("side", Healthy)]),
+            ("healthy without a check", |spec| {
+                spec.containers[0].depends_on = vec![dependency_on("side", Healthy)]
+            }),
             ("healthy", |spec| {
-                spec.containers[1].health_check = Some(healthy_check());
-                spec.containers[0].depends_on = vec![after("side", Healthy)];
+                spec.containers[1].health_check = Some(valid_health_check());
+                spec.containers[0].depends_on = vec![dependency_on("side", Healthy)];
             }),
         ],
         expect![[r#"
@@ -223,23 +234,23 @@ fn dependencies_can_come_true() {
 }
 
 #[test]
-fn health_checks_keep_their_ranges() {
+fn validates_health_check_ranges() {
     fn with(spec: &mut TaskDefinitionSpec, change: impl FnOnce(&mut HealthCheck)) {
-        let mut check = healthy_check();
+        let mut check = valid_health_check();
         change(&mut check);
         spec.containers[0].health_check = Some(check);
     }
     check(
         &[
-            ("as it is", |spec| with(spec, |_| {})),
-            ("no command", |spec| with(spec, |it| it.command.clear())),
-            ("no kind", |spec| with(spec, |it| it.command = vec!["true".into()])),
-            ("kind alone", |spec| with(spec, |it| it.command = vec!["CMD".into()])),
-            ("none", |spec| with(spec, |it| it.command = vec!["NONE".into()])),
-            ("interval", |spec| with(spec, |it| it.interval_s = 4)),
-            ("timeout", |spec| with(spec, |it| it.timeout_s = 61)),
-            ("retries", |spec| with(spec, |it| it.retries = 0)),
-            ("start period", |spec| with(spec, |it| it.start_period_s = Some(301))),
+            ("unchanged", |spec| with(spec, |_| {})),
+            ("no command", |spec| with(spec, |item| item.command.clear())),
+            ("no kind", |spec| with(spec, |item| item.command = vec!["true".into()])),
+            ("kind alone", |spec| with(spec, |item| item.command = vec!["CMD".into()])),
+            ("none", |spec| with(spec, |item| item.command = vec!["NONE".into()])),
+            ("interval", |spec| with(spec, |item| item.interval_s = 4)),
+            ("timeout", |spec| with(spec, |item| item.timeout_s = 61)),
+            ("retries", |spec| with(spec, |item| item.retries = 0)),
+            ("start period", |spec| with(spec, |item| item.start_period_s = Some(301))),
         ],
         expect![[r#"
             as it is: accepted
@@ -256,7 +267,7 @@ fn health_checks_keep_their_ranges() {
 }
 
 #[test]
-fn where_it_may_run() {
+fn validates_constraints_and_compatibilities() {
     check(
         &[
             ("member of", |spec| {
@@ -285,7 +296,7 @@ fn where_it_may_run() {
 }
 
 #[test]
-fn tags_are_few_and_unlike() {
+fn validates_tag_count_keys_and_values() {
     let tag = |key: &str, value: &str| Tag { key: key.into(), value: value.into() };
     let cases = [
         ("fine", vec![tag("a", ""), tag("b", &"x".repeat(256))]),
@@ -293,9 +304,9 @@ fn tags_are_few_and_unlike() {
         ("no key", vec![tag("", "1")]),
         ("reserved", vec![tag("AWS:a", "1")]),
         ("long value", vec![tag("a", &"x".repeat(257))]),
-        ("too many", (0..51).map(|at| tag(&format!("k{at}"), "")).collect()),
+        ("too many", (0..51).map(|index| tag(&format!("k{index}"), "")).collect()),
     ];
-    let lines = cases.iter().map(|(name, tags)| format!("{name}: {}\n", said(tag::validate(tags))));
+    let lines = cases.iter().map(|(name, tags)| format!("{name}: {}\n", describe(tag::validate(tags))));
     expect![[r#"
         fine: accepted
         same key: InvalidParameterException: Duplicate tag keys found: a
@@ -309,7 +320,7 @@ fn tags_are_few_and_unlike() {
 }
 
 #[test]
-fn attributes_are_short_and_plain() {
+fn validates_attribute_names_and_values() {
     let attribute =
         |name: &str, value: Option<&str>| Attribute { name: name.into(), value: value.map(Into::into) };
     let cases = [
@@ -322,7 +333,8 @@ fn attributes_are_short_and_plain() {
         attribute("a", Some(" b")),
         attribute("a", Some("b;c")),
     ];
-    let lines = cases.iter().map(|it| format!("{:?} {:?}: {}\n", it.name, it.value, said(it.validate())));
+    let lines =
+        cases.iter().map(|item| format!("{:?} {:?}: {}\n", item.name, item.value, describe(item.validate())));
     expect![[r#"
         "ecs.os-type" Some("linux"): accepted
         "stack" None: accepted
@@ -337,7 +349,7 @@ fn attributes_are_short_and_plain() {
 }
 
 #[test]
-fn strategies_read_what_they_write() {
+fn placement_strategies_round_trip() {
     let cases = [
         ("random", None),
         ("random", Some("cpu")),
@@ -351,15 +363,15 @@ fn strategies_read_what_they_write() {
         ("spread", Some("zone")),
         ("pile", None),
     ];
-    let mut shown = String::new();
+    let mut output = String::new();
     for (kind, field) in cases {
-        shown += &match PlacementStrategy::parse(kind, field) {
+        output += &match PlacementStrategy::parse(kind, field) {
             Ok(strategy) => {
                 let (kind, field) = strategy.to_wire();
                 assert_eq!(PlacementStrategy::parse(kind, field.as_deref()), Ok(strategy));
                 format!("{kind} {field:?}\n")
             }
-            Err(invalid) => format!("{}\n", said(Err(invalid))),
+            Err(invalid) => format!("{}\n", describe(Err(invalid))),
         };
     }
     expect![[r#"
@@ -375,20 +387,20 @@ fn strategies_read_what_they_write() {
         InvalidParameterException: Invalid field for placement strategy of type 'spread': 'zone'.
         InvalidParameterException: Unknown placement strategy type: 'pile'.
     "#]]
-    .assert_eq(&shown);
+    .assert_eq(&output);
 }
 
 /// The worked numbers of the ECS developer guide.
 #[test]
-fn bounds_of_a_deployment_are_rounded_as_documented() {
-    let of = DeploymentConfiguration::between;
-    assert_eq!(4 - of(50, 200).healthy_min(4), 2, "50 % of 4 may stop 2");
-    assert_eq!(2 - of(75, 200).healthy_min(2), 0, "75 % of 2 may stop none");
-    assert_eq!(of(100, 200).total_max(4) - 4, 4, "200 % of 4 may start 4");
-    assert_eq!(of(100, 125).total_max(3) - 3, 0, "125 % of 3 may start none");
-    assert_eq!(of(100, 1000).total_max(u32::MAX), u32::MAX);
-    let said = [(100, 200), (0, 100), (100, 100), (101, 200), (50, 50), (0, 1001)].map(|(least, most)| {
-        format!("{least}..{most}: {}\n", said(of(least, most).validate(SchedulingStrategy::Replica)))
+fn deployment_bounds_round_as_documented() {
+    let bounds = DeploymentConfiguration::between;
+    assert_eq!(4 - bounds(50, 200).healthy_min(4), 2, "50 % of 4 may stop 2");
+    assert_eq!(2 - bounds(75, 200).healthy_min(2), 0, "75 % of 2 may stop none");
+    assert_eq!(bounds(100, 200).total_max(4) - 4, 4, "200 % of 4 may start 4");
+    assert_eq!(bounds(100, 125).total_max(3) - 3, 0, "125 % of 3 may start none");
+    assert_eq!(bounds(100, 1000).total_max(u32::MAX), u32::MAX);
+    let said = [(100, 200), (0, 100), (100, 100), (101, 200), (50, 50), (0, 1001)].map(|(min, max)| {
+        format!("{min}..{max}: {}\n", describe(bounds(min, max).validate(SchedulingStrategy::Replica)))
     });
     expect![[r#"
         100..200: accepted
@@ -401,19 +413,19 @@ fn bounds_of_a_deployment_are_rounded_as_documented() {
 }
 
 #[test]
-fn a_task_reserves_its_own_amounts_or_the_sum_of_its_containers() {
+fn reserves_task_level_amounts_or_container_sum() {
     let mut spec = spec();
     spec.containers[0].cpu_units = 100;
     spec.containers[1].memory_reservation_mib = Some(16);
     assert_eq!(spec.reserved(), Resources { cpu_units: 100, memory_mib: 80 });
 
-    let over = ContainerOverride {
+    let container_override = ContainerOverride {
         name: "side".into(),
         cpu_units: Some(7),
         memory_mib: Some(99),
         ..Default::default()
     };
-    let mut overrides = TaskOverride { containers: vec![over], ..TaskOverride::default() };
+    let mut overrides = TaskOverride { containers: vec![container_override], ..TaskOverride::default() };
     assert_eq!(spec.reserved_with(&overrides).cpu_units, 107);
     assert_eq!(
         spec.reserved_with(&overrides).memory_mib,
@@ -427,23 +439,23 @@ fn a_task_reserves_its_own_amounts_or_the_sum_of_its_containers() {
     assert_eq!(
         spec.reserved_with(&overrides).cpu_units,
         256,
-        "the task's own amount goes before its containers'"
+        "the task-level amount takes precedence over the containers' sum"
     );
 }
 
 #[test]
-fn static_ports_are_those_of_the_host() {
+fn static_ports_depend_on_network_mode() {
     let mut spec = spec();
     spec.containers[0].port_mappings = vec![port(80, 8080), port(81, 0)];
     let numbers =
-        |spec: &TaskDefinitionSpec| spec.static_ports().iter().map(|it| it.number).collect::<Vec<_>>();
+        |spec: &TaskDefinitionSpec| spec.static_ports().iter().map(|item| item.number).collect::<Vec<_>>();
     assert_eq!(numbers(&spec), [8080]);
     spec.network_mode = NetworkMode::Host;
     assert_eq!(numbers(&spec), [80, 81]);
 }
 
 #[test]
-fn a_task_has_one_log_router_and_its_writers_start_after_it() {
+fn validates_firelens_configuration() {
     fn route(container: &mut ContainerDefinition, options: &[(&str, &str)]) {
         let options = options.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
         container.firelens_configuration =
@@ -454,16 +466,16 @@ fn a_task_has_one_log_router_and_its_writers_start_after_it() {
         container.log_configuration =
             Some(LogConfiguration { driver: LogDriver::Awsfirelens, options, secret_options: Vec::new() });
     }
-    let own = [("config-file-type", "file"), ("config-file-value", "/own.conf")];
-    let whole = move |spec: &mut TaskDefinitionSpec| {
-        route(&mut spec.containers[1], &own);
+    let custom_config = [("config-file-type", "file"), ("config-file-value", "/own.conf")];
+    let configure_valid = move |spec: &mut TaskDefinitionSpec| {
+        route(&mut spec.containers[1], &custom_config);
         write(&mut spec.containers[0], &[("Name", "stdout"), ("log-driver-buffer-limit", "100")]);
     };
     let said = |change: &dyn Fn(&mut TaskDefinitionSpec)| {
         let mut spec = spec();
-        whole(&mut spec);
+        configure_valid(&mut spec);
         change(&mut spec);
-        said(validate(&spec))
+        describe(validate(&spec))
     };
     let all = [
         said(&|_| {}),
@@ -473,7 +485,7 @@ fn a_task_has_one_log_router_and_its_writers_start_after_it() {
         said(&|spec| write(&mut spec.containers[0], &[("log-driver-buffer-limit", "536870912")])),
         said(&|spec| route(&mut spec.containers[1], &[("config-file-type", "file")])),
         said(&|spec| route(&mut spec.containers[1], &[("enable-ecs-log-metadata", "no")])),
-        said(&|spec| spec.containers[1].depends_on.push(after("main", DependencyCondition::Start))),
+        said(&|spec| spec.containers[1].depends_on.push(dependency_on("main", DependencyCondition::Start))),
         said(&|spec| spec.containers[1].links.push("main:other".into())),
     ];
     expect![[r#"

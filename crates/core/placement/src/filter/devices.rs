@@ -1,18 +1,18 @@
 //! GPUs and other devices must be free, whole or in part.
 
 use crate::candidate::Candidate;
+use crate::failure::FilterFailure;
 use crate::request::Request;
-use crate::verdict::Verdict;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
-    request.devices.is_empty() || candidate.devices.lacks(&request.devices).is_none()
+    request.devices.is_empty() || candidate.devices.first_shortage(&request.devices).is_none()
 }
 
-pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<Verdict> {
-    let kind = candidate.devices.lacks(&request.devices)?;
-    Some(Verdict::Device {
+pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
+    let kind = candidate.devices.first_shortage(&request.devices)?;
+    Some(FilterFailure::Device {
         kind,
         free_thousandths: candidate.devices.parts(kind).iter().sum(),
-        wanted_thousandths: request.devices.parts(kind).iter().sum(),
+        required_thousandths: request.devices.parts(kind).iter().sum(),
     })
 }

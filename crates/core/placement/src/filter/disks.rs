@@ -1,16 +1,16 @@
-//! The instance's disks must have room: an image, a writable layer and logs come with every task.
+//! The instance's disks must have free space, because every task brings an image, a writable layer and logs.
 
 use crate::candidate::Candidate;
+use crate::failure::FilterFailure;
 use crate::request::Request;
-use crate::verdict::Verdict;
 use barque_model::Resources;
 
-/// Who asks for no room at all only wants to know whether a task belongs there, as the keeper of daemons does: what runs on a
-/// full disk runs on.
+/// A request for no resources only asks whether a task belongs on the instance, as the daemon reconciler
+/// does. It passes, so that running tasks stay on a full disk.
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     request.resources == Resources::default() || !candidate.instance.has_full_disk()
 }
 
-pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<Verdict> {
-    (!check(request, candidate)).then_some(Verdict::FullDisk)
+pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
+    (!check(request, candidate)).then_some(FilterFailure::FullDisk)
 }

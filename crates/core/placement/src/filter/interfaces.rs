@@ -1,13 +1,13 @@
-//! There must be room for the interface that a task has for itself.
+//! The instance must have a free network interface for an `awsvpc` task.
 
 use crate::candidate::Candidate;
+use crate::failure::FilterFailure;
 use crate::request::Request;
-use crate::verdict::Verdict;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     request.interfaces <= candidate.free_interfaces
 }
 
-pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<Verdict> {
-    (!check(request, candidate)).then_some(Verdict::NoInterface)
+pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
+    (!check(request, candidate)).then_some(FilterFailure::NoInterface)
 }

@@ -1,8 +1,8 @@
 //! `memberOf`: every expression must match the instance.
 
 use crate::candidate::Candidate;
+use crate::failure::FilterFailure;
 use crate::request::Request;
-use crate::verdict::Verdict;
 use alloc::string::ToString;
 use barque_query::Expr;
 
@@ -10,9 +10,9 @@ pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     unmatched(request, candidate).is_none()
 }
 
-pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<Verdict> {
+pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
     let expression = unmatched(request, candidate)?.to_string();
-    Some(Verdict::NotMember { expression })
+    Some(FilterFailure::NotMember { expression })
 }
 
 fn unmatched<'a>(request: &'a Request, candidate: &Candidate) -> Option<&'a Expr> {

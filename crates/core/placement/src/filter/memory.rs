@@ -1,16 +1,16 @@
 //! Memory must be free.
 
 use crate::candidate::Candidate;
+use crate::failure::FilterFailure;
 use crate::request::Request;
-use crate::verdict::Verdict;
 
 pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
     candidate.free.memory_mib >= request.resources.memory_mib
 }
 
-pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<Verdict> {
-    (!check(request, candidate)).then_some(Verdict::Memory {
+pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
+    (!check(request, candidate)).then_some(FilterFailure::Memory {
         free_mib: candidate.free.memory_mib,
-        wanted_mib: request.resources.memory_mib,
+        required_mib: request.resources.memory_mib,
     })
 }

@@ -1,5 +1,6 @@
-//! Clusters in a few lines of text: `i1 zone=a cpu=1024 mem=2048 port=80 task=web:2 stack=prod draining disconnected`.
-//! Instances are named `i` and a number; `cpu` and `mem` say what is free; words that are none of these are attributes.
+//! A text notation for clusters: `i1 zone=a cpu=1024 mem=2048 port=80 task=web:2 stack=prod draining
+//! disconnected`. Instances are named `i` and a number, `cpu` and `mem` are the free amounts, and any other
+//! word is an attribute.
 
 use barque_model::container_definition::ResourceType;
 use barque_model::placement::{PlacementConstraint, PlacementStrategy};
@@ -21,7 +22,12 @@ pub(crate) fn name(id: InstanceId) -> String {
 
 pub(crate) fn candidate(line: &str) -> Candidate {
     let mut words = line.split_whitespace();
-    let id = words.next().and_then(|name| name.strip_prefix('i')).expect("iN").parse().expect("a number");
+    let id = words
+        .next()
+        .and_then(|name| name.strip_prefix('i'))
+        .expect("iN")
+        .parse()
+        .expect("instance ID should be a number");
     let mut instance = ContainerInstance {
         id: InstanceId(id),
         cluster: ClusterName::new("default").unwrap(),
@@ -40,7 +46,7 @@ pub(crate) fn candidate(line: &str) -> Candidate {
         tags: Vec::new(),
     };
     let mut free = instance.registered;
-    let mut taken_ports = BTreeSet::new();
+    let mut used_ports = BTreeSet::new();
     let mut groups: BTreeMap<String, GroupCount> = BTreeMap::new();
     let mut gpus = Vec::new();
     let mut free_interfaces = 2;
@@ -51,7 +57,7 @@ pub(crate) fn candidate(line: &str) -> Candidate {
             "mem" => free.memory_mib = value.parse().unwrap(),
             "gpus" => gpus = parts(value),
             "interfaces" => free_interfaces = value.parse().unwrap(),
-            "port" => drop(taken_ports.insert(port(value))),
+            "port" => drop(used_ports.insert(port(value))),
             "reserved" => instance.reserved_ports.push(port(value)),
             "draining" => instance.status = InstanceStatus::Draining,
             "disconnected" => instance.connected = false,
@@ -70,10 +76,10 @@ pub(crate) fn candidate(line: &str) -> Candidate {
     let task_count = groups.values().map(|count| count.present).sum();
     let devices = Devices::of(ResourceType::Gpu, gpus);
     let instance = Arc::new(instance);
-    Candidate { instance, free, devices, taken_ports, free_interfaces, task_count, groups }
+    Candidate { instance, free, devices, used_ports, free_interfaces, task_count, groups }
 }
 
-/// Parts of GPUs in thousandths: `1000,500`.
+/// Parses GPU amounts in thousandths, such as `1000,500`.
 fn parts(text: &str) -> Vec<u32> {
     text.split(',').map(|part| part.parse().unwrap()).collect()
 }
@@ -82,7 +88,8 @@ fn port(text: &str) -> Port {
     Port { protocol: Protocol::Tcp, number: text.parse().unwrap() }
 }
 
-/// `count=3 cpu=256 mem=512 port=80 needs=stack distinct by=spread:host by=binpack:memory`, of group `web`.
+/// Parses a request for the group `web`, such as `count=3 cpu=256 mem=512 port=80 needs=stack distinct
+/// by=spread:host by=binpack:memory`.
 pub(crate) fn request(text: &str) -> Request {
     let mut request = Request {
         count: 1,

@@ -1,5 +1,5 @@
-//! One test program, so that all share the fixture language.
-#![expect(clippy::unwrap_used, reason = "a test that panics has failed, which is what it is for")]
+//! A single test binary, so that all tests share the fixture notation.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod fixture;
 mod place;

@@ -1,4 +1,4 @@
-//! Placement on small clusters: what goes where, and what is said of what does not.
+//! Placement results and failure reasons on small clusters.
 
 use crate::fixture;
 
@@ -6,18 +6,20 @@ use barque_placement::{Request, Workload, place};
 use expect_test::{Expect, expect};
 use std::sync::Arc;
 
-/// Places a request and prints where the tasks went; then, if some did not, the summary and every verdict.
+/// Places a request and prints the selected instances, followed by the summary and per-instance reasons if
+/// any task is unplaced.
 fn check(cluster: &str, request: &str, expected: Expect) {
     let mut view = fixture::view(cluster);
     let placement = place(&fixture::request(request), &mut view, 7);
-    let places: Vec<String> = placement.placed.iter().map(|placed| fixture::name(placed.instance)).collect();
-    let mut text = places.join(" ");
-    if let Some(refusal) = &placement.refused {
-        text += &format!("\n{} refused: {refusal}", refusal.count);
-        for (id, verdict) in &refusal.verdicts {
-            text += &format!("\n{}: {verdict} [{}]", fixture::name(*id), verdict.reason());
+    let instances: Vec<String> =
+        placement.placed.iter().map(|placed| fixture::name(placed.instance)).collect();
+    let mut text = instances.join(" ");
+    if let Some(failure) = &placement.unplaced {
+        text += &format!("\n{} unplaced: {failure}", failure.count);
+        for (id, reason) in &failure.reasons {
+            text += &format!("\n{}: {reason} [{}]", fixture::name(*id), reason.reason());
         }
-        if let Some((id, _)) = refusal.closest() {
+        if let Some((id, _)) = failure.closest() {
             text += &format!("\nclosest: {}", fixture::name(*id));
         }
     }
@@ -25,7 +27,7 @@ fn check(cluster: &str, request: &str, expected: Expect) {
 }
 
 #[test]
-fn every_instance_says_what_did_not_fit_first() {
+fn reports_first_failed_filter_per_instance() {
     check(
         "i1 draining mem=1
          i2 disconnected
@@ -53,7 +55,7 @@ fn every_instance_says_what_did_not_fit_first() {
 }
 
 #[test]
-fn a_machine_with_a_full_disk_gets_no_more_tasks() {
+fn skips_instance_with_full_disk() {
     check(
         "i1 barque.full-disk=/var mem=2048 task=web
          i2 mem=512",
@@ -68,7 +70,7 @@ fn a_machine_with_a_full_disk_gets_no_more_tasks() {
 }
 
 #[test]
-fn a_batch_stops_where_the_cluster_is_full() {
+fn batch_stops_when_cluster_is_full() {
     check(
         "i1 mem=1024
          i2 mem=512
@@ -85,7 +87,7 @@ fn a_batch_stops_where_the_cluster_is_full() {
 }
 
 #[test]
-fn a_gpu_is_never_put_together_from_parts() {
+fn gpu_is_not_assembled_from_fractions() {
     check(
         "i1
          i2 gpus=400
@@ -104,25 +106,26 @@ fn a_gpu_is_never_put_together_from_parts() {
 }
 
 #[test]
-fn whole_gpus_stay_whole_for_those_who_need_them() {
+fn workload_preserves_whole_gpus() {
     let mut view = fixture::view("i1 gpus=1000\ni2 gpus=500\ni3 cpu=100 gpus=1000");
     let half = fixture::request("count=3 cpu=100 gpus=500");
     let whole = fixture::request("cpu=500 gpus=1000");
     let workload =
         Workload::default().with(half.resources, &half.devices, 1).with(whole.resources, &whole.devices, 1);
     let placement = place(&Request { workload: Some(Arc::new(workload)), ..half }, &mut view, 7);
-    let places: Vec<String> = placement.placed.iter().map(|placed| fixture::name(placed.instance)).collect();
-    // First the GPU that is half taken, then the one that lacks the CPU for a whole task.
-    assert_eq!(places, ["i2", "i3", "i1"]);
+    let instances: Vec<String> =
+        placement.placed.iter().map(|placed| fixture::name(placed.instance)).collect();
+    // First the half-used GPU, then the instance that lacks the CPU for a whole-GPU task.
+    assert_eq!(instances, ["i2", "i3", "i1"]);
 }
 
 #[test]
-fn a_cluster_without_instances_says_so() {
+fn reports_empty_cluster() {
     check("", "", expect!["1 refused: no instances"]);
 }
 
 #[test]
-fn a_task_with_an_interface_goes_where_one_is_left_in_its_subnets() {
+fn awsvpc_task_needs_free_interface_in_its_subnets() {
     check(
         "i1 zone=a
          i2 zone=b interfaces=1
@@ -139,7 +142,7 @@ fn a_task_with_an_interface_goes_where_one_is_left_in_its_subnets() {
 }
 
 #[test]
-fn a_static_port_is_taken_once_per_instance() {
+fn static_port_is_used_once_per_instance() {
     check(
         "i1
          i2 port=80",
@@ -154,8 +157,8 @@ fn a_static_port_is_taken_once_per_instance() {
 }
 
 #[test]
-fn the_default_of_services_fills_empty_zones_first_then_the_emptiest_instance() {
-    // ECS's worked example: one task in zone a, none in b and c: the next ones go to b and c.
+fn default_service_strategy_spreads_by_zone_then_instance() {
+    // ECS's worked example: with one task in zone a and none in b and c, the next tasks go to b and c.
     check(
         "i1 zone=a task=web
          i2 zone=b
@@ -167,7 +170,7 @@ fn the_default_of_services_fills_empty_zones_first_then_the_emptiest_instance() 
 }
 
 #[test]
-fn binpack_takes_the_instance_with_the_least_left_that_still_fits() {
+fn binpack_selects_fullest_fitting_instance() {
     check(
         "i1 mem=2048
          i2 mem=700
@@ -179,7 +182,7 @@ fn binpack_takes_the_instance_with_the_least_left_that_still_fits() {
 }
 
 #[test]
-fn binpack_looks_at_the_field_it_names() {
+fn binpack_uses_specified_field() {
     check(
         "i1 mem=100 cpu=1000
          i2 mem=2000 cpu=200",
@@ -189,7 +192,7 @@ fn binpack_looks_at_the_field_it_names() {
 }
 
 #[test]
-fn strategies_apply_in_their_order() {
+fn strategies_apply_in_order() {
     let cluster = "i1 zone=a mem=2000
                    i2 zone=a mem=1000
                    i3 zone=b mem=1800
@@ -207,7 +210,7 @@ fn strategies_apply_in_their_order() {
 }
 
 #[test]
-fn spread_counts_only_the_own_group_and_absent_attributes_are_one_value() {
+fn spread_counts_own_group_and_buckets_absent_attributes() {
     check(
         "i1 rack=x task=other:9
          i2 rack=y task=web
@@ -219,7 +222,7 @@ fn spread_counts_only_the_own_group_and_absent_attributes_are_one_value() {
 }
 
 #[test]
-fn expressions_see_the_tasks_of_the_batch() {
+fn expressions_see_earlier_tasks_of_batch() {
     check(
         "i1 task=db
          i2
@@ -236,13 +239,13 @@ fn expressions_see_the_tasks_of_the_batch() {
 }
 
 #[test]
-fn without_strategies_a_batch_goes_round() {
+fn batch_is_round_robin_without_strategies() {
     check("i1\ni2\ni3", "count=6", expect!["i1 i2 i3 i1 i2 i3"]);
 }
 
 #[test]
-fn subnets_do_not_bind_tasks_without_an_interface() {
-    let within = |text: &str| fixture::request(text).with_zones(Some(vec!["b".into()])).zones;
-    assert_eq!(within("interface"), Some(vec!["b".into()]));
-    assert_eq!(within(""), None);
+fn subnets_apply_only_to_awsvpc_tasks() {
+    let zones_for = |text: &str| fixture::request(text).with_zones(Some(vec!["b".into()])).zones;
+    assert_eq!(zones_for("interface"), Some(vec!["b".into()]));
+    assert_eq!(zones_for(""), None);
 }

@@ -1,4 +1,4 @@
-//! What placement never does, whatever the cluster.
+//! Properties of placement that hold for any cluster.
 
 use crate::fixture;
 
@@ -29,20 +29,20 @@ fn cluster() -> impl Strategy<Value = View> {
     })
 }
 
-/// Large enough for an index to matter, with many instances alike.
+/// Generates a fleet large enough to exercise the index, with many identical instances.
 fn fleet() -> impl Strategy<Value = View> {
-    let alike = Just("zone=a cpu=500 mem=900".to_owned());
-    let line = prop_oneof![3 => alike, 2 => Just("zone=b".to_owned()), 2 => instance_line()];
+    let identical = Just("zone=a cpu=500 mem=900".to_owned());
+    let line = prop_oneof![3 => identical, 2 => Just("zone=b".to_owned()), 2 => instance_line()];
     prop::collection::vec(line, 0..130).prop_map(|lines| {
         let lines = lines.iter().enumerate().map(|(number, line)| format!("i{} {line}", number + 1));
         fixture::view(&lines.collect::<Vec<_>>().join("\n"))
     })
 }
 
-/// Chains that an index serves: one attribute at most, and first.
+/// Generates strategy chains that the index supports: at most one attribute, in first place.
 fn indexed_chain() -> impl Strategy<Value = Vec<PlacementStrategy>> {
-    let own = strategy().prop_filter("its own keys", |each| {
-        !matches!(each, PlacementStrategy::Spread(SpreadField::Attribute(_)))
+    let own = strategy().prop_filter("per-instance strategies only", |item| {
+        !matches!(item, PlacementStrategy::Spread(SpreadField::Attribute(_)))
     });
     (any::<bool>(), prop::collection::vec(own, 0..3)).prop_map(|(by_zone, own)| {
         let zones = PlacementStrategy::Spread(SpreadField::Attribute("ecs.availability-zone".into()));
@@ -72,10 +72,10 @@ fn any_request() -> impl Strategy<Value = Request> {
     )
 }
 
-/// One more task of the request on a candidate, done by hand.
+/// Charges one task of the request to a candidate, independently of the view.
 fn charge(candidate: &mut Candidate, request: &Request) {
-    candidate.free = candidate.free.minus(request.resources).expect("what was placed fits");
-    candidate.taken_ports.extend(request.ports.iter().copied());
+    candidate.free = candidate.free.checked_sub(request.resources).expect("placed task should fit");
+    candidate.used_ports.extend(request.ports.iter().copied());
     candidate.task_count += 1;
     let count = candidate.groups.entry(request.group.clone()).or_default();
     count.present += 1;
@@ -84,72 +84,72 @@ fn charge(candidate: &mut Candidate, request: &Request) {
 
 proptest! {
     #[test]
-    fn no_task_goes_where_it_does_not_fit_and_none_is_refused_while_a_place_is_left(
+    fn placements_fit_and_failures_are_exhaustive(
         view in cluster(), request in any_request(), seed: u64,
     ) {
         let placement = place(&request, &mut view.clone(), seed);
         let mut replay = view;
         for placed in &placement.placed {
-            let mut candidate = replay.get(placed.instance).expect("a known instance").clone();
+            let mut candidate = replay.get(placed.instance).expect("instance should be in the view").clone();
             prop_assert_eq!(check(&request, &candidate), Ok(()));
             charge(&mut candidate, &request);
             replay.put(candidate);
         }
-        let refused = placement.refused.as_ref().map_or(0, |refusal| refusal.count);
-        prop_assert_eq!(placement.placed.len() as u32 + refused, request.count);
-        if let Some(refusal) = &placement.refused {
-            prop_assert_eq!(refusal.verdicts.len(), replay.candidates().len());
+        let unplaced = placement.unplaced.as_ref().map_or(0, |failure| failure.count);
+        prop_assert_eq!(placement.placed.len() as u32 + unplaced, request.count);
+        if let Some(failure) = &placement.unplaced {
+            prop_assert_eq!(failure.reasons.len(), replay.candidates().len());
             prop_assert!(replay.candidates().iter().all(|candidate| check(&request, candidate).is_err()));
         }
     }
 
     #[test]
-    fn distinct_instance_is_kept(view in cluster(), request in any_request(), seed: u64) {
+    fn distinct_instance_is_enforced(view in cluster(), request in any_request(), seed: u64) {
         let request = Request { distinct_instance: true, ..request };
         let placement = place(&request, &mut view.clone(), seed);
         let distinct: BTreeSet<_> = placement.placed.iter().map(|placed| placed.instance).collect();
         prop_assert_eq!(distinct.len(), placement.placed.len());
         for id in distinct {
-            prop_assert_eq!(view.get(id).expect("a known instance").group("web").present, 0);
+            prop_assert_eq!(view.get(id).expect("instance should be in the view").group("web").present, 0);
         }
     }
 
     #[test]
-    fn a_seed_gives_one_answer(view in cluster(), request in any_request(), seed: u64) {
+    fn placement_is_deterministic_for_seed(view in cluster(), request in any_request(), seed: u64) {
         prop_assert_eq!(place(&request, &mut view.clone(), seed), place(&request, &mut view.clone(), seed));
     }
 
     #[test]
-    fn every_pick_is_the_best_by_a_plain_scan(view in cluster(), request in any_request(), seed: u64) {
+    fn each_pick_is_best_by_full_scan(view in cluster(), request in any_request(), seed: u64) {
         let mut replay = view.clone();
         for placed in place(&request, &mut view.clone(), seed).placed {
-            let chosen = keys(&request, &replay, replay.get(placed.instance).expect("a known instance"));
+            let chosen = keys(&request, &replay, replay.get(placed.instance).expect("instance should be in the view"));
             for candidate in replay.candidates().iter().filter(|candidate| check(&request, candidate).is_ok()) {
                 prop_assert!(chosen <= keys(&request, &replay, candidate));
             }
-            let mut candidate = replay.get(placed.instance).expect("a known instance").clone();
+            let mut candidate = replay.get(placed.instance).expect("instance should be in the view").clone();
             charge(&mut candidate, &request);
             replay.put(candidate);
         }
     }
 
     #[test]
-    fn a_kept_view_decides_as_a_look_at_all_instances_does(
+    fn indexed_view_matches_full_scan(
         view in fleet(), request in any_request(), chain in indexed_chain(), count in 1..12_u32, seed: u64,
     ) {
         let request = Request { count, ..request }.with_strategies(chain);
         let expected = place(&request, &mut view.clone(), seed);
-        prop_assert_eq!(place(&request, &mut view.kept(), seed), expected);
+        prop_assert_eq!(place(&request, &mut view.indexed(), seed), expected);
     }
 
     #[test]
-    fn fragments_are_weighed_alike_in_kept_and_other_views(
+    fn fragmentation_ranking_matches_with_and_without_index(
         machines in prop::collection::vec((0..2000_u32, 1..=1000_u32), 1..40),
         tasks in prop::collection::vec((0..500_u32, 1..=10_u32), 1..20), seed: u64,
     ) {
         let line = |(number, (cpu, part)): (usize, &(u32, u32))| format!("i{} cpu={cpu} gpus=1000,{part}", number + 1);
         let mut view = fixture::view(&machines.iter().enumerate().map(line).collect::<Vec<_>>().join("\n"));
-        let mut kept = view.clone().kept();
+        let mut indexed = view.clone().indexed();
         let requests = tasks.iter().map(|(cpu, tenths)| fixture::request(&format!("cpu={cpu} gpus={}", tenths * 100)));
         let requests: Vec<Request> = requests.collect();
         let workload = requests.iter().fold(Workload::default(), |workload, request| {
@@ -158,17 +158,17 @@ proptest! {
         let workload = Arc::new(workload);
         for request in requests {
             let request = Request { workload: Some(Arc::clone(&workload)), ..request };
-            prop_assert_eq!(place(&request, &mut kept, seed), place(&request, &mut view, seed));
+            prop_assert_eq!(place(&request, &mut indexed, seed), place(&request, &mut view, seed));
         }
     }
 
     #[test]
-    fn a_kept_view_follows_every_change(
+    fn index_tracks_incremental_changes(
         view in fleet(), changes in prop::collection::vec((1..130_u128, instance_line(), 0..4_u8), 0..30),
         request in any_request(), chain in indexed_chain(), seed: u64,
     ) {
         let request = Request { count: 1, ..request }.with_strategies(chain);
-        let mut view = view.kept();
+        let mut view = view.indexed();
         for (id, line, change) in changes {
             match change {
                 0 => view.remove(InstanceId(id)),
@@ -176,8 +176,8 @@ proptest! {
                 _ => view.put(fixture::candidate(&format!("i{id} {line}"))),
             }
         }
-        // Kept anew, it makes its index from the instances as they are.
-        let expected = place(&request, &mut view.clone().kept(), seed);
+        // Re-indexing rebuilds the index from the current instances.
+        let expected = place(&request, &mut view.clone().indexed(), seed);
         prop_assert_eq!(place(&request, &mut view, seed), expected);
     }
 
@@ -195,12 +195,12 @@ proptest! {
         let lines: Vec<String> = (1..=instances).map(|number| format!("i{number} mem=2000")).collect();
         let mut view = fixture::view(&lines.join("\n"));
         let _ = place(&fixture::request(&format!("count={count} mem=500 by=binpack:memory")), &mut view, seed);
-        let partly = view.candidates().iter().filter(|each| !matches!(each.free.memory_mib, 0 | 2000)).count();
+        let partly = view.candidates().iter().filter(|item| !matches!(item.free.memory_mib, 0 | 2000)).count();
         prop_assert!(partly <= 1);
     }
 }
 
-/// The keys of the deterministic strategies up to the first random one, found by scanning.
+/// Computes by scanning the keys of the strategies before the first random one.
 fn keys(request: &Request, view: &View, candidate: &Candidate) -> Vec<u64> {
     let mut keys = Vec::new();
     for strategy in request.strategies.iter().take(5) {
@@ -213,8 +213,8 @@ fn keys(request: &Request, view: &View, candidate: &Candidate) -> Vec<u64> {
             PlacementStrategy::Spread(SpreadField::Instance) => candidate.group("web").staying.into(),
             PlacementStrategy::Spread(SpreadField::Attribute(_)) => {
                 let mut zones: BTreeMap<&str, u64> = BTreeMap::new();
-                for each in view.candidates() {
-                    *zones.entry(each.instance.zone()).or_default() += u64::from(each.group("web").staying);
+                for item in view.candidates() {
+                    *zones.entry(item.instance.zone()).or_default() += u64::from(item.group("web").staying);
                 }
                 zones[candidate.instance.zone()]
             }

@@ -1,4 +1,4 @@
-//! Which tasks are stopped.
+//! Scale-in order.
 
 use crate::fixture;
 
@@ -6,7 +6,7 @@ use barque_model::{Resources, TaskId};
 use barque_placement::{Stoppable, scale_in};
 use expect_test::{Expect, expect};
 
-/// Tasks as `T@N` or `T@N/RANK` (instance `iN`, each of 500 MiB), without a rank 0 as `T@N/-`.
+/// Tasks are written `T@N` (rank 0), `T@N/RANK` or `T@N/-` (no rank). Each reserves 500 MiB on instance `iN`.
 fn check(cluster: &str, tasks: &str, request: &str, expected: Expect) {
     let request = fixture::request(request);
     let task = |word: &str| {
@@ -32,14 +32,14 @@ const ZONES: &str = "i1 zone=a
                      i5 zone=c";
 
 #[test]
-fn the_default_of_services_stops_where_the_zone_has_most_then_the_instance() {
-    // ECS's worked example: one task in zone a, two in b and c each: the next to stop is in b or c.
+fn default_strategy_stops_in_fullest_zone_then_instance() {
+    // ECS's worked example: with one task in zone a and two each in b and c, the next to stop is in b or c.
     check(ZONES, "1@1 2@2 3@3 4@4 5@5", "count=3 service", expect!["4 2 5"]);
     check(ZONES, "1@1 2@2 3@3 4@3 5@4", "count=2 service", expect!["3 2"]);
 }
 
 #[test]
-fn binpack_stops_where_most_is_left_afterwards() {
+fn binpack_stops_on_emptiest_instance() {
     check(
         "i1 mem=100\ni2 mem=900\ni3 mem=500",
         "1@1 2@2 3@3 4@3",
@@ -49,12 +49,12 @@ fn binpack_stops_where_most_is_left_afterwards() {
 }
 
 #[test]
-fn lower_ranks_go_first_and_tasks_without_one_only_count() {
+fn lower_ranks_stop_first_and_unranked_tasks_only_count() {
     check(ZONES, "1@1/1 2@2/2 3@3/0 4@2/-", "count=9 service", expect!["3 1 2"]);
     check(ZONES, "1@1 2@2/- 3@3/- 4@4 5@5", "count=1 service", expect!["4"]);
 }
 
 #[test]
-fn on_an_instance_the_first_given_goes_first() {
+fn equal_ranks_stop_in_input_order() {
     check("i1", "3@1 2@1 1@1", "count=2", expect!["3 2"]);
 }

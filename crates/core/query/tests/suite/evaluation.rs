@@ -1,5 +1,5 @@
-//! Which instances an expression admits: the examples of AWS's documentation first, then every operator and the
-//! corners that the documentation leaves open.
+//! Evaluation of expressions: AWS's documented examples, every operator, and cases that the documentation
+//! leaves unspecified.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use crate::fixture::Instance;
 use barque_query::parse;
 use expect_test::{Expect, expect};
 
-/// Five instances that differ in everything the language can ask.
+/// Five instances that differ in every queryable property.
 const FLEET: &str = "
     i1 connected version=1.14.4 ec2=i-abcd1234 registered=1518393600000 tasks=1 groups=service:production ecs.availability-zone=us-east-1a ecs.instance-type=t2.small stack=prod cores=8
     i2 connected version=1.14.5 ec2=i-wxyx7890 registered=1518480000000 tasks=0 ecs.availability-zone=us-east-1b ecs.instance-type=g2.2xlarge stack=test cores=16
@@ -15,7 +15,7 @@ const FLEET: &str = "
     i4 connected tasks=2 groups=database,service:production ecs.availability-zone=us-east-1c ecs.instance-type=m5g2.large cores=many
     i5 connected version=latest registered=1529360908999 tasks=9 groups=service:web";
 
-/// One line per expression: the instances it admits.
+/// Prints the matching instances for each expression.
 fn check(expressions: &str, expected: Expect) {
     let fleet: Vec<(&str, Instance)> = FLEET
         .lines()
@@ -37,7 +37,7 @@ fn check(expressions: &str, expected: Expect) {
 }
 
 #[test]
-fn the_documented_examples() {
+fn evaluates_documented_examples() {
     check(
         "
         attribute:ecs.instance-type == t2.small
@@ -69,7 +69,7 @@ fn the_documented_examples() {
 }
 
 #[test]
-fn every_operator_has_a_word() {
+fn operators_have_keyword_forms() {
     check(
         "
         attribute:stack == prod
@@ -123,7 +123,7 @@ fn every_operator_has_a_word() {
 }
 
 #[test]
-fn an_absent_value_fails_every_test_but_not_exists() {
+fn absent_value_matches_only_not_exists() {
     check(
         "
         attribute:nothing == x
@@ -157,7 +157,7 @@ fn an_absent_value_fails_every_test_but_not_exists() {
 }
 
 #[test]
-fn an_empty_value_is_a_value() {
+fn empty_value_counts_as_present() {
     check(
         "
         attribute:stack == ''
@@ -175,7 +175,7 @@ fn an_empty_value_is_a_value() {
 }
 
 #[test]
-fn a_negative_test_of_groups_means_no_such_task() {
+fn negative_group_test_requires_no_matching_task() {
     check(
         "
         task:group == database
@@ -201,7 +201,7 @@ fn a_negative_test_of_groups_means_no_such_task() {
 }
 
 #[test]
-fn a_pattern_matches_the_whole_value() {
+fn pattern_must_match_whole_value() {
     check(
         r"
         attribute:ecs.instance-type =~ g2
@@ -249,7 +249,7 @@ fn versions_compare_by_number() {
 }
 
 #[test]
-fn dates_have_the_documented_forms_and_compare_as_precisely_as_they_are_written() {
+fn dates_compare_at_written_precision() {
     check(
         "
         registeredAt == 2018-06-18T22:28:28+00:00
@@ -279,7 +279,7 @@ fn dates_have_the_documented_forms_and_compare_as_precisely_as_they_are_written(
 }
 
 #[test]
-fn attributes_order_as_numbers_where_both_are_and_as_text_otherwise() {
+fn attribute_ordering_is_numeric_for_integers() {
     check(
         "
         attribute:cores > 9
@@ -299,7 +299,7 @@ fn attributes_order_as_numbers_where_both_are_and_as_text_otherwise() {
 }
 
 #[test]
-fn not_binds_before_and_before_or() {
+fn precedence_is_not_then_and_then_or() {
     check(
         "
         not agentConnected == true or runningTasksCount == 0

@@ -1,5 +1,5 @@
-//! The query language: how it is read, and what it finds.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+//! Parsing and evaluation tests for the query language.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod evaluation;
 mod fixture;

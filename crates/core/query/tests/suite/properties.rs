@@ -17,7 +17,7 @@ fn comparison() -> impl Strategy<Value = Comparison> {
     ])
 }
 
-/// Values with everything that needs quotes, and bare words, and words of the language.
+/// Generates values that need quoting, bare words and keywords.
 fn value() -> impl Strategy<Value = String> {
     prop_oneof!["[a-z0-9.:/-]{1,12}", "[ -~]{0,8}", "\\PC{0,6}", "and|or|not|in|exists|==|'|\"|''"]
 }
@@ -72,8 +72,9 @@ fn expression() -> impl Strategy<Value = Expr> {
     })
 }
 
-/// Text made of the language's own pieces reaches deeper than random characters.
-fn near_text() -> impl Strategy<Value = String> {
+/// Generates text from the language's own tokens, which exercises the parser more deeply than random
+/// characters.
+fn almost_valid_text() -> impl Strategy<Value = String> {
     let piece = prop_oneof![
         prop::sample::select(vec![
             "attribute:a",
@@ -117,7 +118,7 @@ fn near_text() -> impl Strategy<Value = String> {
         value(),
     ];
     (prop::collection::vec(piece, 0..20), prop::sample::select(vec![" ", ""]))
-        .prop_map(|(pieces, glue)| pieces.join(glue))
+        .prop_map(|(pieces, separator)| pieces.join(separator))
 }
 
 fn instance() -> Instance {
@@ -128,15 +129,15 @@ fn instance() -> Instance {
 
 proptest! {
     #[test]
-    fn printing_and_parsing_gives_the_same_tree(expression in expression()) {
+    fn canonical_text_round_trips(expression in expression()) {
         let text = expression.to_string();
-        let again = parse_canonical(&text).map_err(|error| TestCaseError::fail(error.render(&text)))?;
-        prop_assert_eq!(&again, &expression);
-        prop_assert_eq!(again.to_string(), text);
+        let reparsed = parse_canonical(&text).map_err(|error| TestCaseError::fail(error.render(&text)))?;
+        prop_assert_eq!(&reparsed, &expression);
+        prop_assert_eq!(reparsed.to_string(), text);
     }
 
     #[test]
-    fn no_text_panics_and_every_error_points_into_it(text in prop_oneof![near_text(), any::<String>()]) {
+    fn parser_never_panics_and_error_spans_are_valid(text in prop_oneof![almost_valid_text(), any::<String>()]) {
         match parse(&text) {
             Ok(expression) => {
                 let _total = expression.matches(&instance());
@@ -150,7 +151,7 @@ proptest! {
     }
 
     #[test]
-    fn not_is_the_opposite_and_joins_are_those_of_logic(left in expression(), right in expression()) {
+    fn logical_operators_follow_boolean_algebra(left in expression(), right in expression()) {
         let subject = instance();
         let (is_left, is_right) = (left.matches(&subject), right.matches(&subject));
         prop_assert_eq!(Expr::Not(Box::new(left.clone())).matches(&subject), !is_left);
@@ -158,9 +159,9 @@ proptest! {
         prop_assert_eq!(Expr::Or(vec![left, right]).matches(&subject), is_left || is_right);
     }
 
-    /// Days are told apart by the calendar's own rule, one after the other, over more than one era of 400 years.
+    /// Covers valid calendar dates across several 400-year eras.
     #[test]
-    fn a_day_is_after_the_day_before(year in 2..=9998_u32, month in 1..=12_u32, day in 1..=31_u32) {
+    fn dates_round_trip_and_apply_offsets(year in 2..=9998_u32, month in 1..=12_u32, day in 1..=31_u32) {
         let text = format!("{year:04}-{month:02}-{day:02}");
         if let Some(date) = Date::parse(&text) {
             prop_assert_eq!(date.to_string(), format!("{text}T00:00:00Z"));
@@ -170,7 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn a_version_is_read_back_and_equals_itself(text in "[0-9]{1,5}(\\.[0-9]{1,5}){0,4}(-[a-z0-9.-]{1,6})?") {
+    fn versions_round_trip(text in "[0-9]{1,5}(\\.[0-9]{1,5}){0,4}(-[a-z0-9.-]{1,6})?") {
         if let Some(version) = Version::parse(&text) {
             prop_assert_eq!(Version::parse(&version.to_string()), Some(version.clone()));
             prop_assert!(version.compare(&version).is_eq());

@@ -1,11 +1,11 @@
-//! Canonical text, and what is said about text that is not an expression.
+//! Canonical text and parse error messages.
 
 use std::fmt::Write as _;
 
 use barque_query::{NESTING_MAX, ParseErrorKind, TEXT_CHARS_MAX, parse, parse_canonical};
 use expect_test::{Expect, expect};
 
-/// One line per text: its canonical text, or the text with the caret.
+/// Prints the canonical text or the rendered error for each input line.
 fn check(texts: &str, expected: Expect) {
     let mut table = String::new();
     for text in texts.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -18,7 +18,7 @@ fn check(texts: &str, expected: Expect) {
 }
 
 #[test]
-fn canonical_text_has_one_way_to_say_each_thing() {
+fn equivalent_inputs_share_canonical_text() {
     check(
         r#"
         attribute:stack==prod&&!attribute:a exists||runningTasksCount less_than 007
@@ -48,7 +48,7 @@ fn canonical_text_has_one_way_to_say_each_thing() {
 }
 
 #[test]
-fn errors_about_subjects_and_operators_say_what_would_be_right() {
+fn reports_subject_and_operator_errors() {
     check(
         "
         attribute:stack = prod
@@ -100,7 +100,7 @@ fn errors_about_subjects_and_operators_say_what_would_be_right() {
 }
 
 #[test]
-fn errors_about_arguments_say_what_would_be_right() {
+fn reports_argument_errors() {
     check(
         "
         runningTasksCount == +1
@@ -155,7 +155,7 @@ fn errors_about_arguments_say_what_would_be_right() {
 }
 
 #[test]
-fn errors_about_structure_say_what_would_be_right() {
+fn reports_structure_errors() {
     check(
         "
         attribute:stack == prod AND runningTasksCount > 1
@@ -189,7 +189,7 @@ fn errors_about_structure_say_what_would_be_right() {
 }
 
 #[test]
-fn an_empty_text_is_not_an_expression() {
+fn rejects_empty_text() {
     for text in ["", "  ", "\n\t"] {
         let error = parse(text).unwrap_err();
         assert!(
@@ -201,7 +201,7 @@ fn an_empty_text_is_not_an_expression() {
 }
 
 #[test]
-fn a_long_text_is_cut_around_the_caret() {
+fn truncates_long_text_around_caret() {
     let many = "attribute:a exists and ".repeat(20);
     let text = format!("{many}attribute:b = c and {many}");
     expect![[r#"
@@ -211,7 +211,7 @@ fn a_long_text_is_cut_around_the_caret() {
 }
 
 #[test]
-fn the_length_is_bounded_in_characters() {
+fn limits_length_in_characters() {
     let padded = |length: usize| format!("{:<length$}", "attribute:a == \u{fc}");
     assert!(parse(&padded(TEXT_CHARS_MAX)).is_ok());
     for length in [TEXT_CHARS_MAX + 1, 20 * TEXT_CHARS_MAX] {
@@ -235,7 +235,7 @@ fn nesting_is_bounded() {
 }
 
 #[test]
-fn the_canonical_text_of_the_longest_text_can_be_read_again() {
+fn longest_input_round_trips() {
     let unit = format!("{}attribute:a==b||", "!".repeat(NESTING_MAX));
     let text = unit.repeat(TEXT_CHARS_MAX / unit.len());
     let text = text.trim_end_matches('|');

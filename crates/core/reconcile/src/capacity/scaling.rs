@@ -1,8 +1,9 @@
-//! Managed scaling: how many instances the group of a capacity provider should have.
+//! Managed scaling: computes the desired size of a capacity provider's instance group.
 //!
-//! ECS publishes `CapacityProviderReservation = M / N x 100` (M instances needed, N there) and keeps it at the target. Here
-//! the same numbers give the size at once. With tasks that wait, M is N and as many as those need at least; without, it is
-//! the instances that have tasks. Daemons need none. Only idle instances go, and only after they were idle for the warm-up.
+//! ECS publishes `CapacityProviderReservation = M / N x 100` (M instances needed, N present) and tracks it to
+//! the target. Here the same numbers give the size directly. With waiting tasks, M is N plus the minimum that
+//! those tasks need; otherwise it is the number of instances with tasks other than daemons. Only instances
+//! that have been idle for the warm-up period are removed.
 
 use crate::census::count;
 use crate::plan::Plan;
@@ -16,26 +17,26 @@ use barque_model::{
 use barque_state::command::ScaleFleet;
 use barque_state::{Command, State};
 
-/// Most instances that leave with one command, which bounds its size.
+/// Maximum number of instances removed by one command, which bounds its size.
 const LEAVING_MAX: u32 = 10_000;
 
-/// The size that a fleet of `size` should have when `needed` instances are: the part of it that is in use comes to the
-/// target. It grows in steps and shrinks at once.
+/// Returns the new size of a fleet of `size` so that `needed` instances amount to the target utilization. The
+/// fleet grows in bounded steps and shrinks in one.
 #[must_use]
 pub fn size_for(scaling: &ManagedScaling, needed: u32, size: u32) -> u32 {
-    let wanted = (u64::from(needed) * 100).div_ceil(u64::from(scaling.target_percent.max(1)));
-    let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
-    if wanted <= size {
-        return wanted;
+    let desired = (u64::from(needed) * 100).div_ceil(u64::from(scaling.target_percent.max(1)));
+    let desired = u32::try_from(desired).unwrap_or(u32::MAX);
+    if desired <= size {
+        return desired;
     }
-    size.saturating_add((wanted - size).max(scaling.step_min).min(scaling.step_max))
+    size.saturating_add((desired - size).max(scaling.step_min).min(scaling.step_max))
 }
 
-/// Decides the sizes of all fleets that Barque manages.
+/// Plans the sizes of all fleets with managed scaling.
 pub(super) fn plan(state: &State, now: Timestamp) -> Plan {
     let mut plan = Plan::default();
     for provider in state.capacity_providers().filter(|provider| provider.settings.scaling.enabled) {
-        if let Some(cluster) = state.clusters().find(|cluster| cluster.has(provider)) {
+        if let Some(cluster) = state.clusters().find(|cluster| cluster.has_provider(provider)) {
             plan_fleet(&mut plan, state, cluster, provider, now);
         }
     }
@@ -58,31 +59,31 @@ fn plan_fleet(
         })
         .collect();
     let present = count(members.iter());
-    // Machines may be there that nobody here asked for; what was asked for may still be on its way.
+    // Instances may have been added externally, and requested ones may still be launching.
     let size = fleet.size.max(present);
     let waiting = needed_for_waiting(state, provider, &members);
     let idle: Vec<&ContainerInstance> =
         members.iter().copied().filter(|instance| state.is_idle(instance.id)).collect();
-    // Whoever waits beside an idle instance finds something else missing than room: another one would be of use only if
-    // it came in another zone.
+    // A task that waits despite an idle instance lacks something other than capacity, so another instance
+    // would help only in another zone.
     let zones = match provider.machine.as_ref().map(|machine| machine.zones.len()) {
         None | Some(0) => state.network().subnets().len().max(1),
         Some(allowed) => allowed,
     };
-    let is_of_use = idle.iter().filter(|instance| instance.takes_tasks()).count() < zones;
-    let extra = waiting.filter(|_| is_of_use).unwrap_or_default();
+    let would_help = idle.iter().filter(|instance| instance.accepts_tasks()).count() < zones;
+    let extra = waiting.filter(|_| would_help).unwrap_or_default();
     let needed = if extra > 0 { present.saturating_add(extra) } else { present - count(idle.iter()) };
-    let wanted = size_for(scaling, needed, size);
+    let desired = size_for(scaling, needed, size);
     let mut leaving = Vec::new();
     let mut next = size;
-    if wanted > size {
-        next = wanted;
-    } else if waiting.is_none() && wanted < size {
+    if desired > size {
+        next = desired;
+    } else if waiting.is_none() && desired < size {
         let warmup_ms = u64::from(scaling.warmup_s) * 1000;
         let settled_at = fleet.scaled_at.plus_ms(warmup_ms);
-        let mut surplus = size - wanted;
+        let mut surplus = size - desired;
         if now >= settled_at {
-            // First what never came.
+            // First cancel the instances that never registered.
             let missing = surplus.min(size - present);
             next -= missing;
             surplus -= missing;
@@ -106,14 +107,16 @@ fn plan_fleet(
 }
 
 fn idle_since(state: &State, instance: &ContainerInstance) -> Timestamp {
-    let ended = state.tasks_on(instance.id).filter_map(|task| task.times.stopped_at).max();
-    ended.unwrap_or_default().max(instance.registered_at)
+    let last_stopped_at = state.tasks_on(instance.id).filter_map(|task| task.times.stopped_at).max();
+    last_stopped_at.unwrap_or_default().max(instance.registered_at)
 }
 
-/// The fewest more instances that could hold all waiting tasks, by the largest instance there is; `None` if none waits.
-/// Tasks that it could not hold even when empty call for none: more of the same would not help them. Of a fleet without
-/// instances nothing is known yet: the first one tells, and stays while somebody waits, or it would be asked for again.
-/// Machines that Barque provides take one task each.
+/// Returns the minimum number of additional instances, of the largest existing size, that could hold all
+/// waiting tasks, or `None` if no task is waiting.
+///
+/// Tasks that would not fit even on an empty instance are ignored. An empty fleet needs one instance to learn
+/// its size; that instance is kept while tasks wait, or it would be requested again. Fargate machines hold
+/// one task each.
 fn needed_for_waiting(
     state: &State,
     provider: &CapacityProvider,
@@ -128,31 +131,33 @@ fn needed_for_waiting(
         return Some(1);
     };
     let mut sum = (0_u64, 0_u64);
-    let mut apart: BTreeMap<Apart<'_>, u32> = BTreeMap::new();
-    for task in waiting().filter(|task| largest.minus(task.reserved).is_some()) {
+    let mut conflicts: BTreeMap<Conflict<'_>, u32> = BTreeMap::new();
+    for task in waiting().filter(|task| largest.checked_sub(task.reserved).is_some()) {
         sum = (sum.0 + u64::from(task.reserved.cpu_units), sum.1 + u64::from(task.reserved.memory_mib));
-        for each in apart_of(task) {
-            *apart.entry(each).or_default() += 1;
+        for conflict in conflicts_of(task) {
+            *conflicts.entry(conflict).or_default() += 1;
         }
     }
-    let by = |sum: u64, one: u32| u32::try_from(sum.div_ceil(u64::from(one.max(1)))).unwrap_or(u32::MAX);
-    let by_amount = by(sum.0, largest.cpu_units).max(by(sum.1, largest.memory_mib));
-    Some(by_amount.max(apart.into_values().max().unwrap_or_default()))
+    let instances_for = |sum: u64, per_instance: u32| {
+        u32::try_from(sum.div_ceil(u64::from(per_instance.max(1)))).unwrap_or(u32::MAX)
+    };
+    let by_amount = instances_for(sum.0, largest.cpu_units).max(instances_for(sum.1, largest.memory_mib));
+    Some(by_amount.max(conflicts.into_values().max().unwrap_or_default()))
 }
 
 fn larger(one: Resources, other: Resources) -> Resources {
     one.max(other)
 }
 
-/// What keeps tasks from sharing an instance.
+/// A reason why tasks cannot share an instance.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Apart<'a> {
+enum Conflict<'a> {
     Port(Port),
     Group(&'a str),
 }
 
-fn apart_of(task: &Task) -> impl Iterator<Item = Apart<'_>> {
-    let is_lonely = task.placement.constraints.contains(&PlacementConstraint::DistinctInstance);
-    let ports = task.ports.iter().map(|port| Apart::Port(*port));
-    ports.chain(is_lonely.then_some(Apart::Group(&task.group)))
+fn conflicts_of(task: &Task) -> impl Iterator<Item = Conflict<'_>> {
+    let is_distinct = task.placement.constraints.contains(&PlacementConstraint::DistinctInstance);
+    let ports = task.ports.iter().map(|port| Conflict::Port(*port));
+    ports.chain(is_distinct.then_some(Conflict::Group(&task.group)))
 }

@@ -1,6 +1,6 @@
-//! Tasks that wait for capacity: placed when room comes, stopped when none came for too long.
+//! Tasks that wait for capacity: placed when it becomes available, and stopped after a timeout.
 
-use super::seat::place_at;
+use super::assignment::place_in_group;
 use crate::census::count;
 use crate::plan::{Note, Plan};
 use crate::view::Placer;
@@ -16,20 +16,21 @@ use barque_placement::Request;
 use barque_state::command::{PlaceTasks, StopTasks};
 use barque_state::{Command, State};
 
-/// Tasks looked at in one plan, those that wait longest: keeps a plan short when thousands wait.
-const LOOK_MAX: usize = 1000;
-/// Most tasks in one command, as for starting.
+/// Maximum number of waiting tasks, oldest first, that one plan examines. Keeps a plan short when thousands
+/// are waiting.
+const SCAN_MAX: usize = 1000;
+/// Maximum number of tasks in one command, as for starting tasks.
 const BATCH_MAX: u32 = 100;
 
-/// Tasks that wait for the same and may go to the same places.
+/// Waiting tasks with identical placement requirements.
 struct Batch<'a> {
-    /// The instance group whose machines they need.
+    /// The instance group that the tasks need.
     group: String,
     tasks: Vec<&'a Task>,
 }
 
 impl Batch<'_> {
-    fn takes(&self, task: &Task) -> bool {
+    fn accepts(&self, task: &Task) -> bool {
         self.tasks.first().is_some_and(|first| {
             first.cluster == task.cluster
                 && first.launch_type == task.launch_type
@@ -39,52 +40,58 @@ impl Batch<'_> {
                 && first.group == task.group
                 && first.placement == task.placement
                 && first.overrides.task_role_arn == task.overrides.task_role_arn
-                && wishes(first).eq(wishes(task))
+                && override_requirements(first).eq(override_requirements(task))
                 && first.network == task.network
         })
     }
 }
 
-/// What the overrides of a task ask of a machine beside the amounts that it reserves.
-fn wishes(task: &Task) -> impl Iterator<Item = (&str, bool, &[ResourceRequirement])> {
-    let of = |over: &'_ ContainerOverride| !over.environment_files.is_empty();
+/// Returns what a task's overrides require of an instance, other than CPU and memory.
+fn override_requirements(task: &Task) -> impl Iterator<Item = (&str, bool, &[ResourceRequirement])> {
+    let has_env_files =
+        |container_override: &'_ ContainerOverride| !container_override.environment_files.is_empty();
     let wishes = task.overrides.containers.iter();
-    let wishes =
-        wishes.map(move |over| (over.name.as_str(), of(over), over.resource_requirements.as_slice()));
+    let wishes = wishes.map(move |container_override| {
+        (
+            container_override.name.as_str(),
+            has_env_files(container_override),
+            container_override.resource_requirements.as_slice(),
+        )
+    });
     wishes.filter(|(_, has_files, devices)| *has_files || !devices.is_empty())
 }
 
-/// What becomes of waiting tasks now. Of each group one batch is placed at a time: its places are charged to no other,
-/// and the next plan sees them.
+/// Plans for the waiting tasks. Only one batch per instance group is placed per plan, because its placements
+/// are not charged to other batches; the next plan sees them.
 pub(super) fn plan(placer: &dyn Placer, state: &State, now: Timestamp, seed: u64) -> Plan {
     let mut plan = Plan::default();
     let mut batches: Vec<Batch<'_>> = Vec::new();
-    for task in state.waiting_tasks().take(LOOK_MAX) {
-        match batches.iter_mut().find(|batch| batch.takes(task)) {
+    for task in state.waiting_tasks().take(SCAN_MAX) {
+        match batches.iter_mut().find(|batch| batch.accepts(task)) {
             Some(batch) => batch.tasks.push(task),
             None => {
                 batches.push(Batch { group: group_of(state, task), tasks: Vec::from([&**task]) });
             }
         }
     }
-    let mut served: Vec<&str> = Vec::new();
+    let mut placed_groups: Vec<&str> = Vec::new();
     for batch in &batches {
         let mut placed = 0;
-        if !served.contains(&batch.group.as_str()) {
+        if !placed_groups.contains(&batch.group.as_str()) {
             placed = place_batch(placer, state, &mut plan, batch, seed);
             if placed > 0 {
-                served.push(&batch.group);
+                placed_groups.push(&batch.group);
             }
         }
-        give_up(&mut plan, batch, placed, now);
+        stop_overdue(&mut plan, batch, placed, now);
     }
     plan
 }
 
-/// The instance group whose machines a task may go to.
+/// Returns the instance group that a task may be placed in.
 fn group_of(state: &State, task: &Task) -> String {
     match task.launch_type {
-        LaunchType::Fargate => Machine::wanted_by(task, state.network()).group(&task.cluster),
+        LaunchType::Fargate => Machine::required_by(task, state.network()).group(&task.cluster),
         LaunchType::Ec2 | LaunchType::External => {
             let provider = task.capacity_provider.as_ref().and_then(|name| state.capacity_provider(name));
             provider.map(|provider| provider.group_name().into()).unwrap_or_default()
@@ -92,17 +99,18 @@ fn group_of(state: &State, task: &Task) -> String {
     }
 }
 
-/// Answers how many found a place: the first ones of the batch.
+/// Places a prefix of the batch and returns its length.
 fn place_batch(placer: &dyn Placer, state: &State, plan: &mut Plan, batch: &Batch<'_>, seed: u64) -> usize {
     let Some(request) = request(state, batch) else { return 0 };
     let Some(first) = batch.tasks.first() else { return 0 };
-    let wanted = (&request, request.count);
-    let placement = place_at(placer, state, &first.cluster, wanted, &batch.group, seed);
+    let batch_request = (&request, request.count);
+    let placement = place_in_group(placer, state, &first.cluster, batch_request, &batch.group, seed);
     if placement.placed.is_empty() {
         return 0;
     }
-    let places = batch.tasks.iter().zip(&placement.placed).map(|(task, placed)| (task.id, placed.instance));
-    let command = PlaceTasks { cluster: first.cluster.clone(), places: places.collect() };
+    let placements =
+        batch.tasks.iter().zip(&placement.placed).map(|(task, placed)| (task.id, placed.instance));
+    let command = PlaceTasks { cluster: first.cluster.clone(), placements: placements.collect() };
     plan.commands.push(Command::PlaceTasks(command));
     plan.note(Note::Starting(count(placement.placed.iter())));
     placement.placed.len()
@@ -118,12 +126,14 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
         .with_attributes(&definition.requires_attributes)
         .with_overrides(&definition.spec, &first.overrides);
     let network = first.network.as_ref();
-    let request = request.with_zones(state.network().zones(network)).with_filter(state.is_filtered(network));
+    let request = request
+        .with_zones(state.network().zones(network))
+        .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(first.placement.strategy.clone()))
 }
 
-/// Stops those that have waited too long and were not placed just now; the others say when to look again.
-fn give_up(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestamp) {
+/// Stops the unplaced tasks that have waited too long, and schedules a wake-up for the next timeout.
+fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestamp) {
     let waiting = batch.tasks.iter().skip(placed);
     let overdue = |task: &&&Task| now.since_ms(task.times.created_at) >= WAITING_TASK_MS_MAX;
     let tasks: Vec<TaskId> =

@@ -1,79 +1,84 @@
-//! The instances that should have a daemon.
+//! The instances that should run a daemon task.
 
 use crate::start;
 use crate::view;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use barque_model::{InstanceId, Resources, Service, Task};
-use barque_placement::{Candidate, Devices, Refusal, Request, Verdict, View, check};
+use barque_placement::{Candidate, Devices, FilterFailure, PlacementFailure, Request, View, check};
 use barque_state::State;
 
-/// The instances of a cluster as a DAEMON service sees them.
+/// The instances of a cluster, from the perspective of one DAEMON service.
 pub(super) struct Fleet {
-    /// One task of the service.
+    /// The placement request for one task of the service.
     pub(super) request: Request,
     view: View,
-    homes: BTreeSet<InstanceId>,
-    verdicts: Vec<(InstanceId, Verdict)>,
+    eligible: BTreeSet<InstanceId>,
+    failures: Vec<(InstanceId, FilterFailure)>,
 }
 
 impl Fleet {
-    /// Looks at all of them. `None` if the definition is gone or one of its constraints cannot be read.
-    pub(super) fn muster(state: &State, service: &Service) -> Option<Self> {
+    /// Evaluates all instances of the cluster. Returns `None` if the definition is missing or a constraint
+    /// cannot be parsed.
+    pub(super) fn survey(state: &State, service: &Service) -> Option<Self> {
         let mut request = start::request(state, service, service.primary()?, 1)?;
         request.distinct_instance = true;
-        let view = view::counted(state, &service.key.cluster, &request);
-        let demand = Demand::of(&request);
-        let homes = view.candidates().iter().filter(|candidate| demand.is_met_by(candidate));
-        let homes = homes.map(|candidate| candidate.instance.id).collect();
-        Some(Self { request, view, homes, verdicts: Vec::new() })
+        let view = view::for_daemons(state, &service.key.cluster, &request);
+        let eligibility = Eligibility::of(&request);
+        let eligible = view.candidates().iter().filter(|candidate| eligibility.is_met_by(candidate));
+        let eligible = eligible.map(|candidate| candidate.instance.id).collect();
+        Some(Self { request, view, eligible, failures: Vec::new() })
     }
 
-    /// How many instances should have a task.
+    /// Returns the number of instances that should run a task.
     pub(super) fn size(&self) -> u32 {
-        crate::census::count(self.homes.iter())
+        crate::census::count(self.eligible.iter())
     }
 
-    /// Whether an instance should have one.
-    pub(super) fn is_home(&self, instance: InstanceId) -> bool {
-        self.homes.contains(&instance)
+    /// Returns whether the instance should run a task.
+    pub(super) fn is_eligible(&self, instance: InstanceId) -> bool {
+        self.eligible.contains(&instance)
     }
 
-    /// Instances that should have one and have none, not even one that is on its way out.
+    /// Returns the eligible instances that have no task, not even a stopping one.
     pub(super) fn vacant(&self) -> impl Iterator<Item = &Candidate> {
         let is_vacant = |candidate: &&Candidate| {
-            self.is_home(candidate.instance.id) && candidate.group(&self.request.group).present == 0
+            self.is_eligible(candidate.instance.id) && candidate.group(&self.request.group).present == 0
         };
         self.view.candidates().iter().filter(is_vacant)
     }
 
-    /// Whether a new task would fit once this one is gone. If not, it is remembered why.
+    /// Returns whether a new task would fit once `task` has stopped, and records the reason if not.
     pub(super) fn fits_in_place_of(&mut self, state: &State, task: &Task) -> bool {
         let Some(instance) = task.instance else { return false };
-        let Some(candidate) = view::without(state, instance, &[task]) else { return false };
+        let Some(candidate) = view::candidate_without(state, instance, &[task]) else { return false };
         match check(&self.request, &candidate) {
             Ok(()) => true,
-            Err(verdict) => {
-                self.verdicts.push((instance, verdict));
+            Err(failure) => {
+                self.failures.push((instance, failure));
                 false
             }
         }
     }
 
-    /// Why no new task fits in place of the old ones that were asked about, and on the `vacancies`.
-    pub(super) fn refusal(&mut self, vacancies: Vec<(InstanceId, Verdict)>) -> Option<Refusal> {
-        let mut verdicts = core::mem::take(&mut self.verdicts);
-        verdicts.extend(vacancies);
-        verdicts.sort_unstable_by_key(|(instance, _)| *instance);
-        (!verdicts.is_empty()).then(|| Refusal { count: crate::census::count(verdicts.iter()), verdicts })
+    /// Combines the recorded replacement failures with the failures on `vacancies`.
+    pub(super) fn placement_failure(
+        &mut self,
+        vacancies: Vec<(InstanceId, FilterFailure)>,
+    ) -> Option<PlacementFailure> {
+        let mut failures = core::mem::take(&mut self.failures);
+        failures.extend(vacancies);
+        failures.sort_unstable_by_key(|(instance, _)| *instance);
+        (!failures.is_empty())
+            .then(|| PlacementFailure { count: crate::census::count(failures.iter()), reasons: failures })
     }
 }
 
-/// What an instance must be for a daemon to belong there, whether or not there is room at the moment.
+/// The conditions under which an instance should run a daemon, ignoring its current free capacity.
 #[derive(Debug)]
-pub(super) struct Demand(Request);
+pub(super) struct Eligibility(Request);
 
-impl Demand {
+impl Eligibility {
     pub(super) fn of(daemon: &Request) -> Self {
         Self(Request {
             resources: Resources::default(),

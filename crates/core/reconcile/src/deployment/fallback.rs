@@ -1,57 +1,60 @@
 //! The working revision of a rolling deployment.
 //!
-//! Until the primary deployment has taken over, the tasks of former deployments are *stand-ins*. One that ends, fails its
-//! health check or is drained is replaced by a task of the working revision, the *fallback*, whatever becomes of the new
-//! tasks. The fallback stays in the service's list of deployments for that long, even without tasks.
+//! Until the primary deployment has taken over, the tasks of earlier deployments are *stand-ins*. A stand-in
+//! that exits, fails its health check or is drained is replaced by a task of the working revision, the
+//! *fallback*, regardless of how the new tasks fare. The fallback stays in the service's deployment list for
+//! that time, even without tasks.
 
 use super::early;
-use crate::census::{Census, Standing, count, deployment_of};
+use crate::census::{Census, MemberStatus, count, deployment_of};
 use barque_model::{Deployment, DeploymentId, RolloutState, Service, Task, Timestamp};
 use barque_state::State;
 
 /// Sets the fallback of a census, if the service needs one, and marks the stand-ins.
 pub(crate) fn choose(state: &State, service: &Service, census: &mut Census<'_>) {
-    let Some(fallback) = working(state, service, census) else { return };
+    let Some(fallback) = working_revision(state, service, census) else { return };
     census.fallback = Some(fallback);
     for member in &mut census.members {
         let deployment = deployment_of(member.task);
         let is_useful =
-            member.is_up() || member.standing == Standing::Starting && deployment == Some(fallback);
+            member.is_up() || member.status == MemberStatus::Starting && deployment == Some(fallback);
         // A protected task cannot be drained yet, so it needs no replacement either.
         let stays = !member.is_draining() || member.protected;
         member.stand_in = deployment != census.primary && is_useful && stays;
     }
 }
 
-/// The newest completed deployment or, if none was completed, the one with the most running tasks. It must have had running
-/// tasks when it was superseded: a service that was scaled to zero does not start its old revision again.
-fn working(state: &State, service: &Service, census: &Census<'_>) -> Option<DeploymentId> {
+/// Returns the newest completed deployment or, if none completed, the one with the most running tasks. It
+/// must have had running tasks when it was superseded, so a service that was scaled to zero does not restart
+/// its old revision.
+fn working_revision(state: &State, service: &Service, census: &Census<'_>) -> Option<DeploymentId> {
     let primary = service.primary().filter(|_| service.deployments.len() > 1)?;
     let has_taken_over = primary.rollout_state == RolloutState::Completed
-        || census.healthy_keepers() >= service.desired_count
-        || early::met(service, census).is_some();
+        || census.healthy_retained_count() >= service.desired_count
+        || early::met_criteria(service, census).is_some();
     if has_taken_over {
         return None;
     }
     let began_at = began_at(service);
-    let candidates = service.deployments.iter().filter(|former| {
-        let mut tasks = state.tasks_of_deployment(&service.key, former.id);
-        former.id != primary.id
-            && former.rollout_state != RolloutState::Failed
+    let candidates = service.deployments.iter().filter(|previous| {
+        let mut tasks = state.tasks_of_deployment(&service.key, previous.id);
+        previous.id != primary.id
+            && previous.rollout_state != RolloutState::Failed
             && tasks.any(|task| task.times.started_at.is_some() && outlived(task, began_at))
     });
-    let running = |former: &&Deployment| {
-        census.count(|member| member.is_up() && deployment_of(member.task) == Some(former.id))
+    let running = |previous: &&Deployment| {
+        census.count(|member| member.is_up() && deployment_of(member.task) == Some(previous.id))
     };
-    let completed = candidates.clone().find(|former| former.rollout_state == RolloutState::Completed);
-    completed.or_else(|| candidates.max_by_key(running)).map(|former| former.id)
+    let completed = candidates.clone().find(|previous| previous.rollout_state == RolloutState::Completed);
+    completed.or_else(|| candidates.max_by_key(running)).map(|previous| previous.id)
 }
 
-/// How many tasks the service had when the current deployment began.
+/// Returns the number of tasks that the service had when the current deployment started.
 pub(crate) fn count_before(state: &State, service: &Service) -> u32 {
     let began_at = began_at(service);
-    let formers = service.deployments.iter().skip(1);
-    let tasks = formers.flat_map(|former| state.tasks_of_deployment(&service.key, former.id));
+    let previous_deployments = service.deployments.iter().skip(1);
+    let tasks =
+        previous_deployments.flat_map(|previous| state.tasks_of_deployment(&service.key, previous.id));
     count(tasks.filter(|task| task.times.created_at < began_at && outlived(task, began_at)))
 }
 

@@ -1,7 +1,7 @@
-//! The end of a deployment: old ones leave the list, the primary one completes, the service is steady.
+//! Completes deployments: retires old ones, completes the primary one and reports the steady state.
 
 use super::early;
-use crate::census::{Census, blocks_end, deployment_of};
+use crate::census::{Census, blocks_retirement, deployment_of};
 use crate::message;
 use crate::plan::{Note, Plan};
 use crate::stop;
@@ -15,19 +15,19 @@ use barque_model::{
 use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use barque_state::{Command, State};
 
-/// The last part of every plan: what has ended is closed, and what is new is said.
+/// The final phase of every plan: advances finished deployments and records new service events.
 pub(crate) fn finish(
     plan: &mut Plan,
     mut messages: Vec<String>,
     (state, service, primary, now): (&State, &Service, &Deployment, Timestamp),
     census: &Census<'_>,
 ) {
-    message::retain_news(service, &mut messages, now);
+    message::retain_new(service, &mut messages, now);
     advance(plan, &mut messages, (state, service, primary), census);
     plan.record(&service.key, messages);
 }
 
-/// Retires deployments without tasks, and completes the primary one if everything is as it should be.
+/// Retires deployments without tasks, and completes the primary one if the service has converged.
 fn advance(
     plan: &mut Plan,
     messages: &mut Vec<String>,
@@ -36,15 +36,15 @@ fn advance(
 ) {
     let untouched = plan.is_empty() && plan.report.notes.is_empty();
     let leftovers = leftovers(service, census);
-    stop::command(plan, service, &leftovers);
-    let waits = retire(plan, (state, service), &census.lost, census.fallback);
-    let is_steady = !waits && untouched && census.is_whole(service.desired_count);
+    stop::emit(plan, service, &leftovers);
+    let has_old_tasks = retire(plan, (state, service), &census.lost, census.fallback);
+    let is_steady = !has_old_tasks && untouched && census.is_converged(service.desired_count);
     let steady = message::steady(&service.key);
     if primary.rollout_state == RolloutState::InProgress {
-        // No deployment is called successful for what is left of it while its losses are not replaced.
+        // A deployment does not succeed early while its lost tasks are not being replaced.
         let is_held = plan.report.has_alarm();
-        let early = || early::end(service, census, waits).filter(|_| !is_held);
-        let step = if is_steady { end(service) } else { early() };
+        let early = || early::next_step(service, census, has_old_tasks).filter(|_| !is_held);
+        let step = if is_steady { completion_step(service) } else { early() };
         let Some(step) = step else { return };
         let mut events = Vec::new();
         if step == DeploymentStep::Complete {
@@ -53,58 +53,61 @@ fn advance(
             plan.note(Note::Completed);
         }
         plan.commands.push(advance_to(service, primary, step, events));
-    } else if is_steady && !message::is_last(service, &steady) {
+    } else if is_steady && !message::is_latest(service, &steady) {
         messages.push(steady);
     }
 }
 
-/// Lost tasks of former deployments, to be told to stop once the primary one is whole. Not earlier: if their agents only
-/// lost their way, they may be all that serves.
+/// Returns the lost tasks of earlier deployments, to be stopped once the primary one is fully healthy. Until
+/// then they may be the only tasks serving, if their agents are merely disconnected.
 fn leftovers<'a>(service: &Service, census: &Census<'a>) -> Vec<&'a Task> {
-    if census.healthy_keepers() < service.desired_count {
+    if census.healthy_retained_count() < service.desired_count {
         return Vec::new();
     }
     census.lost.iter().filter(|task| deployment_of(task) != census.primary).copied().collect()
 }
 
-/// Former deployments without tasks leave the list, except for the `fallback`. Says whether some still have any.
+/// Retires earlier deployments without tasks, except for the `fallback`. Returns whether any remain.
 pub(crate) fn retire(
     plan: &mut Plan,
     (state, service): (&State, &Service),
     lost: &[&Task],
     fallback: Option<DeploymentId>,
 ) -> bool {
-    // A service with one deployment, which nearly every one is, needs no second look at its tasks.
+    // Fast path: nearly every service has a single deployment.
     if service.deployments.len() < 2 {
         return false;
     }
-    // Lost tasks that this plan tells to stop do not keep their deployment either.
-    let told = plan.tasks_told_to_stop();
-    let given_up: BTreeSet<TaskId> = lost.iter().map(|task| task.id).filter(|id| told.contains(id)).collect();
+    // Lost tasks that this plan stops do not keep their deployment either.
+    let stop_requested = plan.stopped_tasks();
+    let abandoned: BTreeSet<TaskId> =
+        lost.iter().map(|task| task.id).filter(|id| stop_requested.contains(id)).collect();
     let mut holding: BTreeSet<DeploymentId> = fallback.into_iter().collect();
     for task in state.live_tasks_of_service(&service.key) {
-        if blocks_end(state, task) && !given_up.contains(&task.id) {
+        if blocks_retirement(state, task) && !abandoned.contains(&task.id) {
             holding.extend(deployment_of(task));
         }
     }
-    let mut waits = false;
-    let former =
-        |known: &&Deployment| known.status != DeploymentStatus::Primary && !service.is_kept(known.id);
-    for known in service.deployments.iter().filter(former) {
-        if holding.contains(&known.id) {
-            waits = true;
+    let mut has_old_tasks = false;
+    let is_previous = |deployment: &&Deployment| {
+        deployment.status != DeploymentStatus::Primary && !service.is_retained(deployment.id)
+    };
+    for deployment in service.deployments.iter().filter(is_previous) {
+        if holding.contains(&deployment.id) {
+            has_old_tasks = true;
             continue;
         }
-        plan.commands.push(advance_to(service, known, DeploymentStep::Retire, Vec::new()));
+        plan.commands.push(advance_to(service, deployment, DeploymentStep::Retire, Vec::new()));
         plan.note(Note::Retired);
     }
-    waits
+    has_old_tasks
 }
 
-/// What a deployment does that has reached its steady state, if anything: where it should be watched for a while, it waits.
-pub(super) fn end(service: &Service) -> Option<DeploymentStep> {
-    let Some(record) = service.under_way() else { return Some(DeploymentStep::Complete) };
-    let bakes = record.configuration.rollout.bake_min > 0 && record.rollback.is_none();
+/// Returns the step for a deployment that has reached a steady state, or `None` while it is in its bake time
+/// or another stage.
+pub(super) fn completion_step(service: &Service) -> Option<DeploymentStep> {
+    let Some(record) = service.active_deployment() else { return Some(DeploymentStep::Complete) };
+    let bakes = record.configuration.rollout.bake_minutes > 0 && record.rollback.is_none();
     match &record.progress {
         None if bakes => Some(DeploymentStep::Bake),
         Some(progress) if progress.stage < LifecycleStage::CleanUp => None,
@@ -112,7 +115,7 @@ pub(super) fn end(service: &Service) -> Option<DeploymentStep> {
     }
 }
 
-/// The command that takes a deployment one step further.
+/// Builds the command that advances a deployment by `step`.
 pub(crate) fn advance_to(
     service: &Service,
     deployment: &Deployment,

@@ -1,9 +1,9 @@
-//! The steps that a deployment takes by itself: it recovers, it is given up, or it goes on to its next stage.
+//! Automatic deployment steps: recovery, failure and stage transitions.
 //!
-//! Stages follow each other at once where nothing is waited for, so a plan takes all steps that are due, one on top of the
-//! other, and then plans tasks for the service as it will be.
+//! Stages without a wait follow each other immediately, so a plan takes all due steps in sequence and then
+//! plans tasks for the resulting service.
 
-use crate::census::{Census, blocks_end, deployment_of};
+use crate::census::{Census, blocks_retirement, deployment_of};
 use crate::deployment::breaker;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,10 +14,11 @@ use barque_model::{
 use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use barque_state::{State, after_step};
 
-/// Steps in a row at most. A LINEAR deployment has 34 steps of traffic, and waits for each to be carried out.
+/// Maximum number of consecutive steps. A LINEAR deployment has up to 34 traffic steps and waits for each to
+/// be carried out.
 const STEPS_MAX: usize = 64;
 
-/// All steps that are due, and the service as it is after them.
+/// Returns all due steps, and the service after them.
 pub(crate) fn due(
     state: &State,
     service: &Service,
@@ -37,10 +38,10 @@ pub(crate) fn due(
     (steps, after)
 }
 
-/// The next step of the deployment under way. Nearly every service has none, and this costs it nothing.
+/// Returns the next step of the deployment in progress. Returns early for the many services that have none.
 fn next(state: &State, service: &Service, now: Timestamp) -> Option<DeploymentStep> {
-    let record = service.under_way()?;
-    if let Some(step) = breaker::judgement(state, service, now) {
+    let record = service.active_deployment()?;
+    if let Some(step) = breaker::evaluate(state, service, now) {
         return Some(step);
     }
     if let Some(step) = alarm(state, service, record) {
@@ -50,57 +51,59 @@ fn next(state: &State, service: &Service, now: Timestamp) -> Option<DeploymentSt
     stage(state, service, (record, progress), now)
 }
 
-/// Alarms that went off since the deployment began. One that was on before says nothing about it, even if it comes again.
+/// Returns a failure step for alarms that fired since the deployment started. An alarm that was already
+/// firing is ignored, even if it fires again.
 fn alarm(state: &State, service: &Service, record: &ServiceDeployment) -> Option<DeploymentStep> {
     let guard = &service.deployment_configuration.rollout.alarms;
     if !guard.enable || record.rollback.is_some() {
         return None;
     }
-    let is_on = |name: &&String| {
-        let alarm = state.alarm(name).filter(|_| !record.former_alarms.contains(name));
+    let is_firing = |name: &&String| {
+        let alarm = state.alarm(name).filter(|_| !record.preexisting_alarms.contains(name));
         alarm.is_some_and(|alarm| alarm.state == AlarmState::Alarm && alarm.changed_at >= record.created_at)
     };
-    let alarms: Vec<String> = guard.names.iter().filter(is_on).cloned().collect();
-    let rollback_to = service.way_back(record.heads_for()).filter(|_| guard.rollback);
+    let alarms: Vec<String> = guard.names.iter().filter(is_firing).cloned().collect();
+    let rollback_to = service.rollback_target(record.effective_target()).filter(|_| guard.rollback);
     (!alarms.is_empty()).then_some(DeploymentStep::Alarm { alarms, rollback_to })
 }
 
-/// The end of a stage, if it has come.
+/// Returns the step that ends the current stage, if it is due.
 fn stage(
     state: &State,
     service: &Service,
     (record, progress): (&ServiceDeployment, &Progress),
     now: Timestamp,
 ) -> Option<DeploymentStep> {
-    let give_up = |cause| {
-        let rollback_to = service.way_back(record.heads_for());
+    let fail = |cause| {
+        let rollback_to = service.rollback_target(record.effective_target());
         Some(DeploymentStep::Fail { cause, rollback_to })
     };
     if let Some(pause) = progress.open_pause() {
         return match pause.timeout_action {
             _ if now < pause.expires_at => None,
             HookAction::Continue => Some(DeploymentStep::Resume { pause: pause.id, is_timeout: true }),
-            HookAction::Rollback => give_up(FailureCause::Hook),
+            HookAction::Rollback => fail(FailureCause::Hook),
         };
     }
     let due_at = due_at(record, progress);
-    let is_over = progress.is_directed && now >= due_at && is_reached(state, service, progress, now);
-    if is_over {
+    let is_finished =
+        progress.is_traffic_shifted && now >= due_at && is_reached(state, service, progress, now);
+    if is_finished {
         return Some(DeploymentStep::Proceed { from: progress.stage, production: progress.production });
     }
-    // The way back has nothing better behind it.
-    let is_late = record.rollback.is_none() && now >= due_at.plus_ms(STAGE_MS_MAX);
-    is_late.then(|| give_up(FailureCause::Timeout)).flatten()
+    // A rollback never times out, because there is nothing to fall back to.
+    let is_timed_out = record.rollback.is_none() && now >= due_at.plus_ms(STAGE_MS_MAX);
+    is_timed_out.then(|| fail(FailureCause::Timeout)).flatten()
 }
 
-/// When the stage may end, as far as it was told to wait.
+/// Returns the earliest time at which the stage may end, given its bake time.
 fn due_at(record: &ServiceDeployment, progress: &Progress) -> Timestamp {
     progress.due_at(&record.configuration.rollout, record.rollback.is_some())
 }
 
-/// When to look again though nothing happens.
+/// Returns when to replan if no event occurs.
 pub(crate) fn wake_at(service: &Service, now: Timestamp) -> Option<Timestamp> {
-    let record = service.under_way()?;
+    let record = service.active_deployment()?;
     let progress = record.progress.as_ref().filter(|progress| progress.stage < LifecycleStage::CleanUp)?;
     if let Some(pause) = progress.open_pause() {
         return Some(pause.expires_at);
@@ -109,18 +112,19 @@ pub(crate) fn wake_at(service: &Service, now: Timestamp) -> Option<Timestamp> {
     Some(if now < due_at { due_at } else { due_at.plus_ms(STAGE_MS_MAX) })
 }
 
-/// Whether a stage has brought what it is for.
+/// Returns whether the current stage has reached its goal.
 fn is_reached(state: &State, service: &Service, progress: &Progress, now: Timestamp) -> bool {
     let Some(primary) = service.primary() else { return false };
     match progress.stage {
-        LifecycleStage::ReconcileService => service.deployments.iter().all(|known| {
+        LifecycleStage::ReconcileService => service.deployments.iter().all(|deployment| {
             let mut tasks = state.tasks_of_service(&service.key);
-            known.id == primary.id
-                || service.is_kept(known.id)
-                || !tasks.any(|task| deployment_of(task) == Some(known.id) && blocks_end(state, task))
+            deployment.id == primary.id
+                || service.is_retained(deployment.id)
+                || !tasks
+                    .any(|task| deployment_of(task) == Some(deployment.id) && blocks_retirement(state, task))
         }),
         LifecycleStage::ScaleUp => {
-            Census::take_apart(state, service, now).healthy_keepers() >= service.desired_count
+            Census::for_primary(state, service, now).healthy_retained_count() >= service.desired_count
         }
         LifecycleStage::PreScaleUp
         | LifecycleStage::PostScaleUp

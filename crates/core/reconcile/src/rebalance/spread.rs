@@ -1,4 +1,4 @@
-//! How evenly the tasks of a service stand.
+//! Measures how evenly the tasks of a service are distributed.
 
 use crate::census::Member;
 use crate::message;
@@ -10,30 +10,30 @@ use barque_model::placement::SpreadField;
 use barque_model::{ContainerInstance, PlacementStrategy, Service};
 use barque_state::State;
 
-/// The tasks of a service by zone and instance.
+/// The task counts of a service by zone and instance.
 #[derive(Debug, Clone)]
 pub(super) struct Spread<'a> {
-    /// All zones in which its tasks may be, and those where they are.
+    /// All zones in which the service may run tasks or currently does.
     zones: BTreeMap<&'a str, Zone>,
-    /// Its strategy spreads it over the instances of a zone.
+    /// Whether the placement strategy spreads tasks across the instances of a zone.
     over_instances: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 struct Zone {
-    /// Instances that take tasks.
-    open: u32,
+    /// Number of instances that accept tasks.
+    open_instances: u32,
     tasks: u32,
-    /// Tasks on each instance that has any; left empty if instances do not count.
-    hosts: BTreeMap<InstanceId, u32>,
+    /// Task count of each instance that has any. Empty unless the service spreads across instances.
+    tasks_by_instance: BTreeMap<InstanceId, u32>,
 }
 
 impl Zone {
-    /// Whether an instance has two tasks more than another that could take one.
+    /// Returns whether an instance has at least two more tasks than another that accepts tasks.
     fn is_uneven(&self) -> bool {
-        let most = self.hosts.values().copied().max().unwrap_or_default();
-        let about_full = self.hosts.values().filter(|tasks| **tasks + 1 >= most);
-        most > 1 && crate::census::count(about_full) < self.open
+        let max = self.tasks_by_instance.values().copied().max().unwrap_or_default();
+        let near_max = self.tasks_by_instance.values().filter(|tasks| **tasks + 1 >= max);
+        max > 1 && crate::census::count(near_max) < self.open_instances
     }
 }
 
@@ -47,8 +47,8 @@ impl<'a> Spread<'a> {
         'a: 'm,
     {
         let zones = state
-            .open_zones_of(service)
-            .map(|(name, open)| (name, Zone { open, ..Zone::default() }))
+            .available_zones_of(service)
+            .map(|(name, open_instances)| (name, Zone { open_instances, ..Zone::default() }))
             .collect();
         let second = service.placement_strategy.get(1);
         let over_instances = service.placement_strategy.is_empty()
@@ -60,65 +60,66 @@ impl<'a> Spread<'a> {
         spread
     }
 
-    /// One task more on an instance.
+    /// Counts a task on an instance.
     pub(super) fn add(&mut self, instance: &'a ContainerInstance) {
         let zone = self.zones.entry(instance.zone()).or_default();
         zone.tasks += 1;
         if self.over_instances {
-            *zone.hosts.entry(instance.id).or_default() += 1;
+            *zone.tasks_by_instance.entry(instance.id).or_default() += 1;
         }
     }
 
-    /// One task less on an instance that has one.
+    /// Removes a task from the count of an instance that has one.
     pub(super) fn remove(&mut self, instance: &'a ContainerInstance) {
         let zone = self.zones.entry(instance.zone()).or_default();
         zone.tasks = zone.tasks.saturating_sub(1);
-        if let Some(tasks) = zone.hosts.get_mut(&instance.id) {
+        if let Some(tasks) = zone.tasks_by_instance.get_mut(&instance.id) {
             *tasks = tasks.saturating_sub(1);
         }
     }
 
-    /// Whether a move could make it more even.
+    /// Returns whether a move could improve the balance.
     pub(super) fn is_uneven(&self) -> bool {
         self.are_zones_uneven() || self.zones.values().any(Zone::is_uneven)
     }
 
     fn are_zones_uneven(&self) -> bool {
         let tasks = || self.zones.values().map(|zone| zone.tasks);
-        let (least, most) = (tasks().min().unwrap_or_default(), tasks().max().unwrap_or_default());
-        most > least + 1
+        let (min, max) = (tasks().min().unwrap_or_default(), tasks().max().unwrap_or_default());
+        max > min + 1
     }
 
-    /// Where a new task may help: anywhere (`None`), then in the zones that are uneven in themselves.
-    pub(super) fn uneven_parts(&self) -> Vec<Option<&'a str>> {
+    /// Returns where a new task may help: in any zone (`None`), then in each zone that is internally
+    /// unbalanced.
+    pub(super) fn uneven_scopes(&self) -> Vec<Option<&'a str>> {
         let anywhere = self.are_zones_uneven().then_some(None);
         let zones = self.zones.iter().filter(|(_, zone)| zone.is_uneven()).map(|(name, _)| Some(*name));
         anywhere.into_iter().chain(zones).collect()
     }
 
-    /// Sums of squares, over zones before instances: the smaller the more even. A task that goes to where there are two
-    /// less makes it smaller.
-    pub(super) fn roughness(&self) -> (u64, u64) {
+    /// Returns the sums of squared task counts, by zone and then by instance. Smaller is more balanced.
+    /// Moving a task to a place with at least two fewer tasks reduces the value.
+    pub(super) fn imbalance(&self) -> (u64, u64) {
         let square = |tasks: u32| u64::from(tasks) * u64::from(tasks);
-        let hosts = self.zones.values().flat_map(|zone| zone.hosts.values());
+        let hosts = self.zones.values().flat_map(|zone| zone.tasks_by_instance.values());
         (self.zones.values().map(|zone| square(zone.tasks)).sum(), hosts.map(|tasks| square(*tasks)).sum())
     }
 
-    /// Zones with their tasks, in order of their names.
-    pub(super) fn tasks_of_zones(&self) -> impl Iterator<Item = (&'a str, u32)> {
+    /// Returns each zone with its task count, ordered by name.
+    pub(super) fn tasks_by_zone(&self) -> impl Iterator<Item = (&'a str, u32)> {
         self.zones.iter().map(|(name, zone)| (*name, zone.tasks))
     }
 
-    /// The zone that lacks tasks, if zones are uneven.
-    pub(super) fn emptiest(&self) -> Option<&'a str> {
+    /// Returns the zone with the fewest tasks, if the zones are unbalanced.
+    pub(super) fn emptiest_zone(&self) -> Option<&'a str> {
         let zones = self.zones.iter().min_by_key(|(_, zone)| zone.tasks);
         zones.filter(|_| self.are_zones_uneven()).map(|(name, _)| *name)
     }
 
-    /// What users read when moves begin.
-    pub(super) fn in_words(&self, key: &ServiceKey) -> String {
+    /// Returns the service event that announces rebalancing.
+    pub(super) fn event_message(&self, key: &ServiceKey) -> String {
         if self.are_zones_uneven() {
-            return message::unbalanced(key, self.tasks_of_zones());
+            return message::unbalanced(key, self.tasks_by_zone());
         }
         let zone = self.zones.iter().find(|(_, zone)| zone.is_uneven());
         message::unbalanced_within(key, zone.map_or("", |(name, _)| *name))

@@ -1,7 +1,7 @@
-//! Moves tried out: what scaling in would do once a new task is healthy.
+//! Simulates moves by predicting what scale-in would stop once a new task is healthy.
 
 use super::spread::Spread;
-use crate::capacity::machines_to_come;
+use crate::capacity::prospective_instances;
 use crate::census::{Census, Member};
 use crate::{start, view};
 use alloc::collections::BTreeSet;
@@ -12,76 +12,78 @@ use barque_model::{ContainerInstance, PlacementStrategy, Resources, Service, Tim
 use barque_placement::{Request, Stoppable, View, place, scale_in, service_strategies};
 use barque_state::State;
 
-/// Most moves that [`moves`] shows: enough to see where it goes.
-const SHOWN_MAX: usize = 100;
+/// Maximum number of moves that [`moves`] returns, which is enough for a preview.
+const PREVIEW_MOVES_MAX: usize = 100;
 
-/// Stands for tasks that do not exist yet. Ids are drawn at random: none is the very last.
-const NEW: TaskId = TaskId(u128::MAX);
+/// Placeholder ID for tasks that do not exist yet. Real IDs are random, so a collision with the maximum value
+/// is negligible.
+const PLACEHOLDER_TASK_ID: TaskId = TaskId(u128::MAX);
 
-/// A task that would stop, and where its successor would start before.
+/// A task that would stop, and the instance on which its replacement would start first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
-    /// The task that goes.
+    /// The task to stop.
     pub task: TaskId,
-    /// Its instance.
+    /// The instance that runs the task.
     pub from: InstanceId,
-    /// That of the new task. One of launch type `FARGATE` has none before it starts: this is what would come for it.
+    /// The instance of the replacement. A `FARGATE` task has no instance before it starts, so this is the
+    /// instance that would be provisioned for it.
     pub to: Arc<ContainerInstance>,
 }
 
-/// The moves that would make a service even, up to 100 of them, in their order. Whether it is to be rebalanced at all, and
-/// whether it is at rest, does not matter here.
+/// Returns, in order, up to 100 moves that would balance a service. Ignores whether rebalancing is enabled
+/// and whether the service is idle.
 #[must_use]
 pub fn moves(state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Vec<Move> {
     let mut moves = Vec::new();
     let Some(service) = state.service(key) else { return moves };
     let Some(primary) = service.primary() else { return moves };
     let Some(request) = start::request(state, service, primary, 1) else { return moves };
-    let census = Census::take(state, service, now);
-    let spread = Spread::of(state, service, census.members.iter().filter(|member| member.keeper));
-    let to_come = machines_to_come(service, &request);
+    let census = Census::for_service(state, service, now);
+    let spread = Spread::of(state, service, census.members.iter().filter(|member| member.retained));
+    let prospective = prospective_instances(service, &request);
     let mut trial = Trial::new(state, service, spread, &census, seed);
-    let mut view = view::of_cluster(state, &key.cluster, &request);
-    while moves.len() < SHOWN_MAX {
-        let next = if to_come.is_empty() {
-            trial.spread.uneven_parts().into_iter().find_map(|zone| {
-                let placed = place(&start::within(request.clone(), zone), &mut view, seed).placed;
+    let mut view = view::for_cluster(state, &key.cluster, &request);
+    while moves.len() < PREVIEW_MOVES_MAX {
+        let next = if prospective.is_empty() {
+            trial.spread.uneven_scopes().into_iter().find_map(|zone| {
+                let placed = place(&start::restrict_to_zone(request.clone(), zone), &mut view, seed).placed;
                 let to = state.instance(placed.first()?.instance)?;
-                let gone = trial.shift(to);
-                give_back(&mut view, gone.map_or(to.id, |gone| gone.instance), &request);
-                Some((gone?, to))
+                let stopped = trial.try_move(to);
+                release_resources(&mut view, stopped.map_or(to.id, |stopped| stopped.instance), &request);
+                Some((stopped?, to))
             })
         } else {
-            trial.spread.emptiest().and_then(|zone| {
-                let to = to_come.iter().find(|machine| machine.zone() == zone)?;
-                Some((trial.shift(to)?, to))
+            trial.spread.emptiest_zone().and_then(|zone| {
+                let to = prospective.iter().find(|candidate| candidate.zone() == zone)?;
+                Some((trial.try_move(to)?, to))
             })
         };
-        let Some((gone, to)) = next else { break };
-        moves.push(Move { task: gone.task, from: gone.instance, to: Arc::clone(to) });
+        let Some((stopped, to)) = next else { break };
+        moves.push(Move { task: stopped.task, from: stopped.instance, to: Arc::clone(to) });
     }
     moves
 }
 
-/// Takes a task of the request off an instance again.
-fn give_back(view: &mut View, instance: InstanceId, request: &Request) {
+/// Releases the resources of one of the request's tasks on an instance.
+fn release_resources(view: &mut View, instance: InstanceId, request: &Request) {
     let Some(mut candidate) = view.get(instance).cloned() else { return };
-    view::uncharge(&mut candidate, request.resources, &request.ports, &request.group);
-    candidate.devices = candidate.devices.plus(&request.devices);
+    view::release(&mut candidate, request.resources, &request.ports, &request.group);
+    candidate.devices = candidate.devices.with_released(&request.devices);
     candidate.free_interfaces += request.interfaces;
     view.put(candidate);
 }
 
-/// The tasks of a service as they would stand after some moves.
+/// The simulated distribution of a service's tasks after some moves.
 pub(super) struct Trial<'a> {
     state: &'a State,
     pub(super) spread: Spread<'a>,
-    /// The instances of the tasks.
+    /// The instances that run the tasks.
     view: View,
-    /// Those that are there, then those that came by moves.
+    /// The existing tasks, followed by those added by moves.
     tasks: Vec<Stoppable>,
-    /// How many of them were there before.
-    old: usize,
+    /// Number of existing tasks at the front of `tasks`.
+    original_count: usize,
     strategies: Vec<PlacementStrategy>,
     reserved: Resources,
     seed: u64,
@@ -95,20 +97,20 @@ impl<'a> Trial<'a> {
         census: &Census<'a>,
         seed: u64,
     ) -> Self {
-        let keepers = || census.members.iter().filter(|member| member.keeper);
+        let retained = || census.members.iter().filter(|member| member.retained);
         let stoppable = |member: &Member<'a>| {
-            let rank = (member.is_well() && !member.protected).then_some(0);
+            let rank = (member.is_retained_and_healthy() && !member.protected).then_some(0);
             let (task, instance) = (member.task.id, member.task.instance?);
             Some(Stoppable { task, instance, reserved: member.task.reserved, rank })
         };
-        let tasks: Vec<Stoppable> = keepers().filter_map(stoppable).collect();
+        let tasks: Vec<Stoppable> = retained().filter_map(stoppable).collect();
         let hosts: BTreeSet<InstanceId> = tasks.iter().map(|task| task.instance).collect();
         let hosts = hosts.into_iter().filter_map(|id| state.instance(id));
         Self {
             state,
             spread,
-            view: View::new(hosts.map(|instance| view::bare(state, instance))),
-            old: tasks.len(),
+            view: View::new(hosts.map(|instance| view::base_candidate(state, instance))),
+            original_count: tasks.len(),
             strategies: service_strategies(&service.placement_strategy),
             reserved: tasks.first().map(|task| task.reserved).unwrap_or_default(),
             tasks,
@@ -116,24 +118,30 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Adds a task on an instance and takes one away where scaling in would. Answers which, if the service is more even
-    /// then; if not, nothing has moved.
-    pub(super) fn shift(&mut self, to: &'a Arc<ContainerInstance>) -> Option<Stoppable> {
-        if self.view.get(to.id).is_none() {
-            self.view.put(view::bare(self.state, to));
+    /// Adds a task on an instance and removes the one that scale-in would stop. Returns the removed task if
+    /// that improves the balance; otherwise undoes the move.
+    pub(super) fn try_move(&mut self, target: &'a Arc<ContainerInstance>) -> Option<Stoppable> {
+        if self.view.get(target.id).is_none() {
+            self.view.put(view::base_candidate(self.state, target));
         }
-        self.tasks.push(Stoppable { task: NEW, instance: to.id, reserved: self.reserved, rank: Some(0) });
-        let leaver = scale_in(&self.view, &self.tasks, &self.strategies, 1, self.seed).pop();
-        let at = self.tasks.iter().take(self.old).position(|task| Some(task.task) == leaver);
-        if let Some((at, from)) = at.and_then(|at| Some((at, self.state.instance(self.tasks[at].instance)?)))
+        self.tasks.push(Stoppable {
+            task: PLACEHOLDER_TASK_ID,
+            instance: target.id,
+            reserved: self.reserved,
+            rank: Some(0),
+        });
+        let victim = scale_in(&self.view, &self.tasks, &self.strategies, 1, self.seed).pop();
+        let index = self.tasks.iter().take(self.original_count).position(|task| Some(task.task) == victim);
+        if let Some((index, source)) =
+            index.and_then(|index| Some((index, self.state.instance(self.tasks[index].instance)?)))
         {
             let mut after = self.spread.clone();
-            after.add(to);
-            after.remove(from);
-            if after.roughness() < self.spread.roughness() {
+            after.add(target);
+            after.remove(source);
+            if after.imbalance() < self.spread.imbalance() {
                 self.spread = after;
-                self.old -= 1;
-                return Some(self.tasks.remove(at));
+                self.original_count -= 1;
+                return Some(self.tasks.remove(index));
             }
         }
         self.tasks.pop();
@@ -148,7 +156,7 @@ mod tests {
     use barque_state::builder::Builder;
 
     #[test]
-    fn what_a_task_took_is_given_back_whole() {
+    fn release_resources_restores_candidate() {
         let mut world = Builder::new("default");
         let instance = world.instance(1, "a", 1024, 1024);
         let web = world.definition("web", 100, 100, &[80]);
@@ -156,15 +164,15 @@ mod tests {
         spec.network_mode = NetworkMode::Awsvpc;
         let request = Request::new(&spec, "service:web", 1).unwrap();
         let cluster = world.key("web").cluster;
-        let mut view = view::of_cluster(world.state(), &cluster, &request);
-        let left = |view: &View| {
+        let mut view = view::for_cluster(world.state(), &cluster, &request);
+        let remaining = |view: &View| {
             let candidate = view.get(instance).unwrap();
-            (candidate.free, candidate.taken_ports.len(), candidate.free_interfaces, candidate.task_count)
+            (candidate.free, candidate.used_ports.len(), candidate.free_interfaces, candidate.task_count)
         };
-        let before = left(&view);
+        let before = remaining(&view);
         assert_eq!(place(&request, &mut view, 1).placed.len(), 1);
-        assert_ne!(left(&view), before);
-        give_back(&mut view, instance, &request);
-        assert_eq!(left(&view), before);
+        assert_ne!(remaining(&view), before);
+        release_resources(&mut view, instance, &request);
+        assert_eq!(remaining(&view), before);
     }
 }

@@ -1,6 +1,6 @@
-//! Services keep serving through bad revisions, broken instances and drains.
+//! Services stay available through bad revisions, broken instances and drains.
 
-use crate::world::{World, world, world_of_daemons};
+use crate::world::{World, daemon_world, world};
 use barque_model::{
     DeploymentConfigurationChange, HealthStatus, InstanceId, InstanceStatus, PlacementConstraint,
     PlacementStrategy, RolloutState, ServiceDeploymentStatus, TaskStatus,
@@ -11,16 +11,16 @@ use barque_state::{Command, Output};
 const ZONES: &[&str] = &["a", "b", "c"];
 const MINUTE_MS: u64 = 60_000;
 
-/// A service whose tasks were started just now, with a fixed host port if `ports` has one.
-fn young(desired: u32, (min, max): (u32, u32), ports: &[u16]) -> World {
+/// Creates a service whose tasks have just started, with any fixed host ports in `ports`.
+fn just_started(desired: u32, (min, max): (u32, u32), ports: &[u16]) -> World {
     let mut world = world(ZONES, 0);
     let first = world.builder.definition("web", 128, 256, ports);
-    world.as_installed().configure(min, max).deploy(&first).scale(desired).run_for_ms(5000);
+    world.use_production_defaults().configure(min, max).deploy(&first).scale(desired).run_for_ms(5000);
     world
 }
 
 fn steady(desired: u32, bounds: (u32, u32), ports: &[u16]) -> World {
-    let mut world = young(desired, bounds, ports);
+    let mut world = just_started(desired, bounds, ports);
     world.run_for_ms(MINUTE_MS);
     world
 }
@@ -40,32 +40,32 @@ fn started(world: &World) -> usize {
 }
 
 #[test]
-fn young_tasks_are_not_stopped_below_the_lower_bound() {
-    for (desired, bounds, ports, least) in
+fn new_tasks_are_not_stopped_below_lower_bound() {
+    for (desired, bounds, ports, expected_min) in
         [(3, (100, 200), &[80][..], 3), (4, (50, 100), &[][..], 2), (4, (100, 150), &[][..], 4)]
     {
         for family in ["broken", "crashing"] {
-            let mut world = young(desired, bounds, ports);
+            let mut world = just_started(desired, bounds, ports);
             let bad = world.builder.definition(family, 128, 256, ports);
             let before = world.running();
             world.deploy(&bad).run_for_ms(MINUTE_MS);
             let kept = world.running().iter().filter(|task| before.contains(task)).count();
-            assert_eq!(kept, least, "{family} at {bounds:?}: {}", world.show());
+            assert_eq!(kept, expected_min, "{family} at {bounds:?}: {}", world.show());
         }
     }
 }
 
 #[test]
-fn young_daemons_are_not_stopped_below_the_lower_bound() {
-    let mut world = world_of_daemons(ZONES);
-    let bad = world.as_installed().configure(50, 100).run_for_ms(5000).definition("broken", 256);
+fn new_daemons_are_not_stopped_below_lower_bound() {
+    let mut world = daemon_world(ZONES);
+    let bad = world.use_production_defaults().configure(50, 100).run_for_ms(5000).definition("broken", 256);
     world.deploy(&bad).run_for_ms(MINUTE_MS);
     assert!(running(&world, "web") >= 2, "{}", world.show());
 }
 
 #[test]
-fn a_stale_plan_cannot_stop_young_tasks_below_the_lower_bound() {
-    let mut world = young(4, (50, 100), &[]);
+fn stale_plan_cannot_stop_new_tasks_below_lower_bound() {
+    let mut world = just_started(4, (50, 100), &[]);
     let stop = StopTasks {
         cluster: world.key.cluster.clone(),
         tasks: world.tasks().iter().map(|task| task.id).collect(),
@@ -73,11 +73,11 @@ fn a_stale_plan_cannot_stop_young_tasks_below_the_lower_bound() {
         reason: "stale".into(),
     };
     let output = world.builder.accept(Command::StopTasks(stop));
-    assert!(matches!(output, Output::Tasks { refused, .. } if refused.len() == 2));
+    assert!(matches!(output, Output::Tasks { rejected: refused, .. } if refused.len() == 2));
 }
 
 #[test]
-fn an_unhealthy_task_below_the_lower_bound_waits_for_the_previous_replacement() {
+fn unhealthy_task_below_lower_bound_waits_for_previous_replacement() {
     let mut world = world(ZONES, 3);
     let checked = world.definition("checked", 256);
     world.deploy(&checked).settle().configure(50, 100);
@@ -90,8 +90,8 @@ fn an_unhealthy_task_below_the_lower_bound_waits_for_the_previous_replacement() 
 }
 
 #[test]
-fn the_working_revision_is_healed_while_a_deployment_is_stuck() {
-    for mut world in [steady(3, (100, 200), &[]), young(3, (100, 200), &[])] {
+fn working_revision_is_repaired_during_stuck_deployment() {
+    for mut world in [steady(3, (100, 200), &[]), just_started(3, (100, 200), &[])] {
         let bad = world.definition("broken", 256);
         world.deploy(&bad).run_for_ms(2000);
         for task in world.running() {
@@ -103,20 +103,24 @@ fn the_working_revision_is_healed_while_a_deployment_is_stuck() {
 }
 
 #[test]
-fn the_working_revision_returns_after_all_of_its_tasks_crashed() {
+fn working_revision_recovers_after_all_tasks_crash() {
     let mut world = steady(3, (100, 200), &[]);
     let bad = world.definition("broken", 256);
-    world.guard(false).deploy(&bad).run_for_ms(MINUTE_MS);
+    world.enable_circuit_breaker(false).deploy(&bad).run_for_ms(MINUTE_MS);
     assert_eq!(world.service().deployments[0].rollout_state, RolloutState::Failed);
     for task in world.running() {
         world.kill(task.id);
     }
     assert_eq!(running(world.run_for_ms(1000), "web"), 3);
-    assert_eq!(running(world.scale(5).run_for_ms(1000), "web"), 5, "it also scales out");
+    assert_eq!(
+        running(world.scale(5).run_for_ms(1000), "web"),
+        5,
+        "the working revision should also scale out"
+    );
 }
 
 #[test]
-fn a_service_that_was_scaled_to_zero_does_not_start_its_old_revision() {
+fn scale_from_zero_does_not_start_old_revision() {
     let mut world = steady(3, (100, 200), &[]);
     let bad = world.scale(0).run_for_ms(1000).definition("broken", 256);
     world.scale(3).deploy(&bad).run_for_ms(MINUTE_MS);
@@ -124,20 +128,25 @@ fn a_service_that_was_scaled_to_zero_does_not_start_its_old_revision() {
 }
 
 #[test]
-fn an_unhealthy_revision_does_not_lock_out_its_fix() {
+fn unhealthy_revision_does_not_block_fix() {
     for bounds in [(100, 200), (50, 100), (100, 134)] {
         let mut world = world(ZONES, 3);
-        let sick = world.definition("sick", 256);
-        let fix = world.as_installed().configure(bounds.0, bounds.1).deploy(&sick).definition("checked", 256);
+        let unhealthy = world.definition("sick", 256);
+        let fix = world
+            .use_production_defaults()
+            .configure(bounds.0, bounds.1)
+            .deploy(&unhealthy)
+            .definition("checked", 256);
         world.run_for_ms(5000).deploy(&fix).run_for_ms(MINUTE_MS);
         assert_eq!((running(&world, "checked"), world.tasks().len()), (3, 3), "{bounds:?}");
     }
 }
 
 #[test]
-fn the_working_daemon_is_healed_while_a_deployment_is_stuck() {
-    let mut world = world_of_daemons(ZONES);
-    let bad = world.as_installed().configure(50, 100).run_for_ms(MINUTE_MS).definition("broken", 256);
+fn working_daemon_is_repaired_during_stuck_deployment() {
+    let mut world = daemon_world(ZONES);
+    let bad =
+        world.use_production_defaults().configure(50, 100).run_for_ms(MINUTE_MS).definition("broken", 256);
     world.deploy(&bad).run_for_ms(MINUTE_MS);
     for _ in 0..3 {
         stop_one(&mut world, "web");
@@ -147,9 +156,9 @@ fn the_working_daemon_is_healed_while_a_deployment_is_stuck() {
 }
 
 #[test]
-fn daemons_return_if_their_successors_fail_everywhere() {
-    let mut world = world_of_daemons(ZONES);
-    let bad = world.as_installed().run_for_ms(MINUTE_MS).definition("broken", 256);
+fn old_daemons_restart_when_replacements_fail_everywhere() {
+    let mut world = daemon_world(ZONES);
+    let bad = world.use_production_defaults().run_for_ms(MINUTE_MS).definition("broken", 256);
     world.deploy(&bad).run_for_ms(5000);
     let returned = world.running();
     assert_eq!(returned.len(), 2, "{}", world.show());
@@ -157,16 +166,17 @@ fn daemons_return_if_their_successors_fail_everywhere() {
 }
 
 #[test]
-fn daemons_on_draining_instances_do_not_cover_for_the_working_ones() {
-    let mut world = world_of_daemons(&["a", "b", "c", "a", "b", "c"]);
-    let bad = world.as_installed().configure(80, 100).run_for_ms(MINUTE_MS).definition("crashing", 256);
+fn draining_daemons_do_not_count_toward_lower_bound() {
+    let mut world = daemon_world(&["a", "b", "c", "a", "b", "c"]);
+    let bad =
+        world.use_production_defaults().configure(80, 100).run_for_ms(MINUTE_MS).definition("crashing", 256);
     world.set_status(1, InstanceStatus::Draining).set_status(2, InstanceStatus::Draining);
     world.deploy(&bad).run_for_ms(5 * MINUTE_MS);
     assert_eq!((started(&world), world.tasks().len()), (6, 4), "{}", world.show());
 }
 
 #[test]
-fn zones_stay_even_when_tasks_are_replaced_a_few_at_a_time() {
+fn zones_stay_balanced_during_batched_replacement() {
     for desired in [3, 6] {
         let mut world = world(ZONES, desired);
         world.configure(100, 150).settle();
@@ -178,14 +188,14 @@ fn zones_stay_even_when_tasks_are_replaced_a_few_at_a_time() {
 }
 
 #[test]
-fn a_revision_that_fits_nowhere_is_rolled_back_and_costs_no_task() {
+fn unplaceable_revision_rolls_back_without_stopping_tasks() {
     for (bounds, ports, memory_mib) in
         [((100, 200), &[][..], 99_999), ((50, 100), &[][..], 99_999), ((100, 200), &[80][..], 256)]
     {
         let mut world = steady(3, bounds, ports);
         let before = world.running();
         let next = world.builder.definition("next", 128, memory_mib, ports);
-        world.guard(true).deploy(&next).run_for_ms(20_000);
+        world.enable_circuit_breaker(true).deploy(&next).run_for_ms(20_000);
         assert_eq!(world.service().deployments[0].failed_tasks, 2);
         world.run_for_ms(MINUTE_MS);
         assert_eq!(world.service().history[0].status, ServiceDeploymentStatus::RollbackSuccessful);
@@ -194,37 +204,41 @@ fn a_revision_that_fits_nowhere_is_rolled_back_and_costs_no_task() {
 }
 
 #[test]
-fn a_daemon_that_fits_nowhere_is_rolled_back() {
-    let mut world = world_of_daemons(ZONES);
-    let huge = world.as_installed().guard(true).run_for_ms(MINUTE_MS).definition("huge", 99_999);
+fn unplaceable_daemon_rolls_back() {
+    let mut world = daemon_world(ZONES);
+    let huge = world
+        .use_production_defaults()
+        .enable_circuit_breaker(true)
+        .run_for_ms(MINUTE_MS)
+        .definition("huge", 99_999);
     world.deploy(&huge).run_for_ms(MINUTE_MS);
     assert_eq!(world.service().history[0].status, ServiceDeploymentStatus::RollbackSuccessful);
 }
 
 #[test]
-fn waiting_for_the_port_of_an_old_task_is_not_a_failure() {
+fn waiting_for_old_task_port_is_not_failure() {
     let mut world = steady(3, (50, 200), &[80]);
     let next = world.builder.definition("next", 128, 256, &[80]);
-    world.guard(true).deploy(&next).run_for_ms(3 * MINUTE_MS);
+    world.enable_circuit_breaker(true).deploy(&next).run_for_ms(3 * MINUTE_MS);
     let record = &world.service().history[0];
     assert_eq!((record.status, record.failed_tasks), (ServiceDeploymentStatus::Successful, 0));
 }
 
 #[test]
-fn waiting_for_the_port_of_a_protected_task_is_not_a_failure() {
+fn waiting_for_protected_task_port_is_not_failure() {
     let mut world = steady(3, (50, 200), &[80]);
     let tasks = world.tasks().iter().map(|task| task.id).collect();
     let protect =
         ProtectTasks { cluster: world.key.cluster.clone(), tasks, duration_ms: Some(5 * MINUTE_MS) };
     world.builder.accept(Command::ProtectTasks(protect));
     let next = world.builder.definition("next", 128, 256, &[80]);
-    world.guard(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
+    world.enable_circuit_breaker(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
     assert!(world.has_event("under protection"));
     assert_eq!(world.service().history[0].status, ServiceDeploymentStatus::Successful);
 }
 
 #[test]
-fn failures_on_the_only_free_instance_count_unless_the_working_revision_fails_there_too() {
+fn failures_on_only_free_instance_count_unless_old_revision_also_fails() {
     for (family, status) in [
         ("next", ServiceDeploymentStatus::InProgress),
         ("broken", ServiceDeploymentStatus::RollbackSuccessful),
@@ -237,29 +251,32 @@ fn failures_on_the_only_free_instance_count_unless_the_working_revision_fails_th
             world.scale(2).run_for_ms(1000).configure(100, 200);
         }
         let next = world.builder.definition(family, 128, 256, &[80]);
-        world.guard(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
+        world.enable_circuit_breaker(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
         assert_eq!(world.service().history[0].status, status, "{}", world.show());
     }
 }
 
 #[test]
-fn a_broken_instance_is_avoided_and_named() {
+fn broken_instance_is_avoided_and_reported() {
     let mut world = world(ZONES, 3);
     world.broken = Some(InstanceId(3));
-    world.as_installed().guard(true).run_for_ms(5000);
+    world.use_production_defaults().enable_circuit_breaker(true).run_for_ms(5000);
     assert_eq!(running(&world, "web"), 3, "{}", world.show());
     assert!(world.has_event(&format!("failed on (container-instance {})", InstanceId(3))));
     assert_eq!(world.run_for_ms(MINUTE_MS).service().deployments[0].rollout_state, RolloutState::Completed);
 }
 
 #[test]
-fn a_broken_instance_does_not_delay_tasks_on_the_others() {
+fn broken_instance_does_not_delay_other_instances() {
     let mut world = world(ZONES, 3);
     world.broken = Some(InstanceId(3));
     let placement_constraints = Some(vec![PlacementConstraint::DistinctInstance]);
-    world.as_installed().guard(true).update(ServiceChanges { placement_constraints, ..Default::default() });
+    world
+        .use_production_defaults()
+        .enable_circuit_breaker(true)
+        .update(ServiceChanges { placement_constraints, ..Default::default() });
     world.run_for_ms(5 * MINUTE_MS);
-    assert!(started(&world) < 15, "the broken instance is tried less and less often");
+    assert!(started(&world) < 15, "retries on the broken instance should back off");
     for task in world.running() {
         world.builder.stop(task.id);
     }
@@ -268,19 +285,19 @@ fn a_broken_instance_does_not_delay_tasks_on_the_others() {
 }
 
 #[test]
-fn a_bad_revision_that_is_packed_onto_one_instance_still_trips_the_breaker() {
+fn binpacked_bad_revision_trips_breaker() {
     let mut world = steady(6, (100, 200), &[]);
     let binpack = PlacementStrategy::Binpack(barque_model::placement::BinpackField::Memory);
     world.update(ServiceChanges { placement_strategy: Some(vec![binpack]), ..Default::default() });
     let bad = world.definition("broken", 256);
-    world.guard(true).deploy(&bad).run_for_ms(MINUTE_MS);
+    world.enable_circuit_breaker(true).deploy(&bad).run_for_ms(MINUTE_MS);
     assert_eq!(world.service().history[0].status, ServiceDeploymentStatus::RollbackSuccessful);
 }
 
 #[test]
-fn a_drain_uses_the_lower_bound_if_the_replacement_has_no_place() {
+fn drain_stops_to_lower_bound_when_replacement_is_unplaceable() {
     for (min, left) in [(50, 2), (0, 2), (100, 3)] {
-        for mut world in [steady(3, (min, 200), &[80]), young(3, (min, 200), &[80])] {
+        for mut world in [steady(3, (min, 200), &[80]), just_started(3, (min, 200), &[80])] {
             world.set_status(1, InstanceStatus::Draining).run_for_ms(1000);
             assert_eq!(world.tasks().len(), left, "at {min} %: {}", world.show());
         }
@@ -288,7 +305,7 @@ fn a_drain_uses_the_lower_bound_if_the_replacement_has_no_place() {
 }
 
 #[test]
-fn a_drained_task_is_replaced_in_its_own_zone() {
+fn drained_task_is_replaced_in_same_zone() {
     for instance in 1..=6 {
         let mut world = world(&["a", "b", "c", "a", "b", "c"], 3);
         world.settle().set_status(instance, InstanceStatus::Draining).settle();
@@ -297,7 +314,7 @@ fn a_drained_task_is_replaced_in_its_own_zone() {
 }
 
 #[test]
-fn tasks_that_exit_at_once_are_replaced_with_a_growing_delay() {
+fn crash_looping_tasks_restart_with_backoff() {
     for healthy_after_s in [0, 40] {
         let mut world = world(ZONES, 3);
         let crashing = world.definition("crashing", 256);
@@ -313,7 +330,7 @@ fn tasks_that_exit_at_once_are_replaced_with_a_growing_delay() {
 }
 
 #[test]
-fn a_task_that_keeps_running_ends_the_delay() {
+fn stable_task_resets_backoff() {
     let mut world = world(ZONES, 1);
     for _ in 0..6 {
         while world.running().is_empty() {

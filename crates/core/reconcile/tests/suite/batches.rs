@@ -1,17 +1,17 @@
-//! Commands are bounded by bytes.
+//! Limits on command size in bytes.
 
 use crate::world::world;
-use barque_model::{PropagateTags, ServiceSettingsChange, Tag, Tagged};
+use barque_model::{PropagateTags, ServiceSettingsChange, Tag, TaggedResource};
 use barque_state::Command;
 use barque_state::command::{ChangeTags, ServiceChanges};
 
 #[test]
-fn tasks_with_the_largest_tags_start_in_commands_that_fit_into_a_log_entry() {
+fn start_commands_with_largest_tags_fit_in_log_entry() {
     let mut world = world(&["a", "b", "c", "d"], 0);
     let small = world.builder.definition("web", 1, 6, &[]);
     let set =
         (0..50).map(|number| Tag { key: format!("{number:k<127}{}", number % 10), value: "v".repeat(256) });
-    let resource = Tagged::Service(world.key.clone());
+    let resource = TaggedResource::Service(world.key.clone());
     world.builder.accept(Command::ChangeTags(ChangeTags { resource, set: set.collect(), removed: vec![] }));
     let settings =
         ServiceSettingsChange { propagate_tags: Some(PropagateTags::Service), ..Default::default() };
@@ -29,5 +29,5 @@ fn tasks_with_the_largest_tags_start_in_commands_that_fit_into_a_log_entry() {
             world.builder.accept(command);
         }
     }
-    assert_eq!(plans, 2, "other services get their turn in between");
+    assert_eq!(plans, 2, "the starts should be split so that other services are planned in between");
 }

@@ -1,7 +1,7 @@
-//! Old stopped tasks go, young ones stay.
+//! Retention of stopped tasks.
 
 use crate::world::world;
-use barque_model::limits::STOPPED_TASK_KEPT_MS;
+use barque_model::limits::STOPPED_TASK_RETENTION_MS;
 use barque_reconcile::{Retention, plan_cleanup};
 
 #[test]
@@ -12,9 +12,9 @@ fn stopped_tasks_are_kept_for_an_hour() {
     assert!(early.is_empty());
     assert_eq!(early.wake_at, Some(world.builder.now().plus_ms(60_000)));
 
-    world.builder.wait_ms(STOPPED_TASK_KEPT_MS);
+    world.builder.wait_ms(STOPPED_TASK_RETENTION_MS);
     let due = plan_cleanup(world.builder.state(), world.builder.now(), Retention::default());
-    assert_eq!(due.report.to_string(), "forgets 2");
+    assert_eq!(due.report.to_string(), "purges 2");
     for command in due.commands {
         world.builder.accept(command);
     }
@@ -24,19 +24,22 @@ fn stopped_tasks_are_kept_for_an_hour() {
 }
 
 #[test]
-fn who_keeps_fewer_or_for_less_long_has_the_oldest_go_first() {
+fn lower_retention_evicts_oldest_first() {
     let mut world = world(&["a"], 5);
     world.settle().scale(4).settle().scale(1).settle();
-    let check = |retention: Retention, forgets: &str| {
+    let check = |retention: Retention, expected: &str| {
         let plan = plan_cleanup(world.builder.state(), world.builder.now(), retention);
-        assert_eq!(plan.report.to_string(), forgets, "{retention:?}");
+        assert_eq!(plan.report.to_string(), expected, "{retention:?}");
     };
-    let usual = Retention::default();
-    check(usual, "");
-    check(Retention { count_max: 4, ..usual }, "");
-    check(Retention { count_max: 1, ..usual }, "forgets 3");
+    let default = Retention::default();
+    check(default, "");
+    check(Retention { count_max: 4, ..default }, "");
+    check(Retention { count_max: 1, ..default }, "purges 3");
     world.builder.wait_ms(60_000);
-    let plan =
-        plan_cleanup(world.builder.state(), world.builder.now(), Retention { kept_ms: 30_000, ..usual });
-    assert_eq!(plan.report.to_string(), "forgets 4");
+    let plan = plan_cleanup(
+        world.builder.state(),
+        world.builder.now(),
+        Retention { duration_ms: 30_000, ..default },
+    );
+    assert_eq!(plan.report.to_string(), "purges 4");
 }

@@ -1,7 +1,7 @@
-//! DAEMON services: one task on each instance that fits.
+//! DAEMON services, which run one task on each eligible instance.
 
-use crate::properties::{Step, heal_instances, step, take};
-use crate::world::{World, world, world_of_daemons};
+use crate::properties::{Step, apply_step, restore_instances, step};
+use crate::world::{World, daemon_world, world};
 use barque_model::{
     DesiredStatus, HealthStatus, InstanceId, InstanceStatus, PlacementConstraint, RolloutState, TaskStatus,
 };
@@ -18,8 +18,8 @@ fn check(world: &World, expected: Expect) {
 }
 
 #[test]
-fn each_instance_has_one_and_a_new_one_gets_it_at_once() {
-    let mut world = world_of_daemons(ZONES);
+fn runs_one_task_per_instance_including_new_instances() {
+    let mut world = daemon_world(ZONES);
     world.settle();
     check(
         &world,
@@ -44,8 +44,8 @@ fn each_instance_has_one_and_a_new_one_gets_it_at_once() {
 }
 
 #[test]
-fn only_instances_that_meet_the_constraints_have_one() {
-    let mut world = world_of_daemons(ZONES);
+fn runs_only_on_instances_matching_constraints() {
+    let mut world = daemon_world(ZONES);
     world.settle();
     let not_in_a = PlacementConstraint::MemberOf("attribute:ecs.availability-zone != a".into());
     world.update(ServiceChanges { placement_constraints: Some(vec![not_in_a]), ..Default::default() });
@@ -59,8 +59,8 @@ fn only_instances_that_meet_the_constraints_have_one() {
 }
 
 #[test]
-fn a_daemon_stops_before_its_successor_starts_within_the_lower_bound() {
-    let mut world = world_of_daemons(ZONES);
+fn stops_before_replacement_within_lower_bound() {
+    let mut world = daemon_world(ZONES);
     let next = world.settle().definition("web", 256);
     world.configure(50, 100).deploy(&next);
     assert_eq!(world.plan().report.notes, [Note::Stopping(1)]);
@@ -74,8 +74,8 @@ fn a_daemon_stops_before_its_successor_starts_within_the_lower_bound() {
 }
 
 #[test]
-fn no_daemon_yields_to_a_successor_that_would_not_fit() {
-    let mut world = world_of_daemons(ZONES);
+fn keeps_daemon_when_replacement_does_not_fit() {
+    let mut world = daemon_world(ZONES);
     let huge = world.settle().definition("web", 9000);
     world.deploy(&huge).settle();
     check(
@@ -87,8 +87,8 @@ fn no_daemon_yields_to_a_successor_that_would_not_fit() {
 }
 
 #[test]
-fn a_daemon_is_the_last_to_leave_a_draining_instance() {
-    let mut world = world_of_daemons(ZONES);
+fn daemon_stops_last_on_draining_instance() {
+    let mut world = daemon_world(ZONES);
     let job = world.settle().definition("job", 64);
     let task = world.builder.task(99, &job, InstanceId(1));
     world.builder.report(task, TaskStatus::Running);
@@ -105,7 +105,10 @@ fn a_daemon_is_the_last_to_leave_a_draining_instance() {
     }));
     let woken =
         ended.events.iter().flat_map(|event| barque_reconcile::affected(event, world.builder.state()));
-    assert!(woken.into_iter().any(|key| key == world.key), "the end of the others wakes it");
+    assert!(
+        woken.into_iter().any(|key| key == world.key),
+        "stopping the last other task should wake the daemon service"
+    );
     world.settle();
     check(
         &world,
@@ -116,8 +119,8 @@ fn a_daemon_is_the_last_to_leave_a_draining_instance() {
 }
 
 #[test]
-fn a_silent_instance_has_its_daemon_and_nobody_takes_its_place() {
-    let mut world = world_of_daemons(ZONES);
+fn daemon_on_disconnected_instance_is_not_replaced() {
+    let mut world = daemon_world(ZONES);
     world.settle().connect(1, false).settle();
     check(
         &world,
@@ -135,20 +138,20 @@ fn a_silent_instance_has_its_daemon_and_nobody_takes_its_place() {
 }
 
 #[test]
-fn an_unhealthy_daemon_is_replaced_in_its_place() {
-    let mut world = world_of_daemons(ZONES);
+fn unhealthy_daemon_is_replaced_on_same_instance() {
+    let mut world = daemon_world(ZONES);
     let checked = world.definition("checked", 256);
     world.deploy(&checked).settle();
-    let sick = world.tasks()[0].clone();
-    world.report(&sick, TaskStatus::Running, HealthStatus::Unhealthy);
+    let unhealthy = world.tasks()[0].clone();
+    world.report(&unhealthy, TaskStatus::Running, HealthStatus::Unhealthy);
     assert_eq!(world.plan().report.notes, [Note::Stopping(1)]);
     world.settle();
     assert_eq!(world.healthy(), 3);
 }
 
-/// In reality: a machine joins, and a hundred waiting replicas fill it before its log shipper has come.
+/// Without a reservation, waiting replicas could fill a new instance before its log shipper is placed.
 #[test]
-fn room_is_kept_for_a_daemon_that_is_still_to_come() {
+fn reserves_capacity_for_pending_daemon() {
     let mut world = world(&[], 0);
     let large = world.definition("web", 1000);
     world.builder.daemon("daemon", &large);
@@ -167,24 +170,28 @@ fn room_is_kept_for_a_daemon_that_is_still_to_come() {
     );
     let definition = world.builder.state().task_definition(&large).unwrap().spec.clone();
     let request = barque_placement::Request::new(&definition, "other", 1).unwrap();
-    let view = view::of_cluster(world.builder.state(), &world.key.cluster, &request);
-    assert_eq!(view.candidates()[0].free.memory_mib, 500, "nothing is kept for one that is there");
+    let view = view::for_cluster(world.builder.state(), &world.key.cluster, &request);
+    assert_eq!(
+        view.candidates()[0].free.memory_mib,
+        500,
+        "no capacity should be reserved for a daemon that is already placed"
+    );
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_happens_each_instance_ends_with_one_daemon(steps in prop::collection::vec(step(), 0..60)) {
-        let mut world = world_of_daemons(&["a", "b", "c", "a", "b"]);
+    fn converges_to_one_daemon_per_instance(steps in prop::collection::vec(step(), 0..60)) {
+        let mut world = daemon_world(&["a", "b", "c", "a", "b"]);
         for step in &steps {
             if let Step::Configure(min, _) = step {
                 world.configure((*min).min(99), 100);
             } else if !matches!(step, Step::Scale(_)) {
-                take(&mut world, step);
+                apply_step(&mut world, step);
             }
         }
-        heal_instances(&mut world, None);
+        restore_instances(&mut world, None);
         world.configure(50, 100);
         let good = world.definition("web", 256);
         world.deploy(&good).settle_within_ms(30_000);
@@ -193,8 +200,8 @@ proptest! {
         prop_assert_eq!(service.deployments.len(), 1);
         prop_assert_eq!(service.deployments[0].rollout_state, RolloutState::Completed);
         let staying = world.tasks().into_iter().filter(|task| task.desired_status == DesiredStatus::Running);
-        let homes: Vec<u128> = staying.map(|task| task.instance.unwrap().0).collect();
-        let distinct: std::collections::BTreeSet<u128> = homes.iter().copied().collect();
-        prop_assert_eq!((homes.len(), distinct.len()), (5, 5));
+        let instances: Vec<u128> = staying.map(|task| task.instance.unwrap().0).collect();
+        let distinct: std::collections::BTreeSet<u128> = instances.iter().copied().collect();
+        prop_assert_eq!((instances.len(), distinct.len()), (5, 5));
     }
 }

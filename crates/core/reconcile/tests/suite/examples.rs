@@ -1,5 +1,5 @@
-//! The numeric examples in AWS's own texts that concern several parts together. Those of a single function are beside it: the
-//! bounds of deployments, the circuit breaker, the weights of capacity providers.
+//! Numeric examples from the AWS documentation that span several components. Examples for a single function
+//! (deployment bounds, the circuit breaker, capacity provider weights) are tested next to it.
 
 use crate::world::world;
 use barque_model::InstanceId;
@@ -21,14 +21,14 @@ fn ten_tasks_reserve_55_percent_of_cpu_and_60_of_memory() {
     assert_eq!(reservation(builder.state(), &cluster), expected);
 }
 
-/// Starts a service with so many tasks on each of three zones, scales it, and counts again.
+/// Starts a service with the given task counts in three zones, scales it, and returns the new counts.
 fn scaled(tasks: [u32; 3], desired: u32) -> [u32; 3] {
     let mut world = world(&["a", "b", "c"], tasks.iter().sum());
     let mut number = 100;
-    for (at, count) in tasks.iter().enumerate() {
+    for (index, count) in tasks.iter().enumerate() {
         for _ in 0..*count {
             number += 1;
-            world.builder.service_task(number, "web", InstanceId(at as u128 + 1));
+            world.builder.service_task(number, "web", InstanceId(index as u128 + 1));
         }
     }
     world.settle().scale(desired).settle();
@@ -36,18 +36,18 @@ fn scaled(tasks: [u32; 3], desired: u32) -> [u32; 3] {
     for task in world.tasks() {
         *counts.entry(task.instance.unwrap().0).or_default() += 1;
     }
-    [1, 2, 3].map(|at| counts.get(&at).copied().unwrap_or_default())
+    [1, 2, 3].map(|index| counts.get(&index).copied().unwrap_or_default())
 }
 
 #[test]
-fn a_task_starts_in_a_zone_that_has_none() {
+fn scale_out_prefers_empty_zone() {
     // Zone A has one task, B and C have none: the next goes to B or C.
     let after = scaled([1, 0, 0], 2);
     assert!(after == [1, 1, 0] || after == [1, 0, 1], "{after:?}");
 }
 
 #[test]
-fn a_task_stops_in_a_zone_that_has_most() {
+fn scale_in_prefers_fullest_zone() {
     // Zone A has one task, B and C have two: one in B or C stops.
     let after = scaled([1, 2, 2], 4);
     assert!(after == [1, 1, 2] || after == [1, 2, 1], "{after:?}");

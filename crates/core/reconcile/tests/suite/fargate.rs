@@ -1,4 +1,4 @@
-//! Tasks of launch type `FARGATE`: one to a machine of its size, in the zones that they may be in.
+//! Tasks with launch type `FARGATE`, each of which gets a dedicated machine of its size in an allowed zone.
 
 use barque_model::id::ServiceKey;
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
@@ -7,8 +7,8 @@ use barque_model::{
     Resources, ServiceSettings, SubnetId, TaskDefinitionId, TaskId, TaskStatus, attribute,
 };
 use barque_placement::Request;
-use barque_reconcile::capacity::{Shares, plan_capacity, seat};
-use barque_reconcile::view::Fresh;
+use barque_reconcile::capacity::{ProviderShares, assign, plan_capacity};
+use barque_reconcile::view::UncachedPlacer;
 use barque_reconcile::{moves, plan};
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{CreateService, NewTask, RegisterInstance};
@@ -20,19 +20,19 @@ struct World {
     builder: Builder,
     seed: u64,
     machines: u128,
-    /// No machine can be had in this zone.
-    closed: Option<&'static str>,
+    /// A zone in which no machines are available.
+    unavailable_zone: Option<&'static str>,
 }
 
-/// A cluster whose zones `a` and `b` have one instance of its owner each, which may have all that it likes.
+/// Creates a cluster with one large self-managed instance in each of zones `a` and `b`.
 fn world() -> World {
     let mut builder = Builder::new("default");
     builder.instance(1, "a", 65_536, 65_536);
     builder.instance(2, "b", 65_536, 65_536);
-    World { builder, seed: 0, machines: 100, closed: None }
+    World { builder, seed: 0, machines: 100, unavailable_zone: None }
 }
 
-fn within(zones: &[&str]) -> Option<NetworkConfiguration> {
+fn network_in_zones(zones: &[&str]) -> Option<NetworkConfiguration> {
     let subnets = zones.iter().map(|zone| SubnetId::of(zone)).collect();
     Some(NetworkConfiguration { subnets, ..NetworkConfiguration::default() })
 }
@@ -54,54 +54,56 @@ impl World {
     /// Starts tasks as RunTask does.
     fn run(&mut self, definition: &TaskDefinitionId, ids: std::ops::Range<u128>, zones: &[&str]) {
         let state = self.builder.state();
-        let wish = within(zones).filter(|wish| !wish.says_nothing());
+        let network = network_in_zones(zones).filter(|network| !network.is_unspecified());
         let spec = &state.task_definition(definition).unwrap().spec;
         let count = (ids.end - ids.start) as u32;
         let request = Request::new(spec, format!("family:{}", definition.family), count).unwrap();
-        let request = request.with_zones(state.network().zones(wish.as_ref()));
+        let request = request.with_zones(state.network().zones(network.as_ref()));
         let present = BTreeMap::new();
-        let shares = Shares { launch_type: LaunchType::Fargate, strategy: &[], present: &present };
+        let shares = ProviderShares { launch_type: LaunchType::Fargate, strategy: &[], present: &present };
         let cluster = self.builder.key("any").cluster;
-        let seats = seat(&Fresh, state, &cluster, &request, shares, self.seed).seats;
-        assert_eq!(seats.len() as u32, count, "none is refused");
+        let seats = assign(&UncachedPlacer, state, &cluster, &request, shares, self.seed).assignments;
+        assert_eq!(seats.len() as u32, count, "no task should be rejected");
         for (id, seat) in ids.zip(seats) {
             self.builder.start(NewTask {
                 instance: seat.instance,
-                network: seat.network(wish.as_ref()),
+                network: seat.network(network.as_ref()),
                 launch_type: LaunchType::Fargate,
                 ..new_task(id, definition, InstanceId(0))
             });
         }
     }
 
-    /// Decides about capacity until nothing is left to decide.
+    /// Plans capacity until no decisions remain.
     fn settle(&mut self) {
         for _ in 0..50 {
             self.seed += 1;
-            let plan = plan_capacity(&Fresh, self.builder.state(), self.builder.now(), self.seed);
+            let plan = plan_capacity(&UncachedPlacer, self.builder.state(), self.builder.now(), self.seed);
             if plan.is_empty() {
                 return;
             }
             for command in plan.commands {
-                if let Output::Tasks { refused, .. } = self.builder.accept(command) {
-                    assert_eq!(refused, [], "every decision is accepted");
+                if let Output::Tasks { rejected: refused, .. } = self.builder.accept(command) {
+                    assert_eq!(refused, [], "every decision should be accepted");
                 }
             }
             assert_eq!(self.builder.state().check(), Vec::<String>::new());
         }
-        panic!("plans never end");
+        panic!("planning did not converge");
     }
 
-    /// The machines that were asked for come, `larger` than they need be, and go where they should.
-    fn bring(&mut self, larger: u32) {
+    /// Registers the requested machines in their zones, with `size_factor` times the requested size.
+    fn provision(&mut self, size_factor: u32) {
         let missing = self.builder.state().capacity_providers().flat_map(|provider| {
-            let here = self.builder.state().instances();
-            let here = here.filter(|each| each.group() == provider.group_name() && each.takes_tasks());
-            let missing = (provider.fleet.size as usize).saturating_sub(here.count());
+            let members = self.builder.state().instances();
+            let members =
+                members.filter(|item| item.group() == provider.group_name() && item.accepts_tasks());
+            let missing = (provider.fleet.size as usize).saturating_sub(members.count());
             vec![(provider.group.clone(), provider.machine.clone().unwrap()); missing]
         });
         for (group, machine) in missing.collect::<Vec<_>>() {
-            let zones = machine.zones.iter().filter(|zone| self.closed != Some(zone.as_str())).cycle();
+            let zones =
+                machine.zones.iter().filter(|zone| self.unavailable_zone != Some(zone.as_str())).cycle();
             if !machine.zones.is_empty() && zones.clone().next().is_none() {
                 continue;
             }
@@ -118,7 +120,10 @@ impl World {
                 id: InstanceId(self.machines),
                 cluster: self.builder.key("any").cluster,
                 name: format!("machine-{}", self.machines),
-                registered: Resources { cpu_units: cpu_units * larger, memory_mib: memory_mib * larger },
+                registered: Resources {
+                    cpu_units: cpu_units * size_factor,
+                    memory_mib: memory_mib * size_factor,
+                },
                 reserved_ports: Vec::new(),
                 attributes: attributes.collect(),
                 devices: Vec::new(),
@@ -129,7 +134,7 @@ impl World {
         self.settle();
     }
 
-    /// Each group with its machines, and the tasks on each of them.
+    /// Formats each group with its machines and their task counts.
     fn groups(&self) -> String {
         let state = self.builder.state();
         let group = |group: &str, size: u32| {
@@ -145,7 +150,7 @@ impl World {
 }
 
 #[test]
-fn each_task_gets_one_machine_of_its_size() {
+fn each_task_gets_dedicated_machine_of_its_size() {
     let mut world = world();
     let (small, large) = (world.definition("small", 256, 512), world.definition("large", 2048, 4096));
     world.run(&small, 1..4, &[]);
@@ -156,31 +161,37 @@ fn each_task_gets_one_machine_of_its_size() {
         FARGATE-default-256x512: 3 wanted, tasks []
         4 wait"#]]
     .assert_eq(&world.groups());
-    // Even where a machine would have room for more.
-    world.bring(4);
+    // Each machine gets one task even if it has capacity for more.
+    world.provision(4);
     expect![[r#"
         FARGATE-default-2048x4096: 1 wanted, tasks [1]
         FARGATE-default-256x512: 3 wanted, tasks [1 1 1]
         0 wait"#]]
     .assert_eq(&world.groups());
-    // The first of the smaller ones.
-    let strange = new_task(9, &small, InstanceId(102));
+    // Instance 102 is the first of the small machines.
+    let non_fargate = new_task(9, &small, InstanceId(102));
     let command = barque_state::command::StartTasks {
         cluster: world.builder.key("any").cluster,
-        tasks: vec![strange.clone(), NewTask { launch_type: LaunchType::Fargate, ..strange }],
+        tasks: vec![non_fargate.clone(), NewTask { launch_type: LaunchType::Fargate, ..non_fargate }],
         token: None,
     };
-    let Output::Tasks { refused, .. } = world.builder.accept(Command::StartTasks(command)) else { panic!() };
-    assert_eq!(refused.len(), 2, "a task of another launch type, and one too many");
+    let Output::Tasks { rejected: refused, .. } = world.builder.accept(Command::StartTasks(command)) else {
+        panic!()
+    };
+    assert_eq!(
+        refused.len(),
+        2,
+        "both the task with another launch type and the second task should be rejected"
+    );
 }
 
 #[test]
-fn a_machine_whose_task_has_ended_takes_the_next_one_and_goes_when_none_comes() {
+fn idle_machine_is_reused_then_released() {
     let mut world = world();
     let job = world.definition("job", 256, 512);
     world.run(&job, 1..2, &["b"]);
     world.settle();
-    world.bring(1);
+    world.provision(1);
     world.builder.report(TaskId(1), TaskStatus::Stopped).wait_ms(30_000);
     world.run(&job, 2..3, &["b"]);
     world.settle();
@@ -196,8 +207,9 @@ fn a_machine_whose_task_has_ended_takes_the_next_one_and_goes_when_none_comes() 
     .assert_eq(&world.groups());
 }
 
-/// The service is planned, machines come, and tasks run, for ten minutes. Answers the zones of its tasks.
-fn act(world: &mut World, key: &ServiceKey) -> String {
+/// Simulates ten minutes of planning, provisioning and task starts, then returns the zones of the service's
+/// tasks.
+fn simulate(world: &mut World, key: &ServiceKey) -> String {
     let end = world.builder.now().plus_ms(600_000);
     while world.builder.now() < end {
         world.seed += 1;
@@ -206,11 +218,11 @@ fn act(world: &mut World, key: &ServiceKey) -> String {
             world.builder.accept(command);
         }
         world.settle();
-        world.bring(1);
+        world.provision(1);
         let tasks: Vec<_> = world.builder.state().tasks_of_service(key).cloned().collect();
         for task in tasks.iter().filter(|task| task.instance.is_some() && !task.is_stopped()) {
-            let is_wanted = task.desired_status == DesiredStatus::Running;
-            let next = if is_wanted { TaskStatus::Running } else { TaskStatus::Stopped };
+            let should_run = task.desired_status == DesiredStatus::Running;
+            let next = if should_run { TaskStatus::Running } else { TaskStatus::Stopped };
             if task.last_status != next {
                 world.builder.report(task.id, next);
             }
@@ -225,22 +237,22 @@ fn act(world: &mut World, key: &ServiceKey) -> String {
 }
 
 #[test]
-fn a_service_moves_to_a_zone_that_has_machines_again() {
+fn service_rebalances_when_zone_has_capacity_again() {
     let mut world = world();
-    world.closed = Some("b");
+    world.unavailable_zone = Some("b");
     let web = world.definition("web", 256, 512);
     let service = CreateService {
         launch_type: LaunchType::Fargate,
-        network: within(&["a", "b"]),
+        network: network_in_zones(&["a", "b"]),
         settings: ServiceSettings { availability_zone_rebalancing: true, ..ServiceSettings::default() },
         ..world.builder.new_service("web", &web, 4)
     };
     let key = world.builder.create(service);
-    assert_eq!(act(&mut world, &key), "aaaa");
+    assert_eq!(simulate(&mut world, &key), "aaaa");
     let state = world.builder.state();
-    let shown = moves(state, &key, state.now(), 1);
-    let shown: Vec<&str> = shown.iter().map(|each| each.to.name.as_str()).collect();
-    assert_eq!(shown, ["FARGATE-default-256x512-b"; 2]);
-    world.closed = None;
-    assert_eq!(act(&mut world, &key), "aabb");
+    let targets = moves(state, &key, state.now(), 1);
+    let targets: Vec<&str> = targets.iter().map(|item| item.to.name.as_str()).collect();
+    assert_eq!(targets, ["FARGATE-default-256x512-b"; 2]);
+    world.unavailable_zone = None;
+    assert_eq!(simulate(&mut world, &key), "aabb");
 }

@@ -1,9 +1,9 @@
-//! What users can rely on, for every kind of service and deployment. The lower bound is checked after every plan of every
-//! test, in [`World::plan`].
+//! Guarantees that hold for every kind of service and deployment. [`World::plan`] checks the lower bound
+//! after every plan in every test.
 
 use crate::availability::running;
-use crate::properties::{Step, step, take};
-use crate::world::{World, world, world_of_daemons};
+use crate::properties::{Step, apply_step, step};
+use crate::world::{World, daemon_world, world};
 use barque_model::placement::BinpackField;
 use barque_model::{
     DeploymentStrategy, InstanceId, InstanceStatus, PlacementStrategy, RolloutState, ServiceDeploymentStatus,
@@ -17,23 +17,23 @@ const MINUTE_MS: u64 = 60_000;
 /// Bounds that let a service of three or more tasks deploy.
 const BOUNDS: &[(u32, u32)] = &[(100, 200), (100, 150), (50, 100), (50, 150), (50, 200), (0, 100), (0, 200)];
 
-/// Parts of the events that explain a lack of progress.
+/// Fragments of the service events that explain a lack of progress.
 const EXPLANATIONS: &[&str] =
     &["unable to", "is waiting for", "not replacing lost tasks", "deployment failed", "prefers other"];
 
-/// Running tasks in the zones a, b and c.
+/// Counts the running tasks in zones a, b and c.
 pub(crate) fn zones(world: &World) -> [usize; 3] {
     let state = world.builder.state();
     let running = world.running();
     ["a", "b", "c"]
-        .map(|zone| running.iter().filter(|it| state.instance_of(it).unwrap().zone() == zone).count())
+        .map(|zone| running.iter().filter(|task| state.instance_of(task).unwrap().zone() == zone).count())
 }
 
-/// A steady service; a DAEMON service if there is no `desired` count.
+/// Creates a service in a steady state. It is a DAEMON service if `desired` is `None`.
 fn steady(desired: Option<u32>, (min, max): (u32, u32), strategy: DeploymentStrategy) -> World {
-    let mut world = desired.map_or_else(|| world_of_daemons(ZONES), |desired| world(ZONES, desired));
+    let mut world = desired.map_or_else(|| daemon_world(ZONES), |desired| world(ZONES, desired));
     let (min, max) = if desired.is_some() { (min, max) } else { (min.min(80), 100) };
-    world.as_installed().configure(min, max).choose(strategy, 0).run_for_ms(MINUTE_MS);
+    world.use_production_defaults().configure(min, max).set_strategy(strategy, 0).run_for_ms(MINUTE_MS);
     world
 }
 
@@ -41,7 +41,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_working_revision_is_healed_and_drained_until_a_new_one_has_taken_over(
+    fn working_revision_is_repaired_and_drained_until_replaced(
         desired in prop::option::weighted(0.8, 3..8_u32), bounds in select(BOUNDS),
         strategy in select(DeploymentStrategy::ALL), bad in select(&["broken", "crashing", "sick", "huge"][..]),
         victims in prop::collection::vec(any::<prop::sample::Index>(), 1..8), drained in 1..=6_u128,
@@ -62,17 +62,17 @@ proptest! {
         let service = world.service();
         if let Some(desired) = desired {
             let old = world.builder.state().tasks().filter(|task| task.definition != next).count();
-            prop_assert!(old <= 2 * desired as usize + killed, "{old} old tasks: they are stopped and started in turn");
+            prop_assert!(old <= 2 * desired as usize + killed, "{old} old tasks: they are being stopped and restarted in a loop");
         }
         let keeps_all = bad == "huge" || desired.is_some() && (bounds.1 == 200 || strategy != DeploymentStrategy::Rolling);
         let floor = service.deployment_configuration.healthy_min(service.desired_count);
-        let least = if keeps_all { service.desired_count } else { floor };
-        prop_assert!(running(&world, "web") >= least as usize, "{}", world.show());
+        let expected_min = if keeps_all { service.desired_count } else { floor };
+        prop_assert!(running(&world, "web") >= expected_min as usize, "{}", world.show());
         prop_assert!(world.tasks().iter().all(|task| task.instance != Some(InstanceId(drained))), "{}", world.show());
     }
 
     #[test]
-    fn one_broken_instance_never_keeps_a_service_short_or_fails_a_good_deployment(
+    fn one_broken_instance_does_not_fail_good_deployment(
         desired in prop::option::weighted(0.8, 3..13_u32), bounds in select(BOUNDS),
         strategy in select(DeploymentStrategy::ALL), broken in 1..=6_u128, packs in any::<bool>(),
     ) {
@@ -83,7 +83,7 @@ proptest! {
         }
         world.broken = Some(InstanceId(broken));
         let next = world.definition("next", 256);
-        world.guard(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
+        world.enable_circuit_breaker(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
         let status = world.service().history[0].status;
         if let Some(desired) = desired {
             prop_assert_eq!(status, ServiceDeploymentStatus::Successful, "{}", world.show());
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn a_service_that_was_spread_evenly_is_spread_evenly_after_a_deployment(
+    fn deployment_preserves_zone_balance(
         desired in 3..10_u32, bounds in select(BOUNDS), strategy in select(DeploymentStrategy::ALL),
         agents in prop::collection::vec(any::<u8>(), 0..40),
     ) {
@@ -103,7 +103,7 @@ proptest! {
         world.update(ServiceChanges { force_new_deployment: true, ..ServiceChanges::default() });
         for agent in agents {
             world.plan();
-            take(&mut world, &Step::AgentOf(agent));
+            apply_step(&mut world, &Step::StepTask(agent));
             world.builder.wait_ms(15_000);
         }
         world.run_for_ms(10 * MINUTE_MS);
@@ -113,13 +113,13 @@ proptest! {
     }
 
     #[test]
-    fn a_service_that_makes_no_progress_says_why(
+    fn stalled_service_emits_explanatory_event(
         is_daemon in prop::bool::weighted(0.2), steps in prop::collection::vec(step(), 0..30),
         last in select(&["web", "broken", "crashing", "sick", "hanging", "huge"][..]),
     ) {
         let mut world = steady((!is_daemon).then_some(3), (100, 200), DeploymentStrategy::Rolling);
         for step in steps.iter().filter(|step| !is_daemon || !matches!(step, Step::Scale(_) | Step::Configure(..))) {
-            take(&mut world, step);
+            apply_step(&mut world, step);
         }
         let next = world.definition(last, if last == "huge" { 99_999 } else { 256 });
         let began_at = world.deploy(&next).builder.now();

@@ -1,13 +1,13 @@
-//! Tasks without a health check prove themselves by running for long enough.
+//! Tasks without a health check count as healthy after running long enough.
 
 use crate::world::{World, world};
 use barque_model::healthy_after::HEALTHY_AFTER_TAG;
-use barque_model::{DeploymentConfigurationChange, Tag, Tagged, TaskStatus};
+use barque_model::{DeploymentConfigurationChange, Tag, TaggedResource, TaskStatus};
 use barque_state::Command;
 use barque_state::command::{ChangeTags, ServiceChanges};
 
-/// Three tasks that run, of a service that waits as ECS does.
-fn as_in_ecs() -> World {
+/// Creates a service with three running tasks and the same 40 s wait as ECS.
+fn world_with_ecs_default() -> World {
     let mut world = world(&["a", "b", "c"], 3);
     let deployment_configuration =
         DeploymentConfigurationChange { healthy_after_s: Some(40), ..Default::default() };
@@ -24,8 +24,8 @@ fn running(world: &World, family: &str) -> usize {
 }
 
 #[test]
-fn a_revision_whose_tasks_crash_soon_takes_nothing_down() {
-    let mut world = as_in_ecs();
+fn crashing_revision_stops_no_old_tasks() {
+    let mut world = world_with_ecs_default();
     let crashing = world.definition("crashing", 256);
     world.deploy(&crashing);
     for _ in 0..200 {
@@ -37,8 +37,8 @@ fn a_revision_whose_tasks_crash_soon_takes_nothing_down() {
 }
 
 #[test]
-fn old_tasks_go_when_the_new_ones_have_run_for_long_enough() {
-    let mut world = as_in_ecs();
+fn old_tasks_stop_once_new_tasks_are_stable() {
+    let mut world = world_with_ecs_default();
     let next = world.definition("next", 256);
     world.deploy(&next).settle_within_ms(39_000);
     assert_eq!((running(&world, "web"), running(&world, "next")), (3, 3));
@@ -47,10 +47,11 @@ fn old_tasks_go_when_the_new_ones_have_run_for_long_enough() {
 }
 
 #[test]
-fn a_tag_says_how_long_that_is() {
-    let mut world = as_in_ecs();
+fn tag_overrides_healthy_after() {
+    let mut world = world_with_ecs_default();
     let tag = Tag { key: HEALTHY_AFTER_TAG.into(), value: "0".into() };
-    let change = ChangeTags { resource: Tagged::Service(world.key.clone()), set: vec![tag], removed: vec![] };
+    let change =
+        ChangeTags { resource: TaggedResource::Service(world.key.clone()), set: vec![tag], removed: vec![] };
     world.builder.accept(Command::ChangeTags(change));
     let next = world.definition("next", 256);
     world.deploy(&next).settle_within_ms(1000);

@@ -1,5 +1,5 @@
-//! One test program, so that all share the world.
-#![expect(clippy::unwrap_used, reason = "a test that panics has failed, which is what it is for")]
+//! A single test binary, so that all tests share the `World` simulation.
+#![expect(clippy::unwrap_used, reason = "a panic is the intended way for a test to fail")]
 
 mod availability;
 mod batches;
@@ -12,12 +12,12 @@ mod examples;
 mod fargate;
 mod guarantees;
 mod healthy_after;
-mod kept;
 mod properties;
 mod protection;
 mod rebalance;
 mod scenarios;
 mod stages;
 mod task_sets;
+mod view_cache;
 mod wake;
 mod world;

@@ -1,6 +1,8 @@
-//! What no order of events may break. [`World::plan`] checks after every plan that our own action left enough healthy
-//! tasks, that not too many exist, that every command was accepted, that the state is sound and that a second plan is
-//! empty; here the events come at random, then the world heals and has to come to rest.
+//! Invariants that must hold for any order of events.
+//!
+//! After every plan, [`World::plan`] checks that enough healthy tasks remain, the maximum task count is
+//! respected, every command was accepted, the state is consistent and a second plan is empty. These tests
+//! apply random events, then remove all faults and expect a steady state.
 
 use crate::world::{World, world};
 use barque_model::{
@@ -16,28 +18,28 @@ const INSTANCES: u8 = 5;
 #[derive(Debug, Clone)]
 pub(crate) enum Step {
     Plan,
-    Agents,
-    AgentOf(u8),
+    StepAgents,
+    StepTask(u8),
     Wait(u64),
     Scale(u32),
     Deploy(&'static str),
     Configure(u32, u32),
-    Guard(bool),
+    EnableCircuitBreaker(bool),
     Strategy(DeploymentStrategy, u32),
-    Hurry(RevisionCleanup),
-    Ring(bool),
+    EnableEarlySuccess(RevisionCleanup),
+    SetAlarm(bool),
     Drain(u8, bool),
     Connect(u8, bool),
     Kill(u8),
-    Sicken(u8),
+    MarkUnhealthy(u8),
     StopByUser(u8),
 }
 
 pub(crate) fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         6 => Just(Step::Plan),
-        4 => Just(Step::Agents),
-        4 => any::<u8>().prop_map(Step::AgentOf),
+        4 => Just(Step::StepAgents),
+        4 => any::<u8>().prop_map(Step::StepTask),
         2 => (0..40_000_u64).prop_map(Step::Wait),
         2 => (0..9_u32).prop_map(Step::Scale),
         2 => prop::sample::select(&["web", "checked", "broken", "crashing", "sick", "huge"][..]).prop_map(Step::Deploy),
@@ -46,44 +48,46 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             Just((75, 150)),
         ]
         .prop_map(|(min, max)| Step::Configure(min, max)),
-        1 => any::<bool>().prop_map(Step::Guard),
+        1 => any::<bool>().prop_map(Step::EnableCircuitBreaker),
         1 => (prop::sample::select(DeploymentStrategy::ALL), 0..2_u32)
             .prop_map(|(strategy, bake)| Step::Strategy(strategy, bake)),
-        1 => prop::sample::select(RevisionCleanup::ALL).prop_map(Step::Hurry),
-        1 => any::<bool>().prop_map(Step::Ring),
-        1 => (0..INSTANCES, any::<bool>()).prop_map(|(at, drain)| Step::Drain(at, drain)),
-        2 => (0..INSTANCES, any::<bool>()).prop_map(|(at, connect)| Step::Connect(at, connect)),
+        1 => prop::sample::select(RevisionCleanup::ALL).prop_map(Step::EnableEarlySuccess),
+        1 => any::<bool>().prop_map(Step::SetAlarm),
+        1 => (0..INSTANCES, any::<bool>()).prop_map(|(index, drain)| Step::Drain(index, drain)),
+        2 => (0..INSTANCES, any::<bool>()).prop_map(|(index, connect)| Step::Connect(index, connect)),
         2 => any::<u8>().prop_map(Step::Kill),
-        2 => any::<u8>().prop_map(Step::Sicken),
+        2 => any::<u8>().prop_map(Step::MarkUnhealthy),
         1 => any::<u8>().prop_map(Step::StopByUser),
     ]
 }
 
-fn pick(world: &World, at: u8) -> Option<Task> {
+fn pick(world: &World, index: u8) -> Option<Task> {
     let tasks = world.tasks();
-    tasks.get(usize::from(at) % tasks.len().max(1)).cloned()
+    tasks.get(usize::from(index) % tasks.len().max(1)).cloned()
 }
 
-pub(crate) fn take(world: &mut World, step: &Step) {
+pub(crate) fn apply_step(world: &mut World, step: &Step) {
     world.builder.wait_ms(1);
     let picked = match step {
-        Step::AgentOf(at) | Step::Kill(at) | Step::Sicken(at) | Step::StopByUser(at) => pick(world, *at),
+        Step::StepTask(index) | Step::Kill(index) | Step::MarkUnhealthy(index) | Step::StopByUser(index) => {
+            pick(world, *index)
+        }
         Step::Plan
-        | Step::Agents
+        | Step::StepAgents
         | Step::Wait(_)
         | Step::Scale(_)
         | Step::Deploy(_)
         | Step::Configure(..)
-        | Step::Guard(_)
+        | Step::EnableCircuitBreaker(_)
         | Step::Strategy(..)
-        | Step::Hurry(_)
-        | Step::Ring(_)
+        | Step::EnableEarlySuccess(_)
+        | Step::SetAlarm(_)
         | Step::Drain(..)
         | Step::Connect(..) => None,
     };
     match (step, picked) {
         (Step::Plan, _) => drop(world.plan()),
-        (Step::Agents, _) => drop(world.step_agents()),
+        (Step::StepAgents, _) => drop(world.step_agents()),
         (Step::Wait(ms), _) => drop(world.builder.wait_ms(*ms)),
         (Step::Scale(desired), _) => drop(world.scale(*desired)),
         (Step::Deploy(family), _) => {
@@ -91,22 +95,22 @@ pub(crate) fn take(world: &mut World, step: &Step) {
             world.deploy(&definition);
         }
         (Step::Configure(min, max), _) => drop(world.configure(*min, *max)),
-        (Step::Guard(rollback), _) => drop(world.guard(*rollback)),
-        (Step::Strategy(strategy, bake), _) => drop(world.choose(*strategy, *bake)),
-        (Step::Hurry(cleanup), _) => drop(world.hurry(*cleanup)),
-        (Step::Ring(is_on), _) => {
+        (Step::EnableCircuitBreaker(rollback), _) => drop(world.enable_circuit_breaker(*rollback)),
+        (Step::Strategy(strategy, bake), _) => drop(world.set_strategy(*strategy, *bake)),
+        (Step::EnableEarlySuccess(cleanup), _) => drop(world.enable_early_success(*cleanup)),
+        (Step::SetAlarm(is_on), _) => {
             let state = Some(if *is_on { AlarmState::Alarm } else { AlarmState::Ok });
             let command = SetAlarmState { name: "errors".into(), state, reason: String::new(), since: None };
             world.builder.accept(Command::SetAlarmState(command));
         }
-        (Step::Drain(at, drain), _) => {
+        (Step::Drain(index, drain), _) => {
             let status = if *drain { InstanceStatus::Draining } else { InstanceStatus::Active };
-            world.set_status(u128::from(*at) + 1, status);
+            world.set_status(u128::from(*index) + 1, status);
         }
-        (Step::Connect(at, connect), _) => drop(world.connect(u128::from(*at) + 1, *connect)),
-        (Step::AgentOf(_), Some(task)) => drop(world.step_task(&task)),
+        (Step::Connect(index, connect), _) => drop(world.connect(u128::from(*index) + 1, *connect)),
+        (Step::StepTask(_), Some(task)) => drop(world.step_task(&task)),
         (Step::Kill(_), Some(task)) => drop(world.kill(task.id)),
-        (Step::Sicken(_), Some(task)) if task.last_status == TaskStatus::Running => {
+        (Step::MarkUnhealthy(_), Some(task)) if task.last_status == TaskStatus::Running => {
             world.report(&task, TaskStatus::Running, HealthStatus::Unhealthy);
         }
         (Step::StopByUser(_), Some(task)) => drop(world.builder.stop(task.id)),
@@ -114,27 +118,31 @@ pub(crate) fn take(world: &mut World, step: &Step) {
     }
 }
 
-/// Every instance takes tasks again but for `silent`, which stays away for good.
-pub(crate) fn heal_instances(world: &mut World, silent: Option<u8>) {
-    for at in 0..INSTANCES {
-        world.connect(u128::from(at) + 1, Some(at) != silent);
-        world.set_status(u128::from(at) + 1, InstanceStatus::Active);
+/// Reconnects and activates every instance except `silent`, which stays disconnected.
+pub(crate) fn restore_instances(world: &mut World, silent: Option<u8>) {
+    for index in 0..INSTANCES {
+        world.connect(u128::from(index) + 1, Some(index) != silent);
+        world.set_status(u128::from(index) + 1, InstanceStatus::Active);
     }
 }
 
-fn heal(world: &mut World, silent: Option<u8>) {
-    heal_instances(world, silent);
+fn restore(world: &mut World, silent: Option<u8>) {
+    restore_instances(world, silent);
     world.configure(100, 200);
     let good = world.definition("web", 256);
     world.deploy(&good);
 }
 
-fn is_at_rest(world: &World) {
+fn assert_steady_state(world: &World) {
     let service = world.service();
-    assert_eq!(world.healthy(), service.desired_count, "the desired count is reached");
-    assert_eq!(service.deployments.len(), 1, "former deployments are gone");
+    assert_eq!(world.healthy(), service.desired_count, "the desired count should be reached");
+    assert_eq!(service.deployments.len(), 1, "previous deployments should be removed");
     assert_eq!(service.deployments[0].status, DeploymentStatus::Primary);
-    assert_eq!(service.deployments[0].rollout_state, RolloutState::Completed, "every deployment ends");
+    assert_eq!(
+        service.deployments[0].rollout_state,
+        RolloutState::Completed,
+        "the deployment should complete"
+    );
     assert!(service.events[0].message.ends_with("has reached a steady state."));
 }
 
@@ -142,45 +150,45 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn min_healthy_is_never_violated_by_our_own_action_and_every_deployment_ends(
+    fn min_healthy_holds_and_deployments_complete(
         desired in 0..8_u32, steps in prop::collection::vec(step(), 0..80), silent in prop::option::of(0..INSTANCES),
-        is_slow_to_trust in any::<bool>(),
+        uses_production_defaults in any::<bool>(),
     ) {
         let mut world = world(&["a", "b", "c", "a", "b"], desired);
-        if is_slow_to_trust {
-            world.as_installed();
+        if uses_production_defaults {
+            world.use_production_defaults();
         }
         for step in &steps {
-            take(&mut world, step);
+            apply_step(&mut world, step);
         }
-        heal(&mut world, silent);
-        world.settle_within_ms(if is_slow_to_trust { 300_000 } else { 30_000 });
-        is_at_rest(&world);
-        let staying = world.tasks().into_iter().filter(|task| task.desired_status == DesiredStatus::Running);
+        restore(&mut world, silent);
+        world.settle_within_ms(if uses_production_defaults { 300_000 } else { 30_000 });
+        assert_steady_state(&world);
+        let remaining = world.tasks().into_iter().filter(|task| task.desired_status == DesiredStatus::Running);
         let primary = world.service().deployments[0].id;
-        let lost = silent.map(|at| barque_model::InstanceId(u128::from(at) + 1));
-        for task in staying.filter(|task| task.instance != lost) {
+        let lost = silent.map(|index| barque_model::InstanceId(u128::from(index) + 1));
+        for task in remaining.filter(|task| task.instance != lost) {
             prop_assert_eq!(task.service.map(|(_, deployment)| deployment), Some(primary));
         }
     }
 
-    /// Whatever the service has been through, and however its deployments come about.
+    /// Holds for any service history and deployment strategy.
     #[test]
-    fn a_rollback_reaches_the_old_revision(
+    fn rollback_restores_previous_revision(
         desired in 1..8_u32, steps in prop::collection::vec(step(), 0..40),
         bad in prop::sample::select(&["broken", "crashing"][..]),
         strategy in prop::sample::select(DeploymentStrategy::ALL),
     ) {
         let mut world = world(&["a", "b", "c", "a", "b"], desired);
         for step in &steps {
-            take(&mut world, step);
+            apply_step(&mut world, step);
         }
-        heal(&mut world, None);
+        restore(&mut world, None);
         world.scale(desired).settle_within_ms(60_000);
         let old = world.service().definition.unwrap();
         let bad = world.definition(bad, 256);
-        world.choose(strategy, 0).guard(true).deploy(&bad).settle_within_ms(3_600_000);
-        is_at_rest(&world);
+        world.set_strategy(strategy, 0).enable_circuit_breaker(true).deploy(&bad).settle_within_ms(3_600_000);
+        assert_steady_state(&world);
         let service = world.service();
         prop_assert_eq!(service.history[0].status, ServiceDeploymentStatus::RollbackSuccessful);
         prop_assert_eq!(service.definition.as_ref(), Some(&old));

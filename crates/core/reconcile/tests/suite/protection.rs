@@ -1,4 +1,4 @@
-//! Protected tasks stay until their protection ends.
+//! Protected tasks keep running until their protection ends.
 
 use crate::world::{World, world};
 use barque_model::{HealthStatus, TaskId, TaskStatus};
@@ -17,41 +17,41 @@ fn ids(world: &World) -> Vec<TaskId> {
 }
 
 #[test]
-fn scaling_in_leaves_protected_tasks_alone_until_their_time_is_over() {
+fn scale_in_skips_protected_tasks_until_expiry() {
     let mut world = world(&["a", "b"], 4);
     world.settle();
-    let chosen = ids(&world)[..2].to_vec();
-    protect(&mut world, &chosen, Some(HOUR_MS));
+    let protected = ids(&world)[..2].to_vec();
+    protect(&mut world, &protected, Some(HOUR_MS));
     world.scale(1).settle();
-    assert_eq!(ids(&world), chosen);
-    // Nothing but time passes: the plan itself says when to look again.
+    assert_eq!(ids(&world), protected);
+    // Only time passes here: the plan itself schedules the next reconciliation.
     world.settle_within_ms(2 * HOUR_MS);
     assert_eq!(ids(&world).len(), 1);
 }
 
 #[test]
-fn a_deployment_waits_for_protected_tasks() {
+fn deployment_waits_for_protected_tasks() {
     let mut world = world(&["a", "b"], 2);
     world.settle();
-    let chosen = ids(&world)[..1].to_vec();
-    protect(&mut world, &chosen, Some(HOUR_MS));
+    let protected = ids(&world)[..1].to_vec();
+    protect(&mut world, &protected, Some(HOUR_MS));
     let next = world.definition("web", 256);
     world.deploy(&next).settle();
-    assert!(ids(&world).contains(&chosen[0]));
+    assert!(ids(&world).contains(&protected[0]));
     assert_eq!(world.service().deployments.len(), 2);
-    protect(&mut world, &chosen, None);
+    protect(&mut world, &protected, None);
     world.settle();
-    assert!(!ids(&world).contains(&chosen[0]));
+    assert!(!ids(&world).contains(&protected[0]));
     assert_eq!(world.service().deployments.len(), 1);
 }
 
 #[test]
-fn a_protected_task_that_is_unhealthy_is_replaced() {
+fn replaces_unhealthy_protected_task() {
     let mut world = world(&["a", "b"], 2);
     world.settle();
-    let chosen = world.tasks()[0].clone();
-    protect(&mut world, &[chosen.id], Some(HOUR_MS));
-    world.report(&chosen, TaskStatus::Running, HealthStatus::Unhealthy);
+    let protected = world.tasks()[0].clone();
+    protect(&mut world, &[protected.id], Some(HOUR_MS));
+    world.report(&protected, TaskStatus::Running, HealthStatus::Unhealthy);
     world.settle();
-    assert!(!ids(&world).contains(&chosen.id));
+    assert!(!ids(&world).contains(&protected.id));
 }

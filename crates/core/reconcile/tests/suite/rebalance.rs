@@ -1,6 +1,6 @@
-//! Services that have come to stand unevenly.
+//! Rebalancing of services whose tasks are unevenly distributed.
 
-use crate::properties::{heal_instances, step, take};
+use crate::properties::{apply_step, restore_instances, step};
 use crate::world::{World, world};
 use barque_model::{
     Attribute, InstanceId, PlacementConstraint, PlacementStrategy, Resources, ServiceSettingsChange,
@@ -13,8 +13,8 @@ use expect_test::expect;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Long enough for everything to move, with the pauses between.
-const LONG_MS: u64 = 30 * 60_000;
+/// Long enough for all tasks to move, including the delays between moves.
+const REBALANCE_TIMEOUT_MS: u64 = 30 * 60_000;
 
 fn rebalance(world: &mut World, enable: bool) -> &mut World {
     let settings =
@@ -22,29 +22,29 @@ fn rebalance(world: &mut World, enable: bool) -> &mut World {
     world.update(ServiceChanges { settings, ..ServiceChanges::default() })
 }
 
-/// Four tasks on one instance, and another one that comes later.
-fn after_a_machine_came(zone: &str) -> World {
+/// Creates four tasks on one instance, then adds a second instance in `zone`.
+fn world_with_added_instance(zone: &str) -> World {
     let mut world = world(&["a"], 4);
     rebalance(&mut world, true).settle();
     world.builder.instance(2, zone, 4096, 8192);
     world
 }
 
-fn places(world: &World) -> String {
+fn placements(world: &World) -> String {
     world.show().lines().next().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn a_zone_that_comes_gets_its_part_one_task_after_the_other() {
-    let mut world = after_a_machine_came("b");
+fn moves_tasks_to_new_zone_one_at_a_time() {
+    let mut world = world_with_added_instance("b");
     world.settle_within_ms(20_000);
-    expect!["i1 4 running"].assert_eq(&places(&world));
+    expect!["i1 4 running"].assert_eq(&placements(&world));
     world.builder.wait_ms(40_000);
     let first = world.plan();
     assert_eq!(first.report.notes, [Note::Starting(1)]);
-    expect!["i1 4 running, i2 1 starting"].assert_eq(&places(&world));
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 2 running, i2 2 running"].assert_eq(&places(&world));
+    expect!["i1 4 running, i2 1 starting"].assert_eq(&placements(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 2 running, i2 2 running"].assert_eq(&placements(&world));
     expect![[r#"
         (service web) has reached a steady state.
         (service web) is not AZ balanced with 4 tasks in a, 0 tasks in b. AZ Rebalancing in progress.
@@ -58,38 +58,38 @@ fn a_zone_that_comes_gets_its_part_one_task_after_the_other() {
 }
 
 #[test]
-fn a_machine_that_comes_gets_its_part_of_its_zone() {
-    let mut world = after_a_machine_came("a");
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 2 running, i2 2 running"].assert_eq(&places(&world));
+fn moves_tasks_to_new_instance_in_same_zone() {
+    let mut world = world_with_added_instance("a");
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 2 running, i2 2 running"].assert_eq(&placements(&world));
 }
 
 #[test]
-fn whoever_packs_instances_only_has_zones_evened_out() {
-    let mut world = after_a_machine_came("a");
+fn binpack_rebalances_only_across_zones() {
+    let mut world = world_with_added_instance("a");
     let strategy = [("spread", Some("attribute:ecs.availability-zone")), ("binpack", Some("memory"))]
         .map(|(kind, field)| PlacementStrategy::parse(kind, field).unwrap());
     world.update(ServiceChanges { placement_strategy: Some(strategy.into()), ..ServiceChanges::default() });
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 4 running"].assert_eq(&places(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 4 running"].assert_eq(&placements(&world));
     world.builder.instance(3, "b", 4096, 8192);
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 2 running, i3 2 running"].assert_eq(&places(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 2 running, i3 2 running"].assert_eq(&placements(&world));
 }
 
 #[test]
-fn nothing_moves_where_it_is_disabled_or_cannot_be() {
-    let mut world = after_a_machine_came("b");
-    rebalance(&mut world, false).settle_within_ms(LONG_MS);
-    expect!["i1 4 running"].assert_eq(&places(&world));
-    // No deployment could start a task before it stops one.
-    rebalance(&mut world, true).configure(50, 100).settle_within_ms(LONG_MS);
-    expect!["i1 4 running"].assert_eq(&places(&world));
+fn moves_nothing_when_disabled_or_blocked_by_bounds() {
+    let mut world = world_with_added_instance("b");
+    rebalance(&mut world, false).settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 4 running"].assert_eq(&placements(&world));
+    // With these bounds, a replacement cannot start before a task is stopped.
+    rebalance(&mut world, true).configure(50, 100).settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 4 running"].assert_eq(&placements(&world));
 }
 
-/// Only tasks of launch type `FARGATE` may go there.
+/// Only tasks of launch type `FARGATE` may run on such instances.
 #[test]
-fn machines_that_are_provided_for_others_make_nothing_uneven() {
+fn ignores_fargate_instances() {
     let mut world = world(&["a"], 4);
     rebalance(&mut world, true).settle();
     let cluster = world.key.cluster.clone();
@@ -108,65 +108,66 @@ fn machines_that_are_provided_for_others_make_nothing_uneven() {
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
     }));
-    world.settle_within_ms(LONG_MS);
-    assert_eq!(world.plan(), Plan::default(), "it is at rest");
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    assert_eq!(world.plan(), Plan::default(), "the service should be steady");
 }
 
 #[test]
-fn a_zone_without_room_is_told_once_and_looked_at_again() {
-    let mut world = after_a_machine_came("b");
+fn reports_zone_without_capacity_once_and_retries() {
+    let mut world = world_with_added_instance("b");
     let small = PlacementConstraint::MemberOf("ec2InstanceId != i-2".into());
     world.update(ServiceChanges { placement_constraints: Some(vec![small]), ..ServiceChanges::default() });
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 4 running"].assert_eq(&places(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 4 running"].assert_eq(&placements(&world));
     expect![[r#"
         (service web) has reached a steady state.
         (service web) is unable to place a task in b because no container instance met all of its requirements."#]]
     .assert_eq(&world.events(2));
     world.builder.instance(3, "b", 4096, 8192);
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 2 running, i3 2 running"].assert_eq(&places(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 2 running, i3 2 running"].assert_eq(&placements(&world));
 }
 
 #[test]
-fn a_task_that_ends_on_its_way_is_tried_again_after_a_pause() {
-    let mut world = after_a_machine_came("b");
+fn retries_failed_move_after_backoff() {
+    let mut world = world_with_added_instance("b");
     world.builder.wait_ms(40_000);
     world.plan();
     let moving = world.tasks().into_iter().find(|task| task.instance == Some(InstanceId(2))).unwrap();
     world.builder.report(moving.id, TaskStatus::Running);
     world.kill(moving.id);
     let planned = world.plan();
-    assert_eq!(planned.report.notes, [], "no task starts");
+    assert_eq!(planned.report.notes, [], "no task should start");
     assert!(planned.wake_at.is_some());
-    world.settle_within_ms(LONG_MS);
-    expect!["i1 2 running, i2 2 running"].assert_eq(&places(&world));
+    world.settle_within_ms(REBALANCE_TIMEOUT_MS);
+    expect!["i1 2 running, i2 2 running"].assert_eq(&placements(&world));
 }
 
 #[test]
-fn moves_are_shown_before_they_are_made() {
-    let mut world = after_a_machine_came("b");
+fn previews_moves_before_applying_them() {
+    let mut world = world_with_added_instance("b");
     rebalance(&mut world, false);
-    let shown = |world: &World| {
+    let preview = |world: &World| {
         let moves = moves(world.builder.state(), &world.key, world.builder.now(), 1);
-        moves.iter().map(|each| (each.from.0, each.to.id.0)).collect::<BTreeSet<_>>()
+        moves.iter().map(|planned_move| (planned_move.from.0, planned_move.to.id.0)).collect::<BTreeSet<_>>()
     };
-    assert_eq!(shown(&world), BTreeSet::from([(1, 2)]));
+    assert_eq!(preview(&world), BTreeSet::from([(1, 2)]));
     world.builder.instance(3, "b", 4096, 8192);
-    assert_eq!(shown(&world), BTreeSet::from([(1, 2), (1, 3)]));
-    rebalance(&mut world, true).settle_within_ms(LONG_MS);
-    assert_eq!(shown(&world), BTreeSet::new());
+    assert_eq!(preview(&world), BTreeSet::from([(1, 2), (1, 3)]));
+    rebalance(&mut world, true).settle_within_ms(REBALANCE_TIMEOUT_MS);
+    assert_eq!(preview(&world), BTreeSet::new());
 }
 
-/// No zone, and no instance of a zone, has two tasks more than another that takes tasks.
-fn stands_evenly(world: &World) -> bool {
+/// Returns whether task counts differ by at most one between zones, and between the schedulable instances of
+/// each zone.
+fn is_balanced(world: &World) -> bool {
     let state = world.builder.state();
     let mut hosts: BTreeMap<(&str, InstanceId), u32> = BTreeMap::new();
-    for instance in state.instances().filter(|instance| instance.takes_tasks()) {
+    for instance in state.instances().filter(|instance| instance.accepts_tasks()) {
         hosts.insert((instance.attribute(attribute::AVAILABILITY_ZONE).unwrap(), instance.id), 0);
     }
     for task in world.tasks() {
-        if let Some(instance) = state.instance_of(&task).filter(|instance| instance.takes_tasks()) {
+        if let Some(instance) = state.instance_of(&task).filter(|instance| instance.accepts_tasks()) {
             *hosts.get_mut(&(instance.zone(), instance.id)).unwrap() += 1;
         }
     }
@@ -182,21 +183,21 @@ fn stands_evenly(world: &World) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// [`World::plan`] holds each plan to the bounds of the service, and to a second plan that is empty.
+    /// [`World::plan`] checks that each plan respects the service's bounds and that a second plan is empty.
     #[test]
-    fn whatever_happened_moves_end_and_the_service_stands_evenly(
+    fn rebalancing_converges_after_any_events(
         desired in 0..9_u32, steps in prop::collection::vec(step(), 0..60), silent in prop::option::of(0..5_u8),
     ) {
         let mut world = world(&["a", "b", "c", "a", "b"], desired);
         rebalance(&mut world, true);
         for step in &steps {
-            take(&mut world, step);
+            apply_step(&mut world, step);
         }
-        heal_instances(&mut world, silent);
+        restore_instances(&mut world, silent);
         world.configure(100, 200);
         let good = world.definition("web", 256);
-        world.deploy(&good).settle_within_ms(LONG_MS);
-        prop_assert!(stands_evenly(&world), "{}", world.show());
+        world.deploy(&good).settle_within_ms(REBALANCE_TIMEOUT_MS);
+        prop_assert!(is_balanced(&world), "{}", world.show());
         prop_assert_eq!(moves(world.builder.state(), &world.key, world.builder.now(), 1), []);
     }
 }

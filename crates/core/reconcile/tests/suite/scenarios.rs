@@ -1,4 +1,4 @@
-//! Services in small clusters, from the outside.
+//! Black-box scenarios for services in small clusters.
 
 use crate::world::{World, world};
 use barque_model::{
@@ -16,7 +16,7 @@ fn check(world: &World, expected: Expect) {
 }
 
 #[test]
-fn a_new_service_is_spread_over_zones_and_reaches_its_steady_state() {
+fn new_service_spreads_over_zones_and_reaches_steady_state() {
     let mut world = world(ZONES, 6);
     let first = world.plan();
     assert_eq!(first.report.notes, [Note::Starting(6)]);
@@ -41,7 +41,7 @@ fn a_new_service_is_spread_over_zones_and_reaches_its_steady_state() {
 }
 
 #[test]
-fn a_killed_task_is_replaced_at_once() {
+fn replaces_killed_task_immediately() {
     let mut world = world(ZONES, 3);
     world.settle();
     let victim = world.tasks()[0].id;
@@ -62,7 +62,7 @@ fn a_killed_task_is_replaced_at_once() {
 }
 
 #[test]
-fn scaling_in_keeps_zones_even() {
+fn scale_in_keeps_zones_balanced() {
     let mut world = world(ZONES, 7);
     world.settle().scale(4).settle();
     check(
@@ -81,7 +81,7 @@ fn scaling_in_keeps_zones_even() {
 }
 
 #[test]
-fn a_rolling_deployment_starts_before_it_stops() {
+fn rolling_deployment_starts_before_stopping() {
     let mut world = world(ZONES, 3);
     let next = world.settle().definition("web", 256);
     world.deploy(&next).plan();
@@ -108,7 +108,7 @@ fn a_rolling_deployment_starts_before_it_stops() {
 }
 
 #[test]
-fn at_the_upper_bound_a_deployment_stops_before_it_starts() {
+fn deployment_stops_before_starting_at_maximum_percent() {
     let mut world = world(ZONES, 4);
     let next = world.settle().configure(50, 100).definition("web", 256);
     assert_eq!(world.deploy(&next).plan().report.notes, [Note::Stopping(2)]);
@@ -122,7 +122,7 @@ fn at_the_upper_bound_a_deployment_stops_before_it_starts() {
 }
 
 #[test]
-fn where_instances_have_no_room_old_tasks_yield_within_the_lower_bound() {
+fn stops_old_tasks_for_capacity_within_minimum_healthy() {
     // Each instance holds one task of this size, and the service has one on each.
     let mut world = world(ZONES, 3);
     let large = world.definition("web", 8000);
@@ -141,12 +141,12 @@ fn where_instances_have_no_room_old_tasks_yield_within_the_lower_bound() {
 }
 
 #[test]
-fn a_static_port_moves_on_one_instance_after_the_other() {
+fn static_port_deployment_proceeds_one_instance_at_a_time() {
     let mut world = world(ZONES, 0);
     let first = world.builder.definition("web", 128, 256, &[80]);
     world.deploy(&first).scale(3).settle();
     let second = world.builder.definition("web", 128, 256, &[80]);
-    // Every host has its port taken, and all three tasks are wanted: nothing can move.
+    // The port is taken on every host and all three tasks must stay healthy, so nothing can move.
     world.deploy(&second).settle();
     check(
         &world,
@@ -166,7 +166,7 @@ fn a_static_port_moves_on_one_instance_after_the_other() {
 }
 
 #[test]
-fn constraints_bind_and_say_so() {
+fn enforces_and_reports_placement_constraints() {
     let mut world = world(ZONES, 0);
     let not_in_a = PlacementConstraint::MemberOf("attribute:ecs.availability-zone != a".into());
     world.update(ServiceChanges {
@@ -188,7 +188,7 @@ fn constraints_bind_and_say_so() {
 }
 
 #[test]
-fn nothing_is_stopped_for_a_definition_that_fits_nowhere() {
+fn stops_nothing_when_new_definition_fits_nowhere() {
     let mut world = world(ZONES, 3);
     world.settle().configure(0, 200);
     let huge = world.definition("web", 9000);
@@ -202,7 +202,7 @@ fn nothing_is_stopped_for_a_definition_that_fits_nowhere() {
 }
 
 #[test]
-fn bounds_that_allow_nothing_are_reported_once() {
+fn reports_blocking_deployment_bounds_once() {
     let mut world = world(ZONES, 1);
     let next = world.settle().configure(50, 150).definition("web", 256);
     let planned = world.deploy(&next).plan();
@@ -212,7 +212,7 @@ fn bounds_that_allow_nothing_are_reported_once() {
 }
 
 #[test]
-fn tasks_that_never_run_are_tried_less_and_less_often() {
+fn backs_off_exponentially_when_tasks_fail_to_start() {
     let mut world = world(ZONES, 2);
     let broken = world.settle().definition("broken", 256);
     world.deploy(&broken);
@@ -224,7 +224,7 @@ fn tasks_that_never_run_are_tried_less_and_less_often() {
             from = world.builder.now();
         }
         if !world.step_agents() && planned.is_empty() {
-            let wake_at = planned.wake_at.expect("a throttled service wakes by itself");
+            let wake_at = planned.wake_at.expect("a throttled service should schedule a wake-up");
             world.builder.wait_ms(wake_at.since_ms(world.builder.now()));
         }
         world.builder.wait_ms(1);
@@ -247,7 +247,7 @@ fn tasks_that_never_run_are_tried_less_and_less_often() {
 }
 
 #[test]
-fn a_service_waits_for_room_and_says_for_which() {
+fn waits_for_capacity_and_reports_missing_resource() {
     let mut world = world(&["a"], 2);
     let large = world.settle().definition("web", 5000);
     world.deploy(&large).settle();
@@ -268,7 +268,7 @@ fn a_service_waits_for_room_and_says_for_which() {
 }
 
 #[test]
-fn draining_moves_running_tasks_and_stops_those_that_do_not_run_yet() {
+fn draining_moves_running_tasks_and_stops_pending_tasks() {
     let mut world = world(ZONES, 3);
     world.settle().set_status(1, InstanceStatus::Draining);
     assert_eq!(world.plan().report.notes, [Note::Starting(1)]);
@@ -293,7 +293,7 @@ fn draining_moves_running_tasks_and_stops_those_that_do_not_run_yet() {
 }
 
 #[test]
-fn standalone_tasks_stay_on_a_draining_instance() {
+fn standalone_tasks_stay_on_draining_instance() {
     let mut world = world(ZONES, 0);
     let job = world.definition("web", 64);
     let id = world.builder.task(99, &job, InstanceId(1));
@@ -303,7 +303,7 @@ fn standalone_tasks_stay_on_a_draining_instance() {
 }
 
 #[test]
-fn tasks_of_a_silent_instance_are_replaced_and_the_surplus_goes_when_it_is_back() {
+fn replaces_lost_tasks_and_stops_surplus_on_reconnect() {
     let mut world = world(ZONES, 6);
     world.settle().connect(1, false).settle();
     check(
@@ -323,7 +323,7 @@ fn tasks_of_a_silent_instance_are_replaced_and_the_surplus_goes_when_it_is_back(
 }
 
 #[test]
-fn a_lost_task_is_given_up_where_the_upper_bound_has_no_room_for_two() {
+fn stops_lost_task_when_maximum_percent_blocks_replacement() {
     let mut world = world(ZONES, 3);
     world.settle().configure(0, 100).connect(1, false);
     expect!["stops 1; starts 1"].assert_eq(&world.plan().report.to_string());
@@ -337,7 +337,7 @@ fn a_lost_task_is_given_up_where_the_upper_bound_has_no_room_for_two() {
 }
 
 #[test]
-fn a_service_of_one_task_outlives_one_instance_after_the_other() {
+fn single_task_service_survives_successive_instance_losses() {
     let mut world = world(&["a", "b", "c", "d", "e", "f", "g", "h"], 1);
     world.settle();
     for _ in 0..3 {
@@ -354,7 +354,7 @@ fn a_service_of_one_task_outlives_one_instance_after_the_other() {
 }
 
 #[test]
-fn a_deployment_ends_though_an_instance_is_gone() {
+fn deployment_completes_despite_lost_instance() {
     let mut world = world(ZONES, 3);
     let next = world.settle().definition("web", 256);
     world.connect(1, false).settle().deploy(&next).settle();
@@ -374,7 +374,7 @@ fn a_deployment_ends_though_an_instance_is_gone() {
 }
 
 #[test]
-fn when_most_instances_go_silent_at_once_nothing_is_replaced() {
+fn replaces_nothing_during_mass_loss() {
     let mut world = world(ZONES, 6);
     world.settle().connect(1, false).connect(2, false);
     let planned = world.plan();
@@ -389,7 +389,7 @@ fn when_most_instances_go_silent_at_once_nothing_is_replaced() {
         i1 (lost) 2 running, i2 (lost) 2 running, i3 2 running
         PRIMARY web:1 COMPLETED"#]],
     );
-    // Scaling out and replacing other tasks go on.
+    // Scale-out and the replacement of other tasks continue.
     let alive = world.tasks().iter().find(|task| task.instance == Some(InstanceId(3))).unwrap().id;
     world.scale(8).kill(alive).settle();
     check(
@@ -398,7 +398,7 @@ fn when_most_instances_go_silent_at_once_nothing_is_replaced() {
         i1 (lost) 2 running, i2 (lost) 2 running, i3 4 running
         PRIMARY web:1 COMPLETED"#]],
     );
-    // A person says that they are gone.
+    // An operator deregisters the lost instances.
     let cluster = world.key.cluster.clone();
     for instance in [InstanceId(1), InstanceId(2)] {
         let cluster = cluster.clone();
@@ -418,7 +418,7 @@ fn when_most_instances_go_silent_at_once_nothing_is_replaced() {
 }
 
 #[test]
-fn losing_one_of_two_or_three_instances_is_no_mass_loss() {
+fn losing_one_of_two_or_three_instances_is_not_mass_loss() {
     for zones in [&["a", "b"][..], &["a", "b", "c"][..]] {
         let mut world = world(zones, 4);
         world.settle().connect(1, false);
@@ -429,7 +429,7 @@ fn losing_one_of_two_or_three_instances_is_no_mass_loss() {
 }
 
 #[test]
-fn losses_far_apart_are_no_mass_loss() {
+fn losses_far_apart_are_not_mass_loss() {
     let mut world = world(ZONES, 3);
     world.settle().connect(1, false).settle();
     world.builder.wait_ms(31_000);
@@ -444,12 +444,12 @@ fn losses_far_apart_are_no_mass_loss() {
 }
 
 #[test]
-fn an_unhealthy_task_is_replaced_before_it_is_stopped() {
+fn replaces_unhealthy_task_before_stopping_it() {
     let mut world = world(ZONES, 3);
     let checked = world.definition("checked", 256);
     world.deploy(&checked).settle();
-    let sick = world.tasks()[0].clone();
-    world.report(&sick, TaskStatus::Running, HealthStatus::Unhealthy);
+    let unhealthy = world.tasks()[0].clone();
+    world.report(&unhealthy, TaskStatus::Running, HealthStatus::Unhealthy);
     assert_eq!(world.plan().report.notes, [Note::Starting(1)]);
     world.settle();
     check(
@@ -458,12 +458,12 @@ fn an_unhealthy_task_is_replaced_before_it_is_stopped() {
             i1 1 running, i2 1 running, i3 1 running
             PRIMARY checked:1 COMPLETED"#]],
     );
-    let reason = world.builder.state().task(sick.id).unwrap().stopped_reason.clone();
+    let reason = world.builder.state().task(unhealthy.id).unwrap().stopped_reason.clone();
     assert_eq!(reason, "Task failed container health checks");
 }
 
 #[test]
-fn at_the_upper_bound_unhealthy_tasks_are_replaced_one_by_one() {
+fn replaces_unhealthy_tasks_one_at_a_time_at_maximum_percent() {
     let mut world = world(ZONES, 3);
     let checked = world.definition("checked", 256);
     world.deploy(&checked).settle().configure(50, 100);
@@ -476,20 +476,20 @@ fn at_the_upper_bound_unhealthy_tasks_are_replaced_one_by_one() {
 }
 
 #[test]
-fn a_deleted_service_stops_its_tasks_and_closes() {
+fn deleted_service_stops_tasks_and_becomes_inactive() {
     let mut world = world(ZONES, 3);
     world.settle().connect(1, false);
     let key = world.key.clone();
     world.builder.accept(Command::DeleteService(DeleteService { key, force: true }));
     assert_eq!(world.plan().report.notes, [Note::Stopping(3)]);
     world.settle();
-    // The instance that is silent does not keep it.
+    // The disconnected instance does not block the deletion.
     assert_eq!(world.service().status, ServiceStatus::Inactive);
     assert!(plan(world.builder.state(), &world.key, world.builder.now(), 0).is_empty());
 }
 
 #[test]
-fn a_service_whose_definition_cannot_be_read_waits() {
+fn service_waits_when_constraint_cannot_be_parsed() {
     let mut world = world(ZONES, 1);
     let constraint = PlacementConstraint::MemberOf("attribute:".into());
     world.update(ServiceChanges { placement_constraints: Some(vec![constraint]), ..Default::default() });

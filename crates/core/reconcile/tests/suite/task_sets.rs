@@ -1,4 +1,4 @@
-//! Services that somebody else steers: each task set is kept at its part of the count.
+//! Services with an external deployment controller: each task set is kept at its share of the desired count.
 
 use crate::world::{World, world};
 use barque_model::task_definition::NetworkMode;
@@ -14,8 +14,8 @@ use barque_state::command::{
 use barque_state::{Command, Output};
 use expect_test::expect;
 
-/// A service of `desired` tasks with an EXTERNAL controller.
-fn steered(desired: u32) -> (World, TaskDefinitionId) {
+/// Creates a service of `desired` tasks with an EXTERNAL controller.
+fn external_service(desired: u32) -> (World, TaskDefinitionId) {
     let mut world = world(&["a", "b", "c"], 0);
     let definition = world.definition("web", 256);
     let new = world.builder.new_service("steered", &definition, desired);
@@ -42,17 +42,17 @@ fn create(world: &mut World, id: u64, definition: &TaskDefinitionId, percent: u3
     world.builder.accept(Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token }));
 }
 
-/// Plans once and applies the commands: all are accepted, and a second plan is empty.
+/// Plans once and applies the commands. Asserts that all are accepted and that a second plan is empty.
 fn plan_once(world: &mut World, seed: u64) -> Plan {
     let planned = plan(world.builder.state(), &world.key, world.builder.now(), seed);
     for command in &planned.commands {
-        if let Output::Tasks { refused, .. } = world.builder.accept(command.clone()) {
-            assert_eq!(refused, [], "every decision is accepted");
+        if let Output::Tasks { rejected: refused, .. } = world.builder.accept(command.clone()) {
+            assert_eq!(refused, [], "every decision should be accepted");
         }
     }
     assert_eq!(world.builder.state().check(), Vec::<String>::new());
     let second = plan(world.builder.state(), &world.key, world.builder.now(), seed + 1);
-    assert_eq!(second.commands, [], "a second plan is empty after: {}", planned.report);
+    assert_eq!(second.commands, [], "the second plan should be empty after: {}", planned.report);
     planned
 }
 
@@ -64,24 +64,27 @@ fn settle(world: &mut World) {
         }
         world.builder.wait_ms(10);
     }
-    panic!("it never comes to rest: {}", world.show());
+    panic!("the service did not reach a steady state: {}", world.show());
 }
 
-/// Running tasks of each task set with its count and its stability.
+/// Formats the running count, desired count and stability of each task set.
 fn show(world: &World) -> String {
     let (service, state) = (world.service(), world.builder.state());
-    let line = |known: &barque_model::Deployment| {
-        let running = barque_reconcile::tally(state, &world.key, Some(known.id)).running;
-        let stability = stability(state, &service, known, world.builder.now());
-        format!("{} {}: {running} of {} {stability}", known.id.0, known.status, known.desired_count)
+    let line = |deployment: &barque_model::Deployment| {
+        let running = barque_reconcile::tally(state, &world.key, Some(deployment.id)).running;
+        let stability = stability(state, &service, deployment, world.builder.now());
+        format!(
+            "{} {}: {running} of {} {stability}",
+            deployment.id.0, deployment.status, deployment.desired_count
+        )
     };
     service.deployments.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn every_task_set_has_its_part_of_the_count_rounded_up() {
-    let (mut world, definition) = steered(4);
-    assert!(plan_once(&mut world, 1).is_empty(), "without a task set there is nothing to do");
+fn task_set_count_is_scaled_and_rounded_up() {
+    let (mut world, definition) = external_service(4);
+    assert!(plan_once(&mut world, 1).is_empty(), "the plan should be empty without task sets");
     create(&mut world, 1, &definition, 100);
     create(&mut world, 2, &definition, 30);
     assert_eq!(
@@ -108,8 +111,8 @@ fn every_task_set_has_its_part_of_the_count_rounded_up() {
 }
 
 #[test]
-fn a_deleted_task_set_goes_when_its_tasks_have_stopped_and_the_others_stay() {
-    let (mut world, definition) = steered(3);
+fn removes_deleted_task_set_after_its_tasks_stop() {
+    let (mut world, definition) = external_service(3);
     create(&mut world, 1, &definition, 100);
     create(&mut world, 2, &definition, 100);
     let (key, id) = (world.key.clone(), DeploymentId(1));
@@ -118,7 +121,7 @@ fn a_deleted_task_set_goes_when_its_tasks_have_stopped_and_the_others_stay() {
     let delete = DeleteTaskSet { key: key.clone(), id, force: false };
     assert!(world.builder.apply(Command::DeleteTaskSet(delete.clone())).outcome.is_err());
     world.builder.accept(Command::DeleteTaskSet(DeleteTaskSet { force: true, ..delete }));
-    assert_eq!(world.service().definition, None, "nothing is PRIMARY any more");
+    assert_eq!(world.service().definition, None, "no task set should be PRIMARY");
     plan_once(&mut world, 1000);
     expect![[r#"
         2 ACTIVE: 3 of 3 STEADY_STATE
@@ -133,8 +136,8 @@ fn a_deleted_task_set_goes_when_its_tasks_have_stopped_and_the_others_stay() {
 }
 
 #[test]
-fn tasks_that_end_are_replaced_in_their_own_task_set() {
-    let (mut world, definition) = steered(2);
+fn replaces_stopped_tasks_in_same_task_set() {
+    let (mut world, definition) = external_service(2);
     create(&mut world, 1, &definition, 100);
     create(&mut world, 2, &definition, 50);
     settle(&mut world);
@@ -148,8 +151,8 @@ fn tasks_that_end_are_replaced_in_their_own_task_set() {
 }
 
 #[test]
-fn tasks_of_a_task_set_are_in_the_network_of_their_service() {
-    let (mut world, definition) = steered(4);
+fn task_set_inherits_service_network() {
+    let (mut world, definition) = external_service(4);
     let mut spec = world.builder.state().task_definition(&definition).unwrap().spec.clone();
     spec.network_mode = NetworkMode::Awsvpc;
     let definition = world.builder.register(spec);

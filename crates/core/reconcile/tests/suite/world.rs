@@ -1,6 +1,7 @@
-//! A world of three parts: the state, a controller that plans and applies, and agents that run what they are told.
+//! A simulation with three parts: the state, a controller that plans and applies commands, and agents that
+//! run their assigned tasks.
 //!
-//! Every plan is held to the promises of the crate as it is applied: see [`World::plan`].
+//! Every plan is checked against the crate's invariants as it is applied; see [`World::plan`].
 
 use barque_model::container_definition::HealthCheck;
 use barque_model::id::ServiceKey;
@@ -11,8 +12,8 @@ use barque_model::{
     InstanceStatus, RevisionCleanup, RolloutChange, SchedulingStrategy, Service, Share, Steps, Task,
     TaskDefinitionId, TaskId, TaskStatus,
 };
-use barque_reconcile::view::Fresh;
-use barque_reconcile::{Plan, plan, plan_thoroughly};
+use barque_reconcile::view::UncachedPlacer;
+use barque_reconcile::{Plan, plan, plan_full};
 use barque_state::builder::{Builder, task_report};
 use barque_state::command::{ReportTasks, ServiceChanges, UpdateService};
 use barque_state::{Command, Output};
@@ -21,14 +22,14 @@ use std::collections::BTreeMap;
 pub(crate) struct World {
     pub(crate) builder: Builder,
     pub(crate) key: ServiceKey,
-    /// Whoever directs traffic was told so: production and test traffic of the new revision, in percent.
+    /// Requested traffic shifts: the new revision's share of production and test traffic, in percent.
     pub(crate) shifts: Vec<(u32, u32)>,
-    /// No task starts on this instance.
+    /// An instance on which every task fails to start.
     pub(crate) broken: Option<InstanceId>,
     seed: u64,
 }
 
-/// A cluster `default` with these zones, one instance each (`i1`, `i2`, ...), and a service `web`.
+/// Creates a cluster `default` with one instance per entry of `zones` (`i1`, `i2`, ...) and a service `web`.
 pub(crate) fn world(zones: &[&str], desired: u32) -> World {
     let mut builder = Builder::new("default");
     for (number, zone) in zones.iter().enumerate() {
@@ -39,8 +40,8 @@ pub(crate) fn world(zones: &[&str], desired: u32) -> World {
     World { builder, key, shifts: Vec::new(), broken: None, seed: 1 }
 }
 
-/// The same with a DAEMON service instead.
-pub(crate) fn world_of_daemons(zones: &[&str]) -> World {
+/// Like [`world`], but with a DAEMON service.
+pub(crate) fn daemon_world(zones: &[&str]) -> World {
     let World { mut builder, key, shifts, broken, seed } = world(zones, 0);
     let definition = builder.state().service(&key).unwrap().definition.clone().unwrap();
     let key = ServiceKey { name: "daemon".parse().unwrap(), ..key };
@@ -53,7 +54,7 @@ impl World {
         Service::clone(self.builder.state().service(&self.key).unwrap())
     }
 
-    /// Tasks that are not STOPPED, oldest first.
+    /// Returns the tasks that are not STOPPED, oldest first.
     pub(crate) fn tasks(&self) -> Vec<Task> {
         let tasks = self.builder.state().tasks_of_service(&self.key).filter(|task| !task.is_stopped());
         let mut tasks: Vec<Task> = tasks.map(|task| Task::clone(task)).collect();
@@ -61,63 +62,63 @@ impl World {
         tasks
     }
 
-    fn is_heard(&self, task: &Task) -> bool {
+    fn is_connected(&self, task: &Task) -> bool {
         self.builder.state().instance_of(task).is_some_and(|instance| instance.connected)
     }
 
-    /// Tasks that serve, as far as anybody can know.
+    /// Counts the tasks that are known to be healthy and receive traffic.
     pub(crate) fn healthy(&self) -> u32 {
         let now = self.builder.now();
         let service = self.service();
         let after_ms = service.healthy_after_ms();
         let serves = |task: &&Task| {
-            let checked = is_checked(task.definition.family.as_str());
-            let ripe = task.times.started_at.is_some_and(|at| now >= at.plus_ms(after_ms));
-            let well = match task.health {
+            let checked = has_health_check(task.definition.family.as_str());
+            let is_old_enough = task.times.started_at.is_some_and(|at| now >= at.plus_ms(after_ms));
+            let is_healthy = match task.health {
                 HealthStatus::Healthy => true,
-                HealthStatus::Unknown => !checked && ripe,
+                HealthStatus::Unknown => !checked && is_old_enough,
                 HealthStatus::Unhealthy => false,
             };
             let runs =
                 task.last_status == TaskStatus::Running && task.desired_status == DesiredStatus::Running;
-            let gets_traffic = service.serves(task.service.as_ref().unwrap().1);
-            runs && well && self.is_heard(task) && gets_traffic
+            let gets_traffic = service.serves_traffic(task.service.as_ref().unwrap().1);
+            runs && is_healthy && self.is_connected(task) && gets_traffic
         };
         self.tasks().iter().filter(serves).count() as u32
     }
 
-    /// Tasks that a user sees RUNNING and not UNHEALTHY, however young they are.
+    /// Returns the tasks that a user sees as RUNNING and not UNHEALTHY, regardless of their age.
     pub(crate) fn running(&self) -> Vec<Task> {
         let service = self.service();
         let runs = |task: &Task| {
             (task.last_status, task.desired_status) == (TaskStatus::Running, DesiredStatus::Running)
                 && task.health != HealthStatus::Unhealthy
-                && self.is_heard(task)
-                && service.serves(task.service.as_ref().unwrap().1)
+                && self.is_connected(task)
+                && service.serves_traffic(task.service.as_ref().unwrap().1)
         };
         self.tasks().into_iter().filter(runs).collect()
     }
 
-    /// Tasks whose agents are heard, by deployment.
-    fn heard(&self) -> BTreeMap<DeploymentId, u32> {
+    /// Counts the tasks on connected instances, by deployment.
+    fn connected_counts(&self) -> BTreeMap<DeploymentId, u32> {
         let mut heard = BTreeMap::new();
-        for task in self.tasks().iter().filter(|task| self.is_heard(task)) {
+        for task in self.tasks().iter().filter(|task| self.is_connected(task)) {
             *heard.entry(task.service.as_ref().unwrap().1).or_default() += 1;
         }
         heard
     }
 
-    /// Plans once and applies the commands, and checks what every plan promises.
+    /// Plans once, applies the commands and checks the invariants of every plan.
     pub(crate) fn plan(&mut self) -> Plan {
-        let (healthy, heard) = (self.healthy(), self.heard());
+        let (healthy, heard) = (self.healthy(), self.connected_counts());
         let running = self.running();
-        let may_go_on = self.service().deployments.len() > 1
+        let may_need_more_plans = self.service().deployments.len() > 1
             || self.service().deployment_configuration.circuit_breaker.enable;
         self.seed += 1;
         let planned = plan(self.builder.state(), &self.key, self.builder.now(), self.seed);
         for command in &planned.commands {
-            if let Output::Tasks { refused, .. } = self.builder.accept(command.clone()) {
-                assert_eq!(refused, [], "every decision is accepted");
+            if let Output::Tasks { rejected: refused, .. } = self.builder.accept(command.clone()) {
+                assert_eq!(refused, [], "every decision should be accepted");
             }
         }
         let service = self.service();
@@ -125,48 +126,58 @@ impl World {
         let healthy_min = configuration.healthy_min(service.desired_count);
         assert!(
             self.healthy() >= healthy.min(healthy_min),
-            "our own action left {} healthy tasks of {healthy}, at least {healthy_min} are wanted",
+            "the plan left {} of {healthy} healthy tasks, but the minimum is {healthy_min}",
             self.healthy(),
         );
-        let is_stopped = |task: &Task| self.builder.state().task(task.id).unwrap().is_leaving();
+        let is_stopped = |task: &Task| self.builder.state().task(task.id).unwrap().is_terminating();
         let left = self.running().len() as u32;
         assert!(
             left >= healthy_min || !running.iter().any(is_stopped),
-            "our own action left {left} running tasks, at least {healthy_min} are wanted",
+            "the plan left {left} running tasks, but the minimum is {healthy_min}",
         );
-        // Daemons are bounded by their instances: one that is about to leave with the last tasks of its own is extra.
+        // Daemon tasks are bounded by the instance count, which includes draining instances that still run
+        // their last tasks.
         let total_max = match service.scheduling_strategy {
             SchedulingStrategy::Replica => configuration.total_max(service.desired_count),
             SchedulingStrategy::Daemon => self.builder.state().instances().count() as u32,
         };
         let check = |before: u32, after: u32| {
-            assert!(after <= before.max(total_max), "{after} tasks, at most {total_max} may exist");
+            assert!(after <= before.max(total_max), "{after} tasks exceed the maximum of {total_max}");
         };
-        let now = self.heard();
-        if service.apart().is_some() {
-            // Two revisions beside each other are bounded each by itself.
+        let now = self.connected_counts();
+        if service.side_by_side_deployment().is_some() {
+            // Revisions that run side by side are bounded separately.
             now.iter().for_each(|(id, after)| check(heard.get(id).copied().unwrap_or_default(), *after));
         } else {
             check(heard.values().sum(), now.values().sum());
         }
         assert_eq!(self.builder.state().check(), Vec::<String>::new());
-        let thorough =
-            plan_thoroughly(&Fresh, self.builder.state(), &self.service(), self.builder.now(), self.seed + 1);
+        let full_plan = plan_full(
+            &UncachedPlacer,
+            self.builder.state(),
+            &self.service(),
+            self.builder.now(),
+            self.seed + 1,
+        );
         let second = plan(self.builder.state(), &self.key, self.builder.now(), self.seed + 1);
         if !second.commands.is_empty() {
-            assert!(may_go_on, "a second plan is empty after: {}\n{:?}", planned.report, second.commands);
+            assert!(
+                may_need_more_plans,
+                "the second plan should be empty after: {}\n{:?}",
+                planned.report, second.commands
+            );
             self.check_convergence();
         }
-        assert_eq!(second, thorough, "nothing is overlooked of a service that seems to be at rest");
+        assert_eq!(second, full_plan, "the steady-state fast path should match a full plan");
         if let Some(shift) = &planned.traffic {
             let percent = |share: Share| share.thousandths() / 1000;
             self.shifts.push((percent(shift.production), percent(shift.test)));
-            self.builder.accept(shift.done());
+            self.builder.accept(shift.completion_command());
         }
         planned
     }
 
-    /// A few more plans leave nothing to do, without time passing.
+    /// Asserts that a few more plans converge to an empty plan without time passing.
     fn check_convergence(&self) {
         let mut builder = self.builder.clone();
         for seed in 0..4 {
@@ -174,14 +185,14 @@ impl World {
                 builder.accept(command);
             }
         }
-        assert_eq!(plan(builder.state(), &self.key, builder.now(), 4).commands, [], "plans converge");
+        assert_eq!(plan(builder.state(), &self.key, builder.now(), 4).commands, [], "plans should converge");
     }
 
-    /// Every agent that is heard takes every task one step further.
+    /// Advances every task on a connected instance by one step. Returns whether any task changed.
     pub(crate) fn step_agents(&mut self) -> bool {
         let mut changed = false;
         for task in self.tasks() {
-            if self.is_heard(&task) {
+            if self.is_connected(&task) {
                 changed |= self.step_task(&task);
             }
         }
@@ -200,10 +211,10 @@ impl World {
             (DesiredStatus::Running, TaskStatus::Running) if family == "crashing" => TaskStatus::Stopped,
             (DesiredStatus::Running, status) => status,
         };
-        let waits_for_verdict = is_checked(family) && task.health == HealthStatus::Unknown;
-        if next == task.last_status && waits_for_verdict {
-            let verdict = if family == "sick" { HealthStatus::Unhealthy } else { HealthStatus::Healthy };
-            self.report(task, next, verdict);
+        let awaits_health_check = has_health_check(family) && task.health == HealthStatus::Unknown;
+        if next == task.last_status && awaits_health_check {
+            let health = if family == "sick" { HealthStatus::Unhealthy } else { HealthStatus::Healthy };
+            self.report(task, next, health);
             return true;
         }
         if next != task.last_status {
@@ -214,11 +225,12 @@ impl World {
 
     pub(crate) fn report(&mut self, task: &Task, status: TaskStatus, health: HealthStatus) {
         let report = barque_model::TaskReport { health, ..task_report(task.id, status) };
-        let instance = task.instance.expect("it is on an instance");
+        let instance = task.instance.expect("the task should be placed on an instance");
         self.builder.accept(Command::ReportTasks(ReportTasks { instance, reports: vec![report] }));
     }
 
-    /// Lets everybody work, with time passing, until nothing happens any more and nothing is due within the time given.
+    /// Runs the controller and the agents, advancing time, until both are idle and nothing is due within
+    /// `limit_ms`.
     pub(crate) fn settle_within_ms(&mut self, limit_ms: u64) -> &mut Self {
         let end = self.builder.now().plus_ms(limit_ms);
         loop {
@@ -235,7 +247,8 @@ impl World {
         }
     }
 
-    /// Lets the controller and the agents work for this long, whether or not the service comes to rest.
+    /// Runs the controller and the agents for `duration_ms`, whether or not the service reaches a steady
+    /// state.
     pub(crate) fn run_for_ms(&mut self, duration_ms: u64) -> &mut Self {
         let end = self.builder.now().plus_ms(duration_ms);
         while self.builder.now() < end {
@@ -252,15 +265,16 @@ impl World {
         self
     }
 
-    /// Raises the cluster to the feature level of this release, and lets tasks count as healthy after ECS's 40 s.
-    pub(crate) fn as_installed(&mut self) -> &mut Self {
+    /// Raises the cluster to this release's feature level and applies ECS's 40 s delay before a task counts
+    /// as healthy.
+    pub(crate) fn use_production_defaults(&mut self) -> &mut Self {
         self.builder.accept(Command::RaiseFeatureLevel(barque_state::SCHEDULING_LEVEL));
         let deployment_configuration =
             DeploymentConfigurationChange { healthy_after_s: Some(40), ..Default::default() };
         self.update(ServiceChanges { deployment_configuration, ..ServiceChanges::default() })
     }
 
-    /// Whether any event contains this text.
+    /// Returns whether any service event contains `text`.
     pub(crate) fn has_event(&self, text: &str) -> bool {
         self.service().events.iter().any(|event| event.message.contains(text))
     }
@@ -269,26 +283,26 @@ impl World {
         self.settle_within_ms(4000)
     }
 
-    /// Switches the circuit breaker on.
-    pub(crate) fn guard(&mut self, rollback: bool) -> &mut Self {
+    /// Enables the deployment circuit breaker.
+    pub(crate) fn enable_circuit_breaker(&mut self, rollback: bool) -> &mut Self {
         let circuit_breaker = Some(CircuitBreaker { enable: true, rollback, ..CircuitBreaker::default() });
         let deployment_configuration =
             DeploymentConfigurationChange { circuit_breaker, ..Default::default() };
         self.update(ServiceChanges { deployment_configuration, ..ServiceChanges::default() })
     }
 
-    /// The next deployments come about so, in steps of half of the traffic, and are guarded by the alarm `errors`. Daemons
-    /// know one strategy only.
-    pub(crate) fn choose(&mut self, strategy: DeploymentStrategy, bake_min: u32) -> &mut Self {
+    /// Sets the deployment strategy, with 50% traffic steps and rollback on the alarm `errors`. Daemon
+    /// services always use the rolling strategy.
+    pub(crate) fn set_strategy(&mut self, strategy: DeploymentStrategy, bake_min: u32) -> &mut Self {
         let is_daemon = self.service().scheduling_strategy == SchedulingStrategy::Daemon;
         let strategy = if is_daemon { DeploymentStrategy::Rolling } else { strategy };
-        let steps = Some(Steps { share: Share::percent(50), bake_min });
+        let steps = Some(Steps { share: Share::percent(50), bake_minutes: bake_min });
         let alarms = Some(AlarmGuard { enable: true, rollback: true, names: vec!["errors".into()] });
         let rollout = RolloutChange {
             strategy: Some(strategy),
             linear: steps,
             canary: steps,
-            bake_min: Some(bake_min),
+            bake_minutes: Some(bake_min),
             alarms,
             ..RolloutChange::default()
         };
@@ -296,8 +310,8 @@ impl World {
         self.update(ServiceChanges { deployment_configuration, ..ServiceChanges::default() })
     }
 
-    /// The next deployments are successful as soon as there are as many healthy tasks as there must be at least.
-    pub(crate) fn hurry(&mut self, cleanup: RevisionCleanup) -> &mut Self {
+    /// Makes later deployments succeed as soon as they reach the minimum healthy percent.
+    pub(crate) fn enable_early_success(&mut self, cleanup: RevisionCleanup) -> &mut Self {
         let healthy_percent = self.service().deployment_configuration.minimum_healthy_percent;
         let early_success = Some(EarlySuccess { enable: true, healthy_percent, cleanup });
         let strategy = Some(DeploymentStrategy::Rolling);
@@ -322,7 +336,7 @@ impl World {
             cpu_units: 128,
             memory_mib: Some(memory_mib),
             essential: true,
-            health_check: is_checked(family).then_some(check),
+            health_check: has_health_check(family).then_some(check),
             ..ContainerDefinition::default()
         };
         self.builder.register(TaskDefinitionSpec::new(Family::new(family).unwrap(), vec![container]))
@@ -364,13 +378,13 @@ impl World {
         self
     }
 
-    /// Where the tasks are, as `i1 2 running, i2 1 starting`, with `(lost)` behind silent instances; then the
-    /// deployments, newest first.
+    /// Formats task placement (`i1 2 running, i2 1 starting`, with `(lost)` after disconnected instances),
+    /// then the deployments, newest first.
     pub(crate) fn show(&self) -> String {
-        let mut places: BTreeMap<(InstanceId, &str), u32> = BTreeMap::new();
+        let mut placements: BTreeMap<(InstanceId, &str), u32> = BTreeMap::new();
         let tasks = self.tasks();
         for task in &tasks {
-            let how = match (task.desired_status, task.last_status) {
+            let phase = match (task.desired_status, task.last_status) {
                 (DesiredStatus::Stopped, _) => "stopping",
                 (DesiredStatus::Running, TaskStatus::Running) if task.health == HealthStatus::Unhealthy => {
                     "unhealthy"
@@ -378,25 +392,26 @@ impl World {
                 (DesiredStatus::Running, TaskStatus::Running) => "running",
                 (DesiredStatus::Running, _) => "starting",
             };
-            *places.entry((task.instance.expect("it is on an instance"), how)).or_default() += 1;
+            *placements
+                .entry((task.instance.expect("the task should be placed on an instance"), phase))
+                .or_default() += 1;
         }
-        let place = |((id, how), number): (&(InstanceId, &str), &u32)| {
+        let format_placement = |((id, phase), number): (&(InstanceId, &str), &u32)| {
             let lost = if self.builder.state().instance(*id).unwrap().connected { "" } else { " (lost)" };
-            format!("i{}{lost} {number} {how}", id.0)
+            format!("i{}{lost} {number} {phase}", id.0)
         };
-        let places: Vec<String> = places.iter().map(place).collect();
+        let placements: Vec<String> = placements.iter().map(format_placement).collect();
         let service = self.service();
-        let deployments = service
-            .deployments
-            .iter()
-            .map(|known| format!("{} {} {}", known.status, known.definition, known.rollout_state));
-        format!("{}\n{}", places.join(", "), deployments.collect::<Vec<_>>().join(", "))
+        let deployments = service.deployments.iter().map(|deployment| {
+            format!("{} {} {}", deployment.status, deployment.definition, deployment.rollout_state)
+        });
+        format!("{}\n{}", placements.join(", "), deployments.collect::<Vec<_>>().join(", "))
     }
 
-    /// The newest events, the newest last, with `*` for every id.
+    /// Formats the `newest` most recent events, oldest first, with every ID replaced by `*`.
     pub(crate) fn events(&self, newest: usize) -> String {
         let service = self.service();
-        let words = |text: &str| {
+        let mask_ids = |text: &str| {
             let is_id = |word: &str| word.len() >= 19 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
             let parts = text.split_inclusive([' ', '/', ')']).map(|part| {
                 let word = part.trim_end_matches([' ', '/', ')']);
@@ -405,12 +420,12 @@ impl World {
             parts.collect::<String>()
         };
         let mut events: Vec<String> =
-            service.events.iter().take(newest).map(|event| words(&event.message)).collect();
+            service.events.iter().take(newest).map(|event| mask_ids(&event.message)).collect();
         events.reverse();
         events.join("\n")
     }
 }
 
-fn is_checked(family: &str) -> bool {
+fn has_health_check(family: &str) -> bool {
     matches!(family, "checked" | "sick")
 }

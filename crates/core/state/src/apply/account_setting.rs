@@ -7,7 +7,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use barque_model::{Invalid, limits};
 
-/// What is set again to the same value, or taken away without having been set, changes nothing.
+/// Sets or resets a setting. Setting the current value, or resetting an unset one, is a no-op.
 pub(super) fn set(change: &mut Change<'_>, command: &SetAccountSetting) -> Result<Output, Rejection> {
     let settings = &mut change.state.account_settings;
     let key = (command.name, command.principal.clone());
@@ -25,6 +25,6 @@ pub(super) fn set(change: &mut Change<'_>, command: &SetAccountSetting) -> Resul
             settings.insert(key, value.clone());
         }
     }
-    change.tell(Event::AccountSettingChanged(command.name));
+    change.emit(Event::AccountSettingChanged(command.name));
     Ok(Output::Done)
 }

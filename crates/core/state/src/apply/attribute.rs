@@ -1,4 +1,4 @@
-//! Custom attributes of instances. Each command is checked as a whole before anything changes.
+//! Custom instance attributes. Each command is validated in full before anything changes.
 
 use super::change::Change;
 use super::instance;
@@ -13,22 +13,22 @@ use alloc::vec::Vec;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{Attribute, Invalid, attribute, limits};
 
-/// The attributes that instances get, in order of their names.
-type Edited = BTreeMap<InstanceId, Vec<Attribute>>;
+/// The new attribute list of each affected instance, sorted by name.
+type EditedAttributes = BTreeMap<InstanceId, Vec<Attribute>>;
 
 pub(super) fn put(change: &mut Change<'_>, command: &PutAttributes) -> Result<Output, Rejection> {
-    let mut edited = Edited::new();
+    let mut edited = EditedAttributes::new();
     for (id, attribute) in &command.attributes {
         attribute.validate()?;
         let attributes = edit(change.state, &command.cluster, *id, &attribute.name, &mut edited)?;
-        match attributes.binary_search_by(|known| known.name.cmp(&attribute.name)) {
-            Ok(at) => attributes[at] = attribute.clone(),
-            Err(at) => attributes.insert(at, attribute.clone()),
+        match attributes.binary_search_by(|existing| existing.name.cmp(&attribute.name)) {
+            Ok(index) => attributes[index] = attribute.clone(),
+            Err(index) => attributes.insert(index, attribute.clone()),
         }
     }
     for (id, attributes) in &edited {
         let before = change.state.instances.get(*id).map_or(0, |instance| custom_count(&instance.attributes));
-        // An agent may have brought more than that with it; then it stays so, but no more come.
+        // An agent may have registered with more than the limit. Those are kept, but the count cannot grow.
         if custom_count(attributes) > before.max(limits::CUSTOM_ATTRIBUTES_MAX) {
             return Err(CapacityRejection::TooManyAttributes(*id).into());
         }
@@ -37,9 +37,10 @@ pub(super) fn put(change: &mut Change<'_>, command: &PutAttributes) -> Result<Ou
 }
 
 pub(super) fn delete(change: &mut Change<'_>, command: &DeleteAttributes) -> Result<Output, Rejection> {
-    let mut edited = Edited::new();
+    let mut edited = EditedAttributes::new();
     for (id, name) in &command.attributes {
-        edit(change.state, &command.cluster, *id, name, &mut edited)?.retain(|known| known.name != *name);
+        edit(change.state, &command.cluster, *id, name, &mut edited)?
+            .retain(|existing| existing.name != *name);
     }
     Ok(save(change, edited))
 }
@@ -49,7 +50,7 @@ fn edit<'e>(
     cluster: &ClusterName,
     id: InstanceId,
     name: &str,
-    edited: &'e mut Edited,
+    edited: &'e mut EditedAttributes,
 ) -> Result<&'e mut Vec<Attribute>, Rejection> {
     if attribute::is_built_in(name) {
         return Err(
@@ -61,10 +62,10 @@ fn edit<'e>(
 }
 
 fn custom_count(attributes: &[Attribute]) -> usize {
-    attributes.iter().filter(|known| !attribute::is_built_in(&known.name)).count()
+    attributes.iter().filter(|existing| !attribute::is_built_in(&existing.name)).count()
 }
 
-fn save(change: &mut Change<'_>, edited: Edited) -> Output {
+fn save(change: &mut Change<'_>, edited: EditedAttributes) -> Output {
     for (id, attributes) in edited {
         if change.state.instances.get(id).is_none_or(|instance| instance.attributes == attributes) {
             continue;
@@ -73,7 +74,7 @@ fn save(change: &mut Change<'_>, edited: Edited) -> Output {
             instance.attributes = attributes;
             instance.version += 1;
         });
-        change.tell(Event::InstanceUpdated(id));
+        change.emit(Event::InstanceUpdated(id));
     }
     Output::Done
 }

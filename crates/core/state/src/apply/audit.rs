@@ -1,4 +1,4 @@
-//! The end of the audit trail. Its records are kept beside the state, by whoever applies.
+//! The head of the audit trail. The caller of `apply` stores the records themselves outside the state.
 
 use super::change::Change;
 use crate::command::RecordCalls;
@@ -11,11 +11,11 @@ pub(super) fn record(change: &mut Change<'_>, command: &RecordCalls) -> Result<O
     if command.records.len() > limits::AUDIT_BATCH_MAX {
         return Err(Invalid::client("Too many calls in one entry.").into());
     }
-    add(change.state, &command.records);
+    append(change.state, &command.records);
     Ok(Output::Done)
 }
 
-pub(super) fn add(state: &mut State, records: &[AuditRecord]) {
+pub(super) fn append(state: &mut State, records: &[AuditRecord]) {
     for record in records {
         state.audit = state.audit.after(record);
     }

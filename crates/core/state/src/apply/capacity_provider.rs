@@ -1,4 +1,4 @@
-//! Capacity providers and the fleets behind them.
+//! Capacity providers and their fleets.
 
 use super::change::Change;
 use crate::command::{CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider};
@@ -15,8 +15,8 @@ use barque_model::{
     ServiceStatus, Task, fargate,
 };
 
-/// How long a machine for tasks of launch type `FARGATE` stays when it has none.
-const PROVIDED_WARMUP_S: u32 = 60;
+/// How long an idle Fargate machine is kept.
+const FARGATE_WARMUP_S: u32 = 60;
 
 pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) -> Result<Output, Rejection> {
     let name = &command.name;
@@ -25,7 +25,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
     }
     let mut providers = change.state.capacity_providers.values();
     if let Some(other) = providers.find(|other| other.group_name() == group_name(&command.group)) {
-        return Err(CapacityRejection::GroupTaken(other.name.clone()).into());
+        return Err(CapacityRejection::GroupInUse(other.name.clone()).into());
     }
     let provider = CapacityProvider {
         name: name.clone(),
@@ -37,7 +37,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
         version: 1,
     };
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
-    change.tell(Event::CapacityProviderUpdated(name.clone()));
+    change.emit(Event::CapacityProviderUpdated(name.clone()));
     Ok(Output::Done)
 }
 
@@ -51,24 +51,24 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCapacityProvider) 
 pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCapacityProvider) -> Result<Output, Rejection> {
     let name = &command.name;
     let provider = find(change.state, name)?;
-    if let Some(cluster) = change.state.clusters.values().find(|cluster| cluster.has(provider)) {
+    if let Some(cluster) = change.state.clusters.values().find(|cluster| cluster.has_provider(provider)) {
         return Err(CapacityRejection::ProviderAssociated(name.clone(), cluster.name.clone()).into());
     }
     change.state.capacity_providers.remove(name);
-    change.tell(Event::CapacityProviderUpdated(name.clone()));
+    change.emit(Event::CapacityProviderUpdated(name.clone()));
     Ok(Output::Done)
 }
 
-/// Makes the group known whose machines a task of launch type `FARGATE` needs that waits, when it is the first one to.
-pub(super) fn provide(change: &mut Change<'_>, task: &Task) {
-    let machine = Machine::wanted_by(task, &change.state.network);
+/// Creates the capacity provider for the machines that a waiting `FARGATE` task needs, unless it exists.
+pub(super) fn ensure_fargate_provider(change: &mut Change<'_>, task: &Task) {
+    let machine = Machine::required_by(task, &change.state.network);
     let group = machine.group(&task.cluster);
-    // The name of such a group is short and plain enough for one.
+    // Fargate group names are always valid provider names.
     let Ok(name) = CapacityProviderName::new(&group) else { return };
     if change.state.capacity_providers.contains_key(&name) {
         return;
     }
-    let scaling = ManagedScaling { enabled: true, warmup_s: PROVIDED_WARMUP_S, ..ManagedScaling::default() };
+    let scaling = ManagedScaling { enabled: true, warmup_s: FARGATE_WARMUP_S, ..ManagedScaling::default() };
     let provider = CapacityProvider {
         name: name.clone(),
         group,
@@ -79,10 +79,10 @@ pub(super) fn provide(change: &mut Change<'_>, task: &Task) {
         version: 1,
     };
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
-    change.tell(Event::CapacityProviderUpdated(name));
+    change.emit(Event::CapacityProviderUpdated(name));
 }
 
-/// Instances that have gone since are no longer remembered as leaving.
+/// Records a scaling decision, and drops deregistered instances from the `leaving` list.
 pub(super) fn scale(change: &mut Change<'_>, command: &ScaleFleet) -> Result<Output, Rejection> {
     let provider = find(change.state, &command.provider)?;
     for id in &command.leaving {
@@ -90,8 +90,9 @@ pub(super) fn scale(change: &mut Change<'_>, command: &ScaleFleet) -> Result<Out
             return Err(CapacityRejection::InstanceNotIdle(*id).into());
         }
     }
-    let known = provider.fleet.leaving.iter().filter(|id| change.state.instances.get(**id).is_some());
-    let mut leaving: Vec<InstanceId> = known.chain(&command.leaving).copied().collect();
+    let still_registered =
+        provider.fleet.leaving.iter().filter(|id| change.state.instances.get(**id).is_some());
+    let mut leaving: Vec<InstanceId> = still_registered.chain(&command.leaving).copied().collect();
     leaving.sort_unstable();
     leaving.dedup();
     let now = change.now();
@@ -100,7 +101,7 @@ pub(super) fn scale(change: &mut Change<'_>, command: &ScaleFleet) -> Result<Out
             instance.status = InstanceStatus::Draining;
             instance.version += 1;
         });
-        change.tell(Event::InstanceUpdated(*id));
+        change.emit(Event::InstanceUpdated(*id));
     }
     save(change, &command.provider, |provider| {
         provider.fleet = Fleet { size: command.size, scaled_at: now, leaving };
@@ -108,12 +109,12 @@ pub(super) fn scale(change: &mut Change<'_>, command: &ScaleFleet) -> Result<Out
     Ok(Output::Done)
 }
 
-/// Whether a cluster may have these providers: they exist, no other cluster has them (an instance group serves one), and
-/// none that is in use is left out. Those of Fargate exist for every cluster.
+/// Checks that a cluster may use these providers: they exist, no other cluster uses them (an instance group
+/// serves one cluster), and no provider in use is omitted. The Fargate providers exist for every cluster.
 pub(super) fn check(state: &State, cluster: &Cluster, capacity: &ClusterCapacity) -> Result<(), Rejection> {
     for name in capacity.providers.iter().filter(|name| !fargate::is_provider(name)) {
         find(state, name)?;
-        if let Some(other) = having(state, name).find(|other| other.name != cluster.name) {
+        if let Some(other) = clusters_with_provider(state, name).find(|other| other.name != cluster.name) {
             return Err(CapacityRejection::ProviderAssociated(name.clone(), other.name.clone()).into());
         }
     }
@@ -122,17 +123,17 @@ pub(super) fn check(state: &State, cluster: &Cluster, capacity: &ClusterCapacity
         return Err(CapacityRejection::ProviderNotFound(item.provider.clone()).into());
     }
     let before = cluster.settings.capacity.providers.iter();
-    for gone in before.filter(|name| !capacity.providers.contains(name)) {
-        let of_task = state
+    for removed in before.filter(|name| !capacity.providers.contains(name)) {
+        let is_used_by_task = state
             .tasks
             .of_cluster(&cluster.name)
-            .any(|task| !task.is_stopped() && task.capacity_provider.as_ref() == Some(gone));
-        let of_service = state.services.of_cluster(&cluster.name).any(|service| {
+            .any(|task| !task.is_stopped() && task.capacity_provider.as_ref() == Some(removed));
+        let is_used_by_service = state.services.of_cluster(&cluster.name).any(|service| {
             service.status != ServiceStatus::Inactive
-                && service.capacity_provider_strategy.iter().any(|item| item.provider == *gone)
+                && service.capacity_provider_strategy.iter().any(|item| item.provider == *removed)
         });
-        if of_task || of_service {
-            return Err(CapacityRejection::ProviderInUse(gone.clone()).into());
+        if is_used_by_task || is_used_by_service {
+            return Err(CapacityRejection::ProviderInUse(removed.clone()).into());
         }
     }
     Ok(())
@@ -148,15 +149,18 @@ fn find<'a>(state: &'a State, name: &CapacityProviderName) -> Result<&'a Arc<Cap
     found.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()).into())
 }
 
-/// The clusters that have a provider.
-fn having<'a>(state: &'a State, name: &'a CapacityProviderName) -> impl Iterator<Item = &'a Arc<Cluster>> {
+/// Returns the clusters associated with a provider.
+fn clusters_with_provider<'a>(
+    state: &'a State,
+    name: &'a CapacityProviderName,
+) -> impl Iterator<Item = &'a Arc<Cluster>> {
     state.clusters.values().filter(|cluster| cluster.settings.capacity.providers.contains(name))
 }
 
-fn save(change: &mut Change<'_>, name: &CapacityProviderName, with: impl FnOnce(&mut CapacityProvider)) {
+fn save(change: &mut Change<'_>, name: &CapacityProviderName, mutate: impl FnOnce(&mut CapacityProvider)) {
     let Some(slot) = change.state.capacity_providers.get_mut(name) else { return };
     let provider = Arc::make_mut(slot);
-    with(provider);
+    mutate(provider);
     provider.version += 1;
-    change.tell(Event::CapacityProviderUpdated(name.clone()));
+    change.emit(Event::CapacityProviderUpdated(name.clone()));
 }

@@ -11,14 +11,14 @@ use alloc::vec::Vec;
 use barque_model::id::ClusterName;
 use barque_model::{Cluster, Task, Timestamp, limits};
 
-/// One entry being applied.
+/// The context for applying one entry.
 pub(super) struct Change<'a> {
     pub(super) state: &'a mut State,
     /// Index of the entry.
     pub(super) index: u64,
     pub(super) events: Vec<Event>,
-    /// Tasks that left the state.
-    pub(super) forgotten: Vec<Arc<Task>>,
+    /// Tasks removed from the state.
+    pub(super) purged: Vec<Arc<Task>>,
 }
 
 impl Change<'_> {
@@ -26,12 +26,12 @@ impl Change<'_> {
         self.state.now
     }
 
-    pub(super) fn tell(&mut self, event: Event) {
+    pub(super) fn emit(&mut self, event: Event) {
         self.events.push(event);
     }
 }
 
-/// The cluster, if it is active.
+/// Returns the cluster if it is active.
 pub(super) fn active_cluster<'a>(
     state: &'a State,
     name: &ClusterName,
@@ -49,8 +49,8 @@ pub(super) fn task_ref(task: &Task) -> TaskRef {
     }
 }
 
-/// Free text at most [`limits::REASON_LENGTH_MAX`] bytes long, cut between characters.
-pub(super) fn clipped(text: &str) -> String {
+/// Truncates `text` to at most [`limits::REASON_LENGTH_MAX`] bytes, at a character boundary.
+pub(super) fn truncate_reason(text: &str) -> String {
     let end = text.floor_char_boundary(limits::REASON_LENGTH_MAX);
     text.get(..end).unwrap_or_default().to_owned()
 }

@@ -23,7 +23,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCluster) -> Result
         settings: ClusterSettings::default(),
     });
     change.state.clusters.insert(command.name.clone(), Arc::clone(&cluster));
-    change.tell(Event::ClusterCreated(command.name.clone()));
+    change.emit(Event::ClusterCreated(command.name.clone()));
     Ok(Output::Cluster(cluster))
 }
 
@@ -43,12 +43,12 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCluster) -> Result
     }
     if next != *cluster {
         change.state.clusters.insert(command.name.clone(), Arc::clone(&next));
-        change.tell(Event::ClusterUpdated(command.name.clone()));
+        change.emit(Event::ClusterUpdated(command.name.clone()));
     }
     Ok(Output::Cluster(next))
 }
 
-/// An INACTIVE cluster is answered as it is: deleting twice is no mistake.
+/// Deletes a cluster. Idempotent: an INACTIVE cluster is returned unchanged.
 pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCluster) -> Result<Output, Rejection> {
     let name = &command.name;
     let state = &mut *change.state;
@@ -58,8 +58,8 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCluster) -> Result
     if !cluster.active {
         return Ok(Output::Cluster(Arc::clone(cluster)));
     }
-    // Those that Barque provides go by themselves when there are no tasks.
-    if state.instances.of_cluster(name).any(|instance| !instance.is_provided()) {
+    // Fargate instances are removed automatically once they have no tasks.
+    if state.instances.of_cluster(name).any(|instance| !instance.is_fargate()) {
         return Err(Rejection::ClusterContainsInstances(name.clone()));
     }
     if state.services.of_cluster(name).any(|service| service.status != ServiceStatus::Inactive) {
@@ -69,11 +69,11 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCluster) -> Result
         return Err(Rejection::ClusterContainsTasks(name.clone()));
     }
     let mut cluster = Arc::clone(cluster);
-    let gone = Arc::make_mut(&mut cluster);
-    gone.active = false;
-    // Its capacity providers are free for others.
-    gone.settings.capacity = ClusterCapacity::default();
+    let deleted = Arc::make_mut(&mut cluster);
+    deleted.active = false;
+    // Release the capacity providers for other clusters.
+    deleted.settings.capacity = ClusterCapacity::default();
     state.clusters.insert(name.clone(), Arc::clone(&cluster));
-    change.tell(Event::ClusterDeleted(name.clone()));
+    change.emit(Event::ClusterDeleted(name.clone()));
     Ok(Output::Cluster(cluster))
 }

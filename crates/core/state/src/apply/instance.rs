@@ -16,83 +16,88 @@ use barque_model::{
     Attribute, ContainerInstance, InstanceStatus, Invalid, Port, TaskId, Timestamp, attribute,
 };
 
-/// An agent that describes the same machine again changes nothing. A machine that has become smaller than what its
-/// tasks take is recorded as it is: it keeps its tasks, and nothing more fits.
+/// Registers an instance; repeating the same registration is a no-op. A host that now has less than its tasks
+/// reserve is recorded as reported: it keeps its tasks, and no more fit.
 pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> Result<Output, Rejection> {
     active_cluster(change.state, &command.cluster)?;
     let now = change.now();
     let instance = match change.state.instances.get(command.id) {
-        Some(known) if known.cluster != command.cluster => {
-            return Err(Rejection::InstanceInOtherCluster(command.id, known.cluster.clone()));
+        Some(existing) if existing.cluster != command.cluster => {
+            return Err(Rejection::InstanceInOtherCluster(command.id, existing.cluster.clone()));
         }
-        Some(known) => {
-            let described = describe(command, known, &known.attributes, now);
-            if described == **known {
-                return Ok(Output::Instance(Arc::clone(known)));
+        Some(existing) => {
+            let updated = apply_registration(command, existing, &existing.attributes, now);
+            if updated == **existing {
+                return Ok(Output::Instance(Arc::clone(existing)));
             }
-            ContainerInstance { version: known.version + 1, ..described }
+            ContainerInstance { version: existing.version + 1, ..updated }
         }
-        None => describe(command, &blank(command, now), &command.attributes, now),
+        None => apply_registration(command, &new_instance(command, now), &command.attributes, now),
     };
     let instance = Arc::new(instance);
     if change.state.network.add_zone(instance.zone()) {
-        change.tell(Event::NetworkChanged);
+        change.emit(Event::NetworkChanged);
     }
     change.state.instances.put(Arc::clone(&instance));
     let usage = change.state.tasks.usage(command.id);
-    if usage.is_some_and(|usage| command.registered.minus(usage.reserved).is_none()) {
+    if usage.is_some_and(|usage| command.registered.checked_sub(usage.reserved).is_none()) {
         change.state.shrunk.insert(command.id);
     } else {
         change.state.shrunk.remove(&command.id);
     }
-    change.tell(Event::InstanceRegistered(command.id));
+    change.emit(Event::InstanceRegistered(command.id));
     Ok(Output::Instance(instance))
 }
 
 impl State {
-    /// Whether an agent that says this says nothing new, so that there is nothing to write down.
+    /// Returns whether applying `command` would change nothing, so that it need not be proposed.
     #[must_use]
     pub fn has_registered(&self, command: &RegisterInstance) -> bool {
         active_cluster(self, &command.cluster).is_ok()
-            && self.instances.get(command.id).is_some_and(|known| {
-                known.connected
-                    && known.cluster == command.cluster
-                    && describe(command, known, &known.attributes, known.connectivity_changed_at) == **known
+            && self.instances.get(command.id).is_some_and(|existing| {
+                existing.connected
+                    && existing.cluster == command.cluster
+                    && apply_registration(
+                        command,
+                        existing,
+                        &existing.attributes,
+                        existing.connectivity_changed_at,
+                    ) == **existing
             })
     }
 }
 
-/// What `known` becomes by the description. Custom attributes come from `custom`: what was changed of them meanwhile must
-/// not come back with the next session.
-fn describe(
+/// Returns `existing` updated with the registration. Custom attributes come from `custom`, so that a new
+/// session does not undo changes made through the API.
+fn apply_registration(
     command: &RegisterInstance,
-    known: &ContainerInstance,
+    existing: &ContainerInstance,
     custom: &[Attribute],
     now: Timestamp,
 ) -> ContainerInstance {
-    let built_in = command.attributes.iter().filter(|known| attribute::is_built_in(&known.name));
-    let custom = custom.iter().filter(|known| !attribute::is_built_in(&known.name));
+    let built_in = command.attributes.iter().filter(|existing| attribute::is_built_in(&existing.name));
+    let custom = custom.iter().filter(|existing| !attribute::is_built_in(&existing.name));
     ContainerInstance {
-        id: known.id,
-        cluster: known.cluster.clone(),
+        id: existing.id,
+        cluster: existing.cluster.clone(),
         name: command.name.clone(),
-        status: known.status,
+        status: existing.status,
         connected: true,
-        connectivity_changed_at: if known.connected { known.connectivity_changed_at } else { now },
+        connectivity_changed_at: if existing.connected { existing.connectivity_changed_at } else { now },
         registered: command.registered,
         reserved_ports: sorted_ports(&command.reserved_ports),
         devices: sorted_devices(&command.devices),
         attributes: sorted_attributes(built_in.chain(custom).cloned().collect()),
         agent_version: command.agent_version.clone(),
         runtime_version: command.runtime_version.clone(),
-        registered_at: known.registered_at,
-        version: known.version,
-        tags: known.tags.clone(),
+        registered_at: existing.registered_at,
+        version: existing.version,
+        tags: existing.tags.clone(),
     }
 }
 
-/// An instance before its first description.
-fn blank(command: &RegisterInstance, now: Timestamp) -> ContainerInstance {
+/// Returns the initial state of an instance, before its first registration is applied.
+fn new_instance(command: &RegisterInstance, now: Timestamp) -> ContainerInstance {
     ContainerInstance {
         id: command.id,
         cluster: command.cluster.clone(),
@@ -112,8 +117,8 @@ fn blank(command: &RegisterInstance, now: Timestamp) -> ContainerInstance {
     }
 }
 
-/// In order of their names, each name once: the first one given counts, so that an agent lists the built-in ones
-/// first and its owner cannot replace them.
+/// Sorts attributes by name and removes duplicates. The first occurrence wins, so an agent lists the built-in
+/// attributes first to stop custom ones from overriding them.
 fn sorted_attributes(mut sorted: Vec<Attribute>) -> Vec<Attribute> {
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
     sorted.dedup_by(|later, earlier| later.name == earlier.name);
@@ -148,7 +153,7 @@ pub(super) fn set_status(change: &mut Change<'_>, command: &SetInstanceStatus) -
         instance.version += 1;
     });
     let instance = instance.ok_or(Rejection::InstanceNotFound(command.instance))?;
-    change.tell(Event::InstanceUpdated(command.instance));
+    change.emit(Event::InstanceUpdated(command.instance));
     Ok(Output::Instance(instance))
 }
 
@@ -163,12 +168,12 @@ pub(super) fn set_connected(change: &mut Change<'_>, command: &SetInstancesConne
             instance.connectivity_changed_at = now;
             instance.version += 1;
         });
-        change.tell(Event::InstanceUpdated(id));
+        change.emit(Event::InstanceUpdated(id));
     }
     Output::Done
 }
 
-/// The instance is out of everything, and can only be described for a while, as its STOPPED tasks can.
+/// Deregisters an instance. Like its STOPPED tasks, it remains describable for a while.
 pub(super) fn deregister(change: &mut Change<'_>, command: &DeregisterInstance) -> Result<Output, Rejection> {
     let id = command.instance;
     find(change.state, &command.cluster, id)?;
@@ -178,25 +183,25 @@ pub(super) fn deregister(change: &mut Change<'_>, command: &DeregisterInstance) 
         return Err(Rejection::InstanceHasTasks(id));
     }
     for task in live {
-        task::lose(change, task);
+        task::mark_lost(change, task);
     }
     change.state.shrunk.remove(&id);
     let Some(mut instance) = change.state.instances.remove(id) else {
         return Err(Rejection::InstanceNotFound(id));
     };
-    // It is shown as ECS shows it: gone.
+    // ECS describes a deregistered instance as INACTIVE.
     let now = change.now();
-    let gone = Arc::make_mut(&mut instance);
-    gone.status = InstanceStatus::Inactive;
-    gone.connected = false;
-    gone.connectivity_changed_at = now;
-    gone.version += 1;
+    let deregistered = Arc::make_mut(&mut instance);
+    deregistered.status = InstanceStatus::Inactive;
+    deregistered.connected = false;
+    deregistered.connectivity_changed_at = now;
+    deregistered.version += 1;
     change.state.instances.put(Arc::clone(&instance));
-    change.tell(Event::InstanceDeregistered(id));
+    change.emit(Event::InstanceDeregistered(id));
     Ok(Output::Instance(instance))
 }
 
-/// The instance, if it is in this cluster.
+/// Returns the instance if it belongs to `cluster`.
 pub(super) fn find<'a>(
     state: &'a State,
     cluster: &ClusterName,

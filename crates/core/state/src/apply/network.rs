@@ -1,4 +1,4 @@
-//! Addresses of tasks in mode `awsvpc`, and the network that they are from.
+//! The task network and address allocation for `awsvpc` tasks.
 
 use super::change::Change;
 use super::security_group;
@@ -21,27 +21,27 @@ pub(super) fn set_range(change: &mut Change<'_>, command: &SetNetworkRange) -> R
         return Err(NetworkRejection::InUse.into());
     }
     change.state.network = network;
-    change.tell(Event::NetworkChanged);
+    change.emit(Event::NetworkChanged);
     Ok(Output::Done)
 }
 
-/// The interface that a task gets on an instance: the next free address of its zone's subnet. `None` if its network mode
-/// needs none.
+/// Returns the interface for a task on `instance`, with the next free address of the zone's subnet, or `None`
+/// if the network mode needs no interface.
 pub(super) fn interface(
     state: &State,
     instance: &ContainerInstance,
     spec: &TaskDefinitionSpec,
-    wanted: Option<&NetworkConfiguration>,
+    configuration: Option<&NetworkConfiguration>,
 ) -> Result<Option<NetworkInterface>, Rejection> {
     if spec.network_mode != NetworkMode::Awsvpc {
         return Ok(None);
     }
-    let is_allowed = |id| wanted.is_none_or(|wanted| wanted.allows(id));
-    let subnet = state.network.subnet_of(instance.zone()).filter(|subnet| is_allowed(subnet.id));
+    let is_allowed = |id| configuration.is_none_or(|configuration| configuration.allows(id));
+    let subnet = state.network.subnet_for_zone(instance.zone()).filter(|subnet| is_allowed(subnet.id));
     let subnet = subnet.ok_or(NetworkRejection::OutsideSubnets(instance.id))?;
-    security_group::kept(state, instance, wanted)?;
-    let taken = state.tasks.usage(instance.id).map_or(0, |usage| usage.interfaces);
-    if taken >= instance.interfaces_max() {
+    security_group::check_enforceable(state, instance, configuration)?;
+    let interface_count = state.tasks.usage(instance.id).map_or(0, |usage| usage.interfaces);
+    if interface_count >= instance.interfaces_max() {
         return Err(NetworkRejection::NoInterface(instance.id).into());
     }
     let free = subnet.addresses().find(|address| !state.tasks.holds_address(*address));
@@ -50,9 +50,9 @@ pub(super) fn interface(
     Ok(Some(NetworkInterface { subnet: subnet.id, address, network, is_released: false }))
 }
 
-/// A task has its interface: the next one gets another address.
-pub(super) fn note(change: &mut Change<'_>, task: &Task) {
+/// Records the task's address, so that allocation continues after it.
+pub(super) fn record_address(change: &mut Change<'_>, task: &Task) {
     if let Some(interface) = &task.interface {
-        change.state.network.gave(interface.subnet, interface.address);
+        change.state.network.record_allocation(interface.subnet, interface.address);
     }
 }

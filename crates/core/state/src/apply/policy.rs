@@ -12,17 +12,17 @@ pub(super) fn put(change: &mut Change<'_>, command: &PutPolicy) -> Result<Output
     let PutPolicy { name, document } = command;
     let now = change.now();
     let policies = &mut change.state.policies;
-    let known = policies.get(name);
-    if known.is_some_and(|known| known.document == *document) {
+    let existing = policies.get(name);
+    if existing.is_some_and(|existing| existing.document == *document) {
         return Ok(Output::Done);
     }
-    if known.is_none() && policies.len() >= limits::POLICIES_MAX {
+    if existing.is_none() && policies.len() >= limits::POLICIES_MAX {
         return Err(Invalid::client("Too many policies: at most 1500.").into());
     }
-    let created_at = known.map_or(now, |known| known.created_at);
+    let created_at = existing.map_or(now, |existing| existing.created_at);
     let policy = Policy { name: name.clone(), document: document.clone(), created_at, updated_at: now };
     policies.insert(name.clone(), Arc::new(policy));
-    change.tell(AccessChange::Policy(name.clone()).into());
+    change.emit(AccessChange::Policy(name.clone()).into());
     Ok(Output::Done)
 }
 
@@ -35,6 +35,6 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeletePolicy) -> Result<
         return Err(AccessRejection::PolicyInUse(name.clone(), user.name.clone()).into());
     }
     change.state.policies.remove(name);
-    change.tell(AccessChange::Policy(name.clone()).into());
+    change.emit(AccessChange::Policy(name.clone()).into());
     Ok(Output::Done)
 }

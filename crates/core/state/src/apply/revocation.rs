@@ -1,4 +1,4 @@
-//! Certificates that count no more.
+//! Certificate revocations.
 
 use super::change::Change;
 use crate::command::RevokeIdentity;
@@ -14,20 +14,20 @@ pub(super) fn revoke(change: &mut Change<'_>, command: &RevokeIdentity) -> Resul
     Ok(Output::Done)
 }
 
-/// Revokes, and forgets what has become needless: the certificates of agents that were revoked long ago have expired.
+/// Revokes `identity` and drops old agent revocations, whose certificates have expired.
 pub(super) fn add(change: &mut Change<'_>, identity: &str) -> Result<(), Rejection> {
     let now = change.now();
-    let is_needed = |known: &Revocation| {
-        !known.identity.starts_with("agent/")
-            || now.0 < known.revoked_at.0.saturating_add(limits::AGENT_REVOCATION_KEPT_MS)
+    let is_needed = |revocation: &Revocation| {
+        !revocation.identity.starts_with("agent/")
+            || now.0 < revocation.revoked_at.0.saturating_add(limits::AGENT_REVOCATION_RETENTION_MS)
     };
-    let needed = change.state.revocations.values().filter(|known| is_needed(known)).count();
+    let needed = change.state.revocations.values().filter(|revocation| is_needed(revocation)).count();
     if needed >= limits::REVOCATIONS_MAX && !change.state.revocations.contains_key(identity) {
         return Err(Invalid::client("Too many revocations: begin with a new authority.").into());
     }
     let revocations = Arc::make_mut(&mut change.state.revocations);
-    revocations.retain(|_, known| is_needed(known));
+    revocations.retain(|_, revocation| is_needed(revocation));
     revocations.insert(identity.to_owned(), Revocation { identity: identity.to_owned(), revoked_at: now });
-    change.tell(AccessChange::Identity(identity.to_owned()).into());
+    change.emit(AccessChange::Identity(identity.to_owned()).into());
     Ok(())
 }

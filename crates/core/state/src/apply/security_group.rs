@@ -1,4 +1,5 @@
-//! Security groups. Whether an instance can keep them is checked when a task goes there, and again when a group closes.
+//! Security groups. An instance's ability to enforce them is checked when a task is placed, and again when a
+//! group's rules change.
 
 use super::change::Change;
 use crate::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
@@ -27,7 +28,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateSecurityGroup) -> 
     }
     let id = group.id;
     groups.put(Arc::new(group));
-    change.tell(Event::SecurityGroupChanged(id));
+    change.emit(Event::SecurityGroupChanged(id));
     Ok(Output::Done)
 }
 
@@ -42,16 +43,16 @@ pub(super) fn change_rules(
         }
     }
     let mut group = SecurityGroup::clone(&before);
-    group.change(&command.allowed, &command.revoked)?;
+    group.change_rules(&command.allowed, &command.revoked)?;
     if group == *before {
         return Ok(Output::Done);
     }
     change.state.security_groups.put(Arc::new(group));
-    if let Err(rejection) = everywhere_kept(change.state, command.group) {
+    if let Err(rejection) = check_enforceable_for_all_tasks(change.state, command.group) {
         change.state.security_groups.put(before);
         return Err(rejection);
     }
-    change.tell(Event::SecurityGroupChanged(command.group));
+    change.emit(Event::SecurityGroupChanged(command.group));
     Ok(Output::Done)
 }
 
@@ -60,40 +61,43 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteSecurityGroup) -> 
     if group.name == DEFAULT_SECURITY_GROUP {
         return Err(Invalid::parameter("The security group 'default' cannot be deleted.").into());
     }
-    if let Some(user) = user_of(change.state, group.id) {
-        let message = format!("The security group '{}' is in use by {user}", group.name);
+    if let Some(dependent) = find_dependent(change.state, group.id) {
+        let message = format!("The security group '{}' is in use by {dependent}", group.name);
         return Err(Invalid::client(message).into());
     }
     change.state.security_groups.remove(command.group);
-    change.tell(Event::SecurityGroupChanged(command.group));
+    change.emit(Event::SecurityGroupChanged(command.group));
     Ok(Output::Done)
 }
 
-/// Refuses a configuration that names a group which is not there.
-pub(super) fn known(state: &State, network: Option<&NetworkConfiguration>) -> Result<(), Rejection> {
+/// Rejects a configuration that refers to a group that does not exist.
+pub(super) fn check_groups_exist(
+    state: &State,
+    network: Option<&NetworkConfiguration>,
+) -> Result<(), Rejection> {
     groups_of(network).into_iter().try_for_each(|id| find(state, id).map(|_| ()))
 }
 
-/// The instance can keep from a task what its groups do not allow.
-pub(super) fn kept(
+/// Checks that the instance can enforce the task's security groups, if they restrict any traffic.
+pub(super) fn check_enforceable(
     state: &State,
     instance: &ContainerInstance,
     network: Option<&NetworkConfiguration>,
 ) -> Result<(), Rejection> {
     let attribute = Attribute { name: capability::SECURITY_GROUPS.into(), value: None };
-    if !state.security_groups.are_closed(network) || instance.has(&attribute) {
+    if !state.security_groups.restrict_traffic(network) || instance.has_attribute(&attribute) {
         return Ok(());
     }
     Err(Rejection::AttributeMissing { instance: instance.id, attribute })
 }
 
-/// Costs a look at every task: people change rules, and seldom.
-fn everywhere_kept(state: &State, group: SecurityGroupId) -> Result<(), Rejection> {
+/// Checks every task in the group. This scans all tasks, which is acceptable because rule changes are rare.
+fn check_enforceable_for_all_tasks(state: &State, group: SecurityGroupId) -> Result<(), Rejection> {
     for task in state.tasks().filter(|task| !task.is_stopped() && task.interface.is_some()) {
         let network = task.network.as_ref();
         if let Some(instance) = state.instance_of(task)
             && groups_of(network).contains(&group)
-            && kept(state, instance, network).is_err()
+            && check_enforceable(state, instance, network).is_err()
         {
             return Err(Invalid::client(format!(
                 "Task {} of the security group is on container instance {}, which cannot filter what reaches it.",
@@ -110,27 +114,27 @@ fn find(state: &State, id: SecurityGroupId) -> Result<&Arc<SecurityGroup>, Rejec
     group.ok_or_else(|| SecurityGroupId::not_found(&format!("{id}")).into())
 }
 
-/// Who needs a group, in words.
-fn user_of(state: &State, id: SecurityGroupId) -> Option<String> {
-    let names = |network: Option<&NetworkConfiguration>| {
+/// Describes a resource that still uses the group, if any.
+fn find_dependent(state: &State, id: SecurityGroupId) -> Option<String> {
+    let references_group = |network: Option<&NetworkConfiguration>| {
         network.is_some_and(|network| network.security_groups.contains(&id))
     };
-    let of_service = |service: &Arc<Service>| {
-        // Those that are there, and the one that a deployment which fails would go back to.
-        let kept = service.deployments.iter().map(|deployment| deployment.id);
-        let last = service.history.iter().find_map(|record| record.reached());
-        let mut revisions = kept.chain(last).filter_map(|id| service.revision(id));
-        let mut task_sets = service.deployments.iter().filter_map(|known| known.task_set.as_ref());
+    let is_used_by_service = |service: &Arc<Service>| {
+        // The current deployments, and the revision that a failed deployment would roll back to.
+        let current = service.deployments.iter().map(|deployment| deployment.id);
+        let last = service.history.iter().find_map(|record| record.completed_revision());
+        let mut revisions = current.chain(last).filter_map(|id| service.revision(id));
+        let mut task_sets = service.deployments.iter().filter_map(|deployment| deployment.task_set.as_ref());
         service.status != ServiceStatus::Inactive
-            && (names(service.network.as_ref())
-                || task_sets.any(|task_set| names(task_set.network.as_ref()))
-                || revisions.any(|revision| names(revision.network.as_ref())))
+            && (references_group(service.network.as_ref())
+                || task_sets.any(|task_set| references_group(task_set.network.as_ref()))
+                || revisions.any(|revision| references_group(revision.network.as_ref())))
     };
-    if let Some(service) = state.services().find(|service| of_service(service)) {
+    if let Some(service) = state.services().find(|service| is_used_by_service(service)) {
         return Some(format!("the service {}", service.key));
     }
     let mut tasks = state.tasks().filter(|task| !task.is_stopped() || task.held_address().is_some());
-    if let Some(task) = tasks.find(|task| names(task.network.as_ref())) {
+    if let Some(task) = tasks.find(|task| references_group(task.network.as_ref())) {
         return Some(format!("the task {}", task.id));
     }
     let mut others = state.security_groups.iter().filter(|group| group.id != id);

@@ -1,4 +1,4 @@
-//! Services: created, changed, deleted, closed. Deployments and events have a file of their own.
+//! Creates, updates, deletes and closes services. Deployments and events are in the submodules.
 
 mod deployment;
 mod failure;
@@ -9,8 +9,8 @@ mod task_set;
 
 pub use deployment::after_step;
 pub(super) use deployment::{advance_deployment, record_events};
-pub(super) use failure::{task_became_healthy, task_came_to_run, task_ended, task_was_unhealthy};
-pub(super) use image::images_were_pulled;
+pub(super) use failure::{on_task_exited, on_task_healthy, on_task_running, on_unhealthy_task_stopped};
+pub(super) use image::pin_image_digests;
 pub(super) use task_set::{
     create as create_task_set, delete as delete_task_set, promote as promote_task_set,
     scale as scale_task_set,
@@ -22,7 +22,7 @@ use crate::command::{CloseService, CreateService, DeleteService, ServiceChanges,
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::Rejection;
-use crate::request::TokenUse;
+use crate::request::TokenRecord;
 use crate::state::State;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,43 +32,49 @@ use barque_model::{
     Service, ServiceDeploymentStatus, ServiceRevision, ServiceStatus, Timestamp, fargate,
 };
 
-/// ECS's words.
+/// ECS's error message.
 const DAEMON_COUNT: &str = "The daemon scheduling strategy does not support a desired count for services. Remove the \
                             desired count value and try again.";
 
 const EXTERNAL_DAEMON: &str =
     "The EXTERNAL deployment controller does not support the DAEMON scheduling strategy.";
-const NOT_OURS: &str = "Unable to update the task definition, the capacity provider strategy or the tasks of a service \
+const EXTERNAL_UPDATE: &str = "Unable to update the task definition, the capacity provider strategy or the tasks of a service \
                         with an EXTERNAL deployment controller. Create a new task set.";
 const TASK_SETS_LEFT: &str = "The service cannot be stopped while deployments are active.";
 
 pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result<Output, Rejection> {
     let key = &command.key;
     active_cluster(change.state, &key.cluster)?;
-    if let Some(service) = created_before(change.state, command)? {
+    if let Some(service) = find_by_token(change.state, command)? {
         return Ok(Output::Service(service));
     }
-    let former = change.state.services.get(key);
-    if former.is_some_and(|former| former.status != ServiceStatus::Inactive) {
+    let previous = change.state.services.get(key);
+    if previous.is_some_and(|previous| previous.status != ServiceStatus::Inactive) {
         return Err(Rejection::ServiceExists(key.clone()));
     }
-    // Versions of a name go on, so that a decision about the former service cannot be taken for one about this.
-    let version = former.map_or(1, |former| former.version + 1);
+    // Versions continue across re-creation, so that a decision about the old service cannot apply to the new
+    // one.
+    let version = previous.map_or(1, |previous| previous.version + 1);
     if let Some(definition) = &command.definition {
         task_definition::find_active(change.state, definition)?;
     } else if command.scheduling_strategy != SchedulingStrategy::Replica {
         return Err(Invalid::parameter(EXTERNAL_DAEMON).into());
     }
-    security_group::known(change.state, command.network.as_ref())?;
+    security_group::check_groups_exist(change.state, command.network.as_ref())?;
 
     let now = change.now();
-    let first = |definition| deployment::primary(command.deployment, definition, command.desired_count, now);
-    let is_ours = command.definition.is_some();
+    let first =
+        |definition| deployment::new_primary(command.deployment, definition, command.desired_count, now);
+    let is_ecs_controlled = command.definition.is_some();
     let mut service = Service {
         key: key.clone(),
         status: ServiceStatus::Active,
         scheduling_strategy: command.scheduling_strategy,
-        controller: if is_ours { DeploymentController::Ecs } else { DeploymentController::External },
+        controller: if is_ecs_controlled {
+            DeploymentController::Ecs
+        } else {
+            DeploymentController::External
+        },
         definition: command.definition.clone(),
         desired_count: command.desired_count,
         deployment_configuration: command.deployment_configuration.clone(),
@@ -76,7 +82,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
         placement_strategy: command.placement_strategy.clone(),
         launch_type: command.launch_type,
         capacity_provider_strategy: command.capacity_provider_strategy.clone(),
-        network: command.network.clone().filter(|network| !network.says_nothing()),
+        network: command.network.clone().filter(|network| !network.is_unspecified()),
         settings: command.settings,
         tags: command.tags.clone(),
         deployments: command.definition.iter().map(first).collect(),
@@ -88,29 +94,29 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
         created_by: command.created_by.clone(),
     };
     history::begin(&mut service, None, now);
-    history::pass_over_alarms(&mut service, change.state);
+    history::record_preexisting_alarms(&mut service, change.state);
     let service = Arc::new(service);
     change.state.services.put(Arc::clone(&service));
     if let Some(token) = &command.token {
-        let used = TokenUse::new(token.parameters_digest, now);
-        change.state.tokens.insert(token.token.clone(), used);
+        let token_record = TokenRecord::new(token.parameters_digest, now);
+        change.state.tokens.insert(token.token.clone(), token_record);
     }
-    change.tell(Event::ServiceCreated(key.clone()));
+    change.emit(Event::ServiceCreated(key.clone()));
     Ok(Output::Service(service))
 }
 
-/// The service that this token created, if it is still there.
-fn created_before(state: &State, command: &CreateService) -> Result<Option<Arc<Service>>, Rejection> {
+/// Returns the service that this client token created, if it still exists.
+fn find_by_token(state: &State, command: &CreateService) -> Result<Option<Arc<Service>>, Rejection> {
     let Some(token) = &command.token else { return Ok(None) };
-    let Some(used) = state.tokens.get(&token.token) else { return Ok(None) };
-    if used.parameters_digest != token.parameters_digest {
-        return Err(Rejection::TokenConflict(used.tasks.clone()));
+    let Some(token_record) = state.tokens.get(&token.token) else { return Ok(None) };
+    if token_record.parameters_digest != token.parameters_digest {
+        return Err(Rejection::TokenConflict(token_record.tasks.clone()));
     }
-    // A service of the same name that somebody made after this token's was deleted is not this token's.
-    let made_by_token = |service: &&Arc<Service>| {
-        service.status != ServiceStatus::Inactive && service.created_at == used.used_at
+    // A service that was re-created under the same name does not belong to this token.
+    let is_created_by_token = |service: &&Arc<Service>| {
+        service.status != ServiceStatus::Inactive && service.created_at == token_record.used_at
     };
-    Ok(state.services.get(&command.key).filter(made_by_token).cloned())
+    Ok(state.services.get(&command.key).filter(is_created_by_token).cloned())
 }
 
 pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result<Output, Rejection> {
@@ -119,17 +125,17 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     if service.status != ServiceStatus::Active {
         return Err(Rejection::ServiceNotActive(key.clone()));
     }
-    let is_ours = service.controller == DeploymentController::Ecs;
-    let runs_anew =
+    let is_ecs_controlled = service.controller == DeploymentController::Ecs;
+    let requests_deployment =
         changes.definition.is_some() || changes.revision.is_some() || changes.force_new_deployment;
-    if !is_ours && (runs_anew || changes.capacity_provider_strategy.is_some()) {
-        return Err(Invalid::parameter(NOT_OURS).into());
+    if !is_ecs_controlled && (requests_deployment || changes.capacity_provider_strategy.is_some()) {
+        return Err(Invalid::parameter(EXTERNAL_UPDATE).into());
     }
-    let wanted = Wanted::of(change.state, service, changes)?;
-    security_group::known(change.state, wanted.network)?;
-    let is_other = is_ours && wanted.is_other_than(service);
-    let begins = wanted.definition.filter(|_| is_other || changes.force_new_deployment);
-    if begins.is_some() && service.deployments.iter().any(|known| known.id == command.deployment) {
+    let desired = DesiredWorkload::resolve(change.state, service, changes)?;
+    security_group::check_groups_exist(change.state, desired.network)?;
+    let differs = is_ecs_controlled && desired.differs_from(service);
+    let new_definition = desired.definition.filter(|_| differs || changes.force_new_deployment);
+    if new_definition.is_some() && service.deployments.iter().any(|entry| entry.id == command.deployment) {
         return Err(Invalid::parameter("The id of the deployment is in use.").into());
     }
 
@@ -146,16 +152,16 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     let mut next = Service::clone(service);
     next.deployment_configuration = configuration;
     next.settings = changes.settings.applied_to(next.settings);
-    next.network = wanted.network.cloned();
+    next.network = desired.network.cloned();
     if let Some(strategy) = &changes.capacity_provider_strategy {
         next.launch_type = fargate::launch_type(next.launch_type, strategy);
         next.capacity_provider_strategy.clone_from(strategy);
     }
-    if let Some(definition) = begins {
-        wanted.launch(&mut next);
+    if let Some(definition) = new_definition {
+        desired.restore_launch_type(&mut next);
         deployment::supersede(&mut next, command.deployment, definition, now);
-        history::pass_over_alarms(&mut next, change.state);
-        wanted.keep_images(&mut next);
+        history::record_preexisting_alarms(&mut next, change.state);
+        desired.restore_image_digests(&mut next);
     }
     if let Some(count) = changes.desired_count {
         set_desired_count(&mut next, count, now);
@@ -172,22 +178,22 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     Ok(Output::Service(save(change, key, |service| *service = next)?))
 }
 
-/// What a service is to run after a change.
-struct Wanted<'a> {
+/// The workload that a service runs after an update.
+struct DesiredWorkload<'a> {
     definition: Option<&'a TaskDefinitionId>,
     network: Option<&'a NetworkConfiguration>,
-    /// The revision that it goes back to.
-    former: Option<&'a ServiceRevision>,
+    /// The revision to roll back to.
+    previous: Option<&'a ServiceRevision>,
 }
 
-impl<'a> Wanted<'a> {
-    fn of(state: &State, service: &'a Service, changes: &'a ServiceChanges) -> Result<Self, Rejection> {
-        let (definition, network, former) = match changes.revision {
+impl<'a> DesiredWorkload<'a> {
+    fn resolve(state: &State, service: &'a Service, changes: &'a ServiceChanges) -> Result<Self, Rejection> {
+        let (definition, network, previous) = match changes.revision {
             Some(id) => {
                 let missing = || Rejection::DeploymentNotFound(service.key.clone(), id);
-                let former = service.revision(id).ok_or_else(missing)?;
-                task_definition::find(state, &former.definition)?;
-                (Some(&former.definition), former.network.as_ref(), Some(former))
+                let previous = service.revision(id).ok_or_else(missing)?;
+                task_definition::find(state, &previous.definition)?;
+                (Some(&previous.definition), previous.network.as_ref(), Some(previous))
             }
             None => {
                 let new = changes.definition.as_ref();
@@ -198,32 +204,34 @@ impl<'a> Wanted<'a> {
                 (new.or(service.definition.as_ref()), network, None)
             }
         };
-        Ok(Self { definition, network: network.filter(|network| !network.says_nothing()), former })
+        Ok(Self { definition, network: network.filter(|network| !network.is_unspecified()), previous })
     }
 
-    fn is_other_than(&self, service: &Service) -> bool {
+    fn differs_from(&self, service: &Service) -> bool {
         self.definition != service.definition.as_ref()
             || self.network != service.network.as_ref()
-            || self.former.is_some_and(|former| former.launch_type != service.launch_type)
+            || self.previous.is_some_and(|previous| previous.launch_type != service.launch_type)
     }
 
-    /// As for going back by itself: what a change of capacity providers alone did stays, unless it rules the revision out.
-    fn launch(&self, service: &mut Service) {
-        if let Some(former) = self.former.filter(|former| former.launch_type != service.launch_type) {
-            service.launch_type = former.launch_type;
-            service.capacity_provider_strategy.clone_from(&former.capacity_provider_strategy);
+    /// Restores the revision's launch type and strategy if the launch type differs. As in an automatic
+    /// rollback, a change of capacity providers alone is kept.
+    fn restore_launch_type(&self, service: &mut Service) {
+        if let Some(previous) = self.previous.filter(|previous| previous.launch_type != service.launch_type) {
+            service.launch_type = previous.launch_type;
+            service.capacity_provider_strategy.clone_from(&previous.capacity_provider_strategy);
         }
     }
 
-    /// Tags may have come to mean other images since.
-    fn keep_images(&self, service: &mut Service) {
-        if let (Some(former), Some(revision)) = (self.former, service.revisions.first_mut()) {
-            revision.image_digests.clone_from(&former.image_digests);
+    /// Reuses the revision's image digests, because the tags may now point to other images.
+    fn restore_image_digests(&self, service: &mut Service) {
+        if let (Some(previous), Some(revision)) = (self.previous, service.revisions.first_mut()) {
+            revision.image_digests.clone_from(&previous.image_digests);
         }
     }
 }
 
-/// A service that is DRAINING already is answered as it is. DAEMON services have no count of their own to bring down.
+/// Deletes a service. A DRAINING service is returned unchanged, and a DAEMON service need not be scaled to
+/// zero first.
 pub(super) fn delete(change: &mut Change<'_>, command: &DeleteService) -> Result<Output, Rejection> {
     let key = &command.key;
     let service = find(change.state, key)?;
@@ -236,8 +244,9 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteService) -> Result
     if is_scaled && !command.force {
         return Err(Rejection::ServiceScaledAboveZero(key.clone()));
     }
-    let lives = |known: &Deployment| known.task_set.is_some() && known.status != DeploymentStatus::Draining;
-    if !command.force && service.deployments.iter().any(lives) {
+    let is_live_task_set =
+        |entry: &Deployment| entry.task_set.is_some() && entry.status != DeploymentStatus::Draining;
+    if !command.force && service.deployments.iter().any(is_live_task_set) {
         return Err(Invalid::parameter(TASK_SETS_LEFT).into());
     }
     let now = change.now();
@@ -249,18 +258,18 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteService) -> Result
     Ok(Output::Service(service))
 }
 
-/// A service that is INACTIVE already is answered as it is.
+/// Sets a DRAINING service to INACTIVE. An INACTIVE service is returned unchanged.
 pub(super) fn close(change: &mut Change<'_>, command: &CloseService) -> Result<Output, Rejection> {
     let key = &command.key;
     let service = find(change.state, key)?;
     match service.status {
         ServiceStatus::Draining => {}
         ServiceStatus::Inactive => return Ok(Output::Service(Arc::clone(service))),
-        // Somebody deleted it, and somebody else made it again since the decision.
+        // The service was deleted and re-created since the decision.
         ServiceStatus::Active => return Err(Rejection::ServiceChanged(key.clone())),
     }
-    // A task that was told to stop but whose machine is gone for good must not keep the service from ending.
-    if change.state.tasks.counts_of_service(key).wanted > 0 {
+    // A stopping task on a permanently lost host must not keep the service from closing.
+    if change.state.tasks.counts_of_service(key).desired_running > 0 {
         return Err(Rejection::ServiceHasTasks(key.clone()));
     }
     let service = change.state.services.change(key, |service| {
@@ -271,25 +280,25 @@ pub(super) fn close(change: &mut Change<'_>, command: &CloseService) -> Result<O
     let service = service.ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
     let now = change.now();
     change.state.services.close(key.clone(), now);
-    change.tell(Event::ServiceDeleted(key.clone()));
+    change.emit(Event::ServiceDeleted(key.clone()));
     Ok(Output::Service(service))
 }
 
 fn set_desired_count(service: &mut Service, count: u32, now: Timestamp) {
     service.desired_count = count;
-    let kept: Vec<DeploymentId> =
-        service.deployments.iter().map(|known| known.id).filter(|id| service.is_kept(*id)).collect();
-    for known in &mut service.deployments {
-        let part = match (&known.task_set, known.status) {
+    let retained: Vec<DeploymentId> =
+        service.deployments.iter().map(|entry| entry.id).filter(|id| service.is_retained(*id)).collect();
+    for entry in &mut service.deployments {
+        let desired = match (&entry.task_set, entry.status) {
             (_, DeploymentStatus::Draining) => 0,
             (Some(task_set), _) => task_set.scale.of(count),
             (None, DeploymentStatus::Primary) => count,
-            (None, _) if kept.contains(&known.id) => count,
+            (None, _) if retained.contains(&entry.id) => count,
             (None, DeploymentStatus::Active | DeploymentStatus::Inactive) => continue,
         };
-        if known.desired_count != part {
-            known.desired_count = part;
-            known.updated_at = now;
+        if entry.desired_count != desired {
+            entry.desired_count = desired;
+            entry.updated_at = now;
         }
     }
 }
@@ -298,17 +307,17 @@ fn find<'a>(state: &'a State, key: &ServiceKey) -> Result<&'a Arc<Service>, Reje
     state.services.get(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))
 }
 
-/// Changes a service, counts its version and tells.
+/// Mutates a service, increments its version and emits an event.
 fn save(
     change: &mut Change<'_>,
     key: &ServiceKey,
-    with: impl FnOnce(&mut Service),
+    mutate: impl FnOnce(&mut Service),
 ) -> Result<Arc<Service>, Rejection> {
     let service = change.state.services.change(key, |service| {
-        with(service);
+        mutate(service);
         service.version += 1;
     });
     let service = service.ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
-    change.tell(Event::ServiceUpdated(key.clone()));
+    change.emit(Event::ServiceUpdated(key.clone()));
     Ok(service)
 }

@@ -1,4 +1,4 @@
-//! Tags of everything that can carry some. A new kind of thing is one more arm in each function.
+//! Tags of all taggable resources. A new resource type adds one match arm to each function.
 
 use super::change::Change;
 use super::{instance, task_definition};
@@ -10,22 +10,23 @@ use crate::state::State;
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use barque_model::{Invalid, ServiceStatus, Tag, Tagged, TaskStatus, limits, tag};
+use barque_model::{Invalid, ServiceStatus, Tag, TaggedResource, TaskStatus, limits, tag};
 
 impl State {
-    /// The tags of something.
+    /// Returns the tags of a resource.
     ///
     /// # Errors
-    /// A [`Rejection`] if it is not there, or is an INACTIVE cluster or service.
-    pub fn tags(&self, resource: &Tagged) -> Result<&[Tag], Rejection> {
+    ///
+    /// Returns a [`Rejection`] if the resource does not exist or is an INACTIVE cluster or service.
+    pub fn tags(&self, resource: &TaggedResource) -> Result<&[Tag], Rejection> {
         match resource {
-            Tagged::Cluster(name) => {
+            TaggedResource::Cluster(name) => {
                 let cluster =
                     self.clusters.get(name).ok_or_else(|| Rejection::ClusterNotFound(name.clone()))?;
                 if cluster.active { Ok(&cluster.tags) } else { Err(inactive("cluster")) }
             }
-            Tagged::Instance(cluster, id) => Ok(&instance::find(self, cluster, *id)?.tags),
-            Tagged::Service(key) => {
+            TaggedResource::Instance(cluster, id) => Ok(&instance::find(self, cluster, *id)?.tags),
+            TaggedResource::Service(key) => {
                 let service =
                     self.services.get(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
                 if service.status == ServiceStatus::Inactive {
@@ -34,21 +35,22 @@ impl State {
                     Ok(&service.tags)
                 }
             }
-            Tagged::Task(cluster, id) => {
+            TaggedResource::Task(cluster, id) => {
                 let task = self.tasks.get(*id).filter(|task| task.cluster == *cluster);
                 Ok(&task.ok_or(Rejection::TaskNotFound(*id))?.tags)
             }
-            Tagged::TaskDefinition(id) => Ok(&task_definition::find(self, id)?.spec.tags),
-            Tagged::CapacityProvider(name) => {
-                // Those of the machines that Barque provides have no name for callers.
-                let created = self.capacity_providers.get(name).filter(|provider| provider.machine.is_none());
-                Ok(&created.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()))?.tags)
+            TaggedResource::TaskDefinition(id) => Ok(&task_definition::find(self, id)?.spec.tags),
+            TaggedResource::CapacityProvider(name) => {
+                // The internal providers for Fargate machines are not visible to callers.
+                let provider_entry =
+                    self.capacity_providers.get(name).filter(|provider| provider.machine.is_none());
+                Ok(&provider_entry.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()))?.tags)
             }
         }
     }
 }
 
-/// Tags that the server itself has set do not count against the bound.
+/// Changes a resource's tags. Tags set by the server do not count towards the limit.
 pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Output, Rejection> {
     let resource = &command.resource;
     let before = change.state.tags(resource)?;
@@ -56,7 +58,7 @@ pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Ou
         let message = "The specified task has stopped. Specify a running task and try again.";
         return Err(Invalid::parameter(message).into());
     }
-    let after = tag::changed(before, &command.set, &command.removed);
+    let after = tag::apply_changes(before, &command.set, &command.removed);
     if after == before {
         return Ok(Output::Done);
     }
@@ -66,49 +68,49 @@ pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Ou
         return Err(Invalid::parameter(message).into());
     }
     put(change.state, resource, after);
-    change.tell(Event::TagsChanged(resource.clone()));
+    change.emit(Event::TagsChanged(resource.clone()));
     Ok(Output::Done)
 }
 
-/// A STOPPED task stays as it was: its tags can be read, but no longer changed.
-fn has_stopped(state: &State, resource: &Tagged) -> bool {
-    let Tagged::Task(_, id) = resource else { return false };
+/// Returns whether the resource is a STOPPED task, whose tags are read-only.
+fn has_stopped(state: &State, resource: &TaggedResource) -> bool {
+    let TaggedResource::Task(_, id) = resource else { return false };
     state.tasks.get(*id).is_some_and(|task| task.last_status == TaskStatus::Stopped)
 }
 
-/// Gives something that was found other tags.
-fn put(state: &mut State, resource: &Tagged, tags: Vec<Tag>) {
+/// Replaces the tags of an existing resource.
+fn put(state: &mut State, resource: &TaggedResource, tags: Vec<Tag>) {
     match resource {
-        Tagged::Cluster(name) => {
+        TaggedResource::Cluster(name) => {
             if let Some(cluster) = state.clusters.get_mut(name) {
                 Arc::make_mut(cluster).tags = tags;
             }
         }
-        Tagged::Instance(_, id) => {
+        TaggedResource::Instance(_, id) => {
             state.instances.change(*id, |instance| {
                 instance.tags = tags;
                 instance.version += 1;
             });
         }
-        Tagged::Service(key) => {
+        TaggedResource::Service(key) => {
             state.services.change(key, |service| {
                 service.tags = tags;
                 service.version += 1;
             });
         }
-        Tagged::Task(_, id) => {
+        TaggedResource::Task(_, id) => {
             state.tasks.change(*id, |task| {
                 task.tags = tags;
                 task.version += 1;
             });
         }
-        Tagged::TaskDefinition(id) => {
+        TaggedResource::TaskDefinition(id) => {
             let revisions = state.task_definitions.get_mut(&id.family);
             if let Some(definition) = revisions.and_then(|revisions| revisions.get_mut(&id.revision)) {
                 Arc::make_mut(definition).spec.tags = tags;
             }
         }
-        Tagged::CapacityProvider(name) => {
+        TaggedResource::CapacityProvider(name) => {
             if let Some(provider) = state.capacity_providers.get_mut(name) {
                 let provider = Arc::make_mut(provider);
                 provider.tags = tags;
@@ -118,7 +120,7 @@ fn put(state: &mut State, resource: &Tagged, tags: Vec<Tag>) {
     }
 }
 
-/// In ECS's words.
+/// Returns ECS's error for an inactive resource.
 fn inactive(noun: &str) -> Rejection {
     let message = format!("The specified {noun} is inactive. Specify an active {noun} and try again.");
     Invalid::parameter(message).into()

@@ -2,7 +2,7 @@
 
 use super::change::Change;
 use crate::command::{
-    DeleteTaskDefinition, DeregisterTaskDefinition, ForgetTaskDefinitions, RegisterTaskDefinition,
+    DeleteTaskDefinition, DeregisterTaskDefinition, PurgeTaskDefinitions, RegisterTaskDefinition,
 };
 use crate::entry::Output;
 use crate::event::Event;
@@ -13,14 +13,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::{Invalid, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus};
 
-/// The greatest revision that the family ever had tells which comes next, whether it is still there or not.
+/// Registers the next revision, which follows the highest one that the family has ever had, including deleted
+/// ones.
 pub(super) fn register(
     change: &mut Change<'_>,
     command: &RegisterTaskDefinition,
 ) -> Result<Output, Rejection> {
     let family = &command.spec.family;
-    let known = change.state.task_definitions.get(family);
-    let last = known.and_then(|revisions| revisions.last_key_value()).map_or(0, |(revision, _)| *revision);
+    let existing = change.state.task_definitions.get(family);
+    let last = existing.and_then(|revisions| revisions.last_key_value()).map_or(0, |(revision, _)| *revision);
     let last = last.max(change.state.last_revisions.get(family).copied().unwrap_or(0));
     let Some(revision) = last.checked_add(1) else {
         return Err(Invalid::client("Too many revisions of this family.").into());
@@ -39,7 +40,7 @@ pub(super) fn register(
     });
     let revisions = change.state.task_definitions.entry(family.clone()).or_default();
     revisions.insert(revision, Arc::clone(&definition));
-    change.tell(Event::TaskDefinitionRegistered(id));
+    change.emit(Event::TaskDefinitionRegistered(id));
     Ok(Output::TaskDefinition(definition))
 }
 
@@ -60,7 +61,7 @@ pub(super) fn deregister(
     definition.status = TaskDefinitionStatus::Inactive;
     definition.deregistered_at = Some(now);
     let definition = Arc::clone(slot);
-    change.tell(Event::TaskDefinitionDeregistered(id.clone()));
+    change.emit(Event::TaskDefinitionDeregistered(id.clone()));
     Ok(Output::TaskDefinition(definition))
 }
 
@@ -83,17 +84,17 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteTaskDefinition) ->
     definition.status = TaskDefinitionStatus::DeleteInProgress;
     definition.delete_requested_at = Some(now);
     let definition = Arc::clone(slot);
-    change.tell(Event::TaskDefinitionDeleted(id.clone()));
+    change.emit(Event::TaskDefinitionDeleted(id.clone()));
     Ok(Output::TaskDefinition(definition))
 }
 
-pub(super) fn forget(change: &mut Change<'_>, command: &ForgetTaskDefinitions) -> Output {
-    let is_going = |id: &&TaskDefinitionId| {
+pub(super) fn purge(change: &mut Change<'_>, command: &PurgeTaskDefinitions) -> Output {
+    let is_being_deleted = |id: &&TaskDefinitionId| {
         let definition = change.state.task_definition(id);
         definition.is_some_and(|definition| definition.status == TaskDefinitionStatus::DeleteInProgress)
     };
-    let going: Vec<TaskDefinitionId> = command.ids.iter().filter(is_going).cloned().collect();
-    for id in change.state.unused_task_definitions(going) {
+    let being_deleted: Vec<TaskDefinitionId> = command.ids.iter().filter(is_being_deleted).cloned().collect();
+    for id in change.state.unused_task_definitions(being_deleted) {
         let Some(revisions) = change.state.task_definitions.get_mut(&id.family) else { continue };
         revisions.remove(&id.revision);
         if revisions.is_empty() {
@@ -101,12 +102,12 @@ pub(super) fn forget(change: &mut Change<'_>, command: &ForgetTaskDefinitions) -
         }
         let last = change.state.last_revisions.entry(id.family.clone()).or_default();
         *last = id.revision.max(*last);
-        change.tell(Event::TaskDefinitionDeleted(id));
+        change.emit(Event::TaskDefinitionDeleted(id));
     }
     Output::Done
 }
 
-/// The revision, whatever its status.
+/// Returns the revision regardless of its status.
 pub(super) fn find<'a>(
     state: &'a State,
     id: &TaskDefinitionId,
@@ -114,7 +115,7 @@ pub(super) fn find<'a>(
     state.task_definition(id).ok_or_else(|| Rejection::TaskDefinitionNotFound(id.to_string()))
 }
 
-/// The revision, if new things may use it.
+/// Returns the revision if it is ACTIVE.
 pub(super) fn find_active<'a>(
     state: &'a State,
     id: &TaskDefinitionId,

@@ -1,4 +1,4 @@
-//! Users, their access keys, and which policies they have.
+//! Users, their access keys and their attached policies.
 
 use super::change::Change;
 use super::revocation;
@@ -39,11 +39,12 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateUser) -> Result<Ou
 pub(super) fn delete(change: &mut Change<'_>, command: &DeleteUser) -> Result<Output, Rejection> {
     let name = &command.name;
     if find(change, name)?.is_limited {
-        // Without a user an operator may do everything: his certificate must not outlive what bound him.
+        // An operator without a user has full permissions, so the certificate must not outlive the user that
+        // restricted it.
         revocation::add(change, &format!("operator/{name}"))?;
     }
     change.state.users.remove(name);
-    change.tell(AccessChange::User(name.clone()).into());
+    change.emit(AccessChange::User(name.clone()).into());
     Ok(Output::Done)
 }
 
@@ -111,7 +112,7 @@ fn find(change: &Change<'_>, name: &UserName) -> Result<Arc<User>, Rejection> {
     Ok(user.ok_or_else(|| AccessRejection::UserNotFound(name.clone()))?)
 }
 
-/// The user of an access key.
+/// Returns the user that owns an access key.
 fn owner(change: &Change<'_>, id: &str) -> Result<Arc<User>, Rejection> {
     let user = change.state.users.access_key(id).map(|(user, _)| Arc::clone(user));
     Ok(user.ok_or_else(|| AccessRejection::KeyNotFound(id.into()))?)
@@ -120,6 +121,6 @@ fn owner(change: &Change<'_>, id: &str) -> Result<Arc<User>, Rejection> {
 fn put(change: &mut Change<'_>, user: User) -> Result<Output, Rejection> {
     let name = user.name.clone();
     change.state.users.put(Arc::new(user));
-    change.tell(AccessChange::User(name).into());
+    change.emit(AccessChange::User(name).into());
     Ok(Output::Done)
 }

@@ -1,4 +1,4 @@
-//! What holds of every service.
+//! Invariants of services.
 
 use crate::state::State;
 use alloc::collections::BTreeSet;
@@ -7,29 +7,34 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::{Deployment, DeploymentController, DeploymentStatus, Service, ServiceStatus, limits};
 
-pub(super) fn check(state: &State, wrong: &mut Vec<String>) {
+pub(super) fn check(state: &State, violations: &mut Vec<String>) {
     let closed: BTreeSet<_> = state.services.closed().map(|(_, key)| key).collect();
     for service in state.services() {
         let is_closed = service.status == ServiceStatus::Inactive;
         if is_closed != closed.contains(&service.key) {
-            wrong.push(format!("service {}: the time it became INACTIVE does not fit", service.key));
+            violations
+                .push(format!("service {}: its status disagrees with the closed-service index", service.key));
         }
-        if is_closed && state.tasks.counts_of_service(&service.key).wanted > 0 {
-            wrong.push(format!("service {}: is INACTIVE with tasks that should run", service.key));
+        if is_closed && state.tasks.counts_of_service(&service.key).desired_running > 0 {
+            violations.push(format!("service {}: is INACTIVE with tasks that should run", service.key));
         }
-        wrong.extend(broken_facts(service).map(|what| format!("service {}: {what}", service.key)));
-        let steered = match service.controller {
-            DeploymentController::Ecs => broken_deployments(service),
-            DeploymentController::External => broken_task_sets(service),
+        violations.extend(
+            field_violations(service).map(|violation| format!("service {}: {violation}", service.key)),
+        );
+        let deployment_errors = match service.controller {
+            DeploymentController::Ecs => deployment_violations(service),
+            DeploymentController::External => task_set_violations(service),
         };
-        wrong.extend(steered.iter().map(|what| format!("service {}: {what}", service.key)));
+        violations.extend(
+            deployment_errors.iter().map(|violation| format!("service {}: {violation}", service.key)),
+        );
     }
     if closed.iter().any(|key| state.service(key).is_none()) {
-        wrong.push("a service that is gone is remembered as INACTIVE".into());
+        violations.push("the closed-service index lists a service that does not exist".into());
     }
 }
 
-fn broken_facts(service: &Service) -> impl Iterator<Item = &'static str> + use<> {
+fn field_violations(service: &Service) -> impl Iterator<Item = &'static str> + use<> {
     let deployments = &service.deployments;
     let ids: BTreeSet<_> = deployments.iter().map(|deployment| deployment.id).collect();
     [
@@ -37,76 +42,91 @@ fn broken_facts(service: &Service) -> impl Iterator<Item = &'static str> + use<>
             service.status == ServiceStatus::Inactive && !deployments.is_empty(),
             "is INACTIVE with deployments",
         ),
-        (ids.len() != deployments.len(), "two deployments have one id"),
+        (ids.len() != deployments.len(), "two deployments have the same ID"),
         (
-            service.history.iter().skip(1).any(barque_model::ServiceDeployment::is_under_way),
-            "a former deployment is still under way",
+            service.history.iter().skip(1).any(barque_model::ServiceDeployment::is_in_progress),
+            "an earlier deployment is still in progress",
         ),
-        (service.history.len() > limits::SERVICE_DEPLOYMENTS_KEPT, "it remembers too many deployments"),
+        (
+            service.history.len() > limits::SERVICE_DEPLOYMENTS_RETAINED,
+            "its deployment history exceeds the limit",
+        ),
         (!service.events.is_sorted_by(|newer, older| newer.id > older.id), "its events are out of order"),
         (service.events.len() > limits::SERVICE_EVENTS_MAX, "it has too many events"),
         (
             service.status == ServiceStatus::Draining && service.desired_count != 0,
-            "is DRAINING to more than 0",
+            "is DRAINING with a desired count above 0",
         ),
         (service.version == 0, "it has no version"),
     ]
     .into_iter()
-    .filter_map(|(is_broken, what)| is_broken.then_some(what))
+    .filter_map(|(is_broken, violation)| is_broken.then_some(violation))
 }
 
-/// Of a service whose tasks we replace.
-fn broken_deployments(service: &Service) -> Vec<&'static str> {
+/// Returns the violations of a service with the ECS controller.
+fn deployment_violations(service: &Service) -> Vec<&'static str> {
     let deployments = &service.deployments;
     let is_inactive = service.status == ServiceStatus::Inactive;
     let primary = deployments.first().filter(|first| first.status == DeploymentStatus::Primary);
-    let fits = primary.is_some_and(|primary| {
+    let is_consistent = primary.is_some_and(|primary| {
         Some(&primary.definition) == service.definition.as_ref()
             && primary.desired_count == service.desired_count
     });
     let mut older = deployments.iter().skip(1);
-    let may_want = |known: &Deployment| {
-        known.desired_count == 0 || service.is_kept(known.id) && known.desired_count == service.desired_count
+    let has_valid_count = |entry: &Deployment| {
+        entry.desired_count == 0
+            || service.is_retained(entry.id) && entry.desired_count == service.desired_count
     };
-    let facts = [
+    let checks = [
         (!is_inactive && primary.is_none(), "its first deployment is not PRIMARY"),
-        (!is_inactive && !fits, "its PRIMARY says otherwise than itself"),
         (
-            older.any(|known| known.status != DeploymentStatus::Active || !may_want(known)),
-            "an older deployment still wants tasks",
+            !is_inactive && !is_consistent,
+            "its PRIMARY deployment has a different definition or desired count",
         ),
-        (deployments.iter().any(|known| known.task_set.is_some()), "it has a task set that nobody steers"),
+        (
+            older.any(|entry| entry.status != DeploymentStatus::Active || !has_valid_count(entry)),
+            "an older deployment has an invalid status or desired count",
+        ),
+        (
+            deployments.iter().any(|entry| entry.task_set.is_some()),
+            "it has a task set without an EXTERNAL controller",
+        ),
         (
             !is_inactive && primary.is_some_and(|primary| service.revision(primary.id).is_none()),
-            "the revision that it runs is not known",
+            "the revision of its PRIMARY deployment is missing",
         ),
         (
-            service.under_way().is_some_and(|record| primary.is_none_or(|it| it.id != record.heads_for())),
-            "the deployment under way is not PRIMARY",
+            service
+                .active_deployment()
+                .is_some_and(|record| primary.is_none_or(|primary| primary.id != record.effective_target())),
+            "the deployment in progress is not PRIMARY",
         ),
     ];
-    facts.into_iter().filter_map(|(is_broken, what)| is_broken.then_some(what)).collect()
+    checks.into_iter().filter_map(|(is_broken, violation)| is_broken.then_some(violation)).collect()
 }
 
-/// Of a service that somebody else steers.
-fn broken_task_sets(service: &Service) -> Vec<&'static str> {
+/// Returns the violations of a service with the EXTERNAL controller.
+fn task_set_violations(service: &Service) -> Vec<&'static str> {
     let sets = &service.deployments;
     let is_inactive = service.status == ServiceStatus::Inactive;
-    let fits = |known: &Deployment| match (&known.task_set, known.status) {
-        (Some(_), DeploymentStatus::Draining) => known.desired_count == 0,
+    let is_consistent = |entry: &Deployment| match (&entry.task_set, entry.status) {
+        (Some(_), DeploymentStatus::Draining) => entry.desired_count == 0,
         (Some(set), DeploymentStatus::Primary | DeploymentStatus::Active) => {
-            known.desired_count == set.scale.of(service.desired_count)
+            entry.desired_count == set.scale.of(service.desired_count)
         }
         (Some(_), DeploymentStatus::Inactive) | (None, _) => false,
     };
-    let primaries = sets.iter().filter(|known| known.status == DeploymentStatus::Primary).count();
-    let shown = service.primary().map(|primary| &primary.definition);
-    let facts = [
-        (!sets.iter().all(fits), "a task set has another count than its part"),
+    let primaries = sets.iter().filter(|entry| entry.status == DeploymentStatus::Primary).count();
+    let primary_definition = service.primary().map(|primary| &primary.definition);
+    let checks = [
+        (!sets.iter().all(is_consistent), "a task set's desired count does not match its scale"),
         (primaries > 1, "two task sets are PRIMARY"),
-        (!is_inactive && shown != service.definition.as_ref(), "it shows what its PRIMARY does not run"),
+        (
+            !is_inactive && primary_definition != service.definition.as_ref(),
+            "its definition differs from that of its PRIMARY task set",
+        ),
         (sets.len() > limits::TASK_SETS_MAX, "it has too many task sets"),
-        (!service.history.is_empty(), "it has deployments of ours"),
+        (!service.history.is_empty(), "it has a deployment history despite its EXTERNAL controller"),
     ];
-    facts.into_iter().filter_map(|(is_broken, what)| is_broken.then_some(what)).collect()
+    checks.into_iter().filter_map(|(is_broken, violation)| is_broken.then_some(violation)).collect()
 }

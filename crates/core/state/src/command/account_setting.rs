@@ -1,15 +1,15 @@
-//! Commands about account settings.
+//! Account setting commands.
 
 use alloc::string::String;
 use barque_model::AccountSettingName;
 
-/// Sets an account setting of a principal, or takes it away, so that the default is in force again.
+/// Sets a principal's account setting, or resets it to the default.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetAccountSetting {
-    /// Which one.
+    /// Setting name.
     pub name: AccountSettingName,
-    /// Whom it concerns: an ARN.
+    /// ARN of the principal.
     pub principal: String,
-    /// Its value; `None` takes it away.
+    /// The value; `None` resets the setting.
     pub value: Option<String>,
 }

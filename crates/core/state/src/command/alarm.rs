@@ -1,17 +1,17 @@
-//! Commands about alarms.
+//! Alarm commands.
 
 use alloc::string::String;
 use barque_model::{AlarmState, Timestamp};
 
-/// Says how an alarm is. Whoever watches metrics proposes it; so may a person.
+/// Sets the state of an alarm. Proposed by a metrics monitor or an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetAlarmState {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// How it is; `None` forgets it.
+    /// The new state; `None` deletes the alarm.
     pub state: Option<AlarmState>,
-    /// Why, for people.
+    /// Human-readable reason.
     pub reason: String,
-    /// Since when, if that is earlier than now.
+    /// When the state changed, if earlier than now.
     pub since: Option<Timestamp>,
 }

@@ -1,4 +1,4 @@
-//! Commands about the audit trail.
+//! Audit trail commands.
 
 use alloc::vec::Vec;
 use barque_model::AuditRecord;

@@ -1,47 +1,47 @@
-//! Commands about capacity providers.
+//! Capacity provider commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::capacity_provider::ProviderSettings;
 use barque_model::{CapacityProviderName, InstanceId, Tag};
 
-/// Creates a capacity provider for an instance group that no other one has.
+/// Creates a capacity provider for an instance group that no other provider uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateCapacityProvider {
-    /// Its name.
+    /// The name.
     pub name: CapacityProviderName,
     /// Name or ARN of its instance group.
     pub group: String,
     /// How the group is managed.
     pub settings: ProviderSettings,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
 }
 
 /// Changes how the instance group of a capacity provider is managed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateCapacityProvider {
-    /// Its name.
+    /// The name.
     pub name: CapacityProviderName,
-    /// What replaces the settings it had.
+    /// The new settings, which replace the old ones.
     pub settings: ProviderSettings,
 }
 
-/// Deletes a capacity provider that no cluster has.
+/// Deletes a capacity provider that is not associated with any cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteCapacityProvider {
-    /// Its name.
+    /// The name.
     pub name: CapacityProviderName,
 }
 
-/// A decision: an instance group should have another size. Instances that are to go must be idle; they are drained with
-/// this, so that nothing can be placed on them while their machines stop.
+/// Controller decision: resizes an instance group. Instances to be terminated must be idle; this command
+/// drains them so that nothing is placed on them while their machines stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScaleFleet {
     /// The capacity provider.
     pub provider: CapacityProviderName,
-    /// How many instances there should be.
+    /// Desired number of instances.
     pub size: u32,
-    /// Instances that are to go.
+    /// Instances to terminate.
     pub leaving: Vec<InstanceId>,
 }

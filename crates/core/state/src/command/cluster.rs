@@ -1,34 +1,34 @@
-//! Commands about clusters.
+//! Cluster commands.
 
 use alloc::vec::Vec;
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::{ClusterCapacity, ClusterName, ContainerInsights, Tag};
 
-/// Creates a cluster; one that exists and is active is answered as it is. An inactive one becomes active again.
+/// Creates a cluster. An active cluster of that name is returned unchanged; an inactive one is reactivated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateCluster {
-    /// Its name.
+    /// The name.
     pub name: ClusterName,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
 }
 
-/// Changes what is set for a cluster; `None` stays as it is.
+/// Updates a cluster's settings. `None` keeps the current value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateCluster {
-    /// Its name.
+    /// The name.
     pub name: ClusterName,
     /// `containerInsights`.
     pub container_insights: Option<ContainerInsights>,
-    /// What is kept of commands that users run in containers.
+    /// Logging configuration for ExecuteCommand.
     pub execute_command: Option<ExecuteCommandConfiguration>,
-    /// Its capacity providers and default strategy. One that is in use cannot be left out.
+    /// Capacity providers and default strategy. A provider that is in use cannot be omitted.
     pub capacity: Option<ClusterCapacity>,
 }
 
-/// Makes a cluster INACTIVE. Refused while it has instances, services or tasks.
+/// Sets a cluster to INACTIVE. Rejected while it has instances, services or tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteCluster {
-    /// Its name.
+    /// The name.
     pub name: ClusterName,
 }

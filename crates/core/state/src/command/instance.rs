@@ -1,29 +1,30 @@
-//! Commands about container instances.
+//! Container instance commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::device::Device;
 use barque_model::{Attribute, ClusterName, InstanceId, InstanceStatus, Port, Resources};
 
-/// An agent describes its machine: creates the instance, or brings an existing one up to date. Either way the instance
-/// is connected afterwards. An instance never moves to another cluster. One that was deregistered is not remembered: it
-/// comes back as a new one. Custom attributes count only the first time: from then on they are changed by
-/// [`PutAttributes`](super::PutAttributes) and [`DeleteAttributes`](super::DeleteAttributes), as in ECS.
+/// Registers an agent's host, creating or updating the instance and marking it connected.
+///
+/// An instance never moves to another cluster, and a deregistered one registers as new. Custom attributes
+/// apply only on the first registration; as in ECS, later changes use [`PutAttributes`](super::PutAttributes)
+/// and [`DeleteAttributes`](super::DeleteAttributes).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterInstance {
-    /// Its id, drawn at its first registration and kept by the agent.
+    /// Instance ID, generated at the first registration and persisted by the agent.
     pub id: InstanceId,
-    /// Its cluster, which must be active.
+    /// The cluster, which must be active.
     pub cluster: ClusterName,
-    /// Name of the machine.
+    /// Host name.
     pub name: String,
-    /// What it has in total.
+    /// Total resources.
     pub registered: Resources,
-    /// Ports that tasks may not take.
+    /// Ports that tasks may not use.
     pub reserved_ports: Vec<Port>,
-    /// Its GPUs and the like; of several of one kind and id the first counts.
+    /// Devices, such as GPUs. Duplicates are ignored.
     pub devices: Vec<Device>,
-    /// Attributes; the built-in ones replace those it had. Of several of one name the first counts.
+    /// Attributes; the built-in ones replace the existing built-in ones. For duplicate names, the first wins.
     pub attributes: Vec<Attribute>,
     /// Version of the agent.
     pub agent_version: String,
@@ -31,32 +32,33 @@ pub struct RegisterInstance {
     pub runtime_version: String,
 }
 
-/// Makes an instance ACTIVE or DRAINING.
+/// Sets an instance to ACTIVE or DRAINING.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetInstanceStatus {
-    /// Its cluster.
+    /// The cluster.
     pub cluster: ClusterName,
-    /// Which one.
+    /// The instance.
     pub instance: InstanceId,
-    /// ACTIVE or DRAINING; anything else is refused.
+    /// ACTIVE or DRAINING; other values are rejected.
     pub status: InstanceStatus,
 }
 
-/// Records which agents are connected. Unknown instances are passed over: they may have been deregistered meanwhile.
+/// Records which agents are connected. Unknown instances are ignored, because they may have been deregistered
+/// in the meantime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetInstancesConnected {
-    /// Instances and whether a session of their agent is alive.
+    /// Instances and whether their agent has a live session.
     pub changes: Vec<(InstanceId, bool)>,
 }
 
-/// Takes an instance out of everything but descriptions: for an hour those show it INACTIVE, as the answer does. With force its
-/// tasks become STOPPED at once, as nobody will report them any more.
+/// Deregisters an instance, which remains describable as INACTIVE for an hour. With `force`, its tasks become
+/// STOPPED immediately, because no agent will report on them again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterInstance {
-    /// Its cluster.
+    /// The cluster.
     pub cluster: ClusterName,
-    /// Which one.
+    /// The instance.
     pub instance: InstanceId,
-    /// Even with tasks.
+    /// Deregister even if the instance has tasks.
     pub force: bool,
 }

@@ -1,11 +1,12 @@
-//! What masters tell of themselves.
+//! Commands that record events about masters.
 
 use alloc::string::String;
 
-/// Tells what happened to a master: it joined, got a vote, left. Who the members are is Raft's to know, and not in the state.
+/// Records an event about a master, such as joining, promotion or removal. Membership itself is kept by Raft,
+/// not in the state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordMasterEvent {
-    /// Its name.
+    /// Name of the master.
     pub master: String,
     /// What happened, for people.
     pub message: String,

@@ -1,8 +1,9 @@
-//! Commands about the network of tasks.
+//! Task network commands.
 
 use barque_model::network::AddressRange;
 
-/// Gives the task network other addresses. Its subnets keep their ids and zones. Refused while a task has an address.
+/// Changes the CIDR block of the task network. Subnets keep their IDs and zones. Rejected while any task
+/// holds an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetNetworkRange {
     /// A /8 to /24.

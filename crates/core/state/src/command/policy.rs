@@ -1,20 +1,20 @@
-//! Commands about policies.
+//! Policy commands.
 
 use alloc::string::String;
 use barque_model::PolicyName;
 
-/// Puts a document under a name, in the place of the one that was there. Its users have it from then on.
+/// Creates or replaces a policy. The new document takes effect for all users that it is attached to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutPolicy {
     /// The name.
     pub name: PolicyName,
-    /// JSON that somebody has found to be a policy.
+    /// Policy document, JSON, already validated by the proposer.
     pub document: String,
 }
 
-/// Deletes a policy that no user has.
+/// Deletes a policy that is not attached to any user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletePolicy {
-    /// Its name.
+    /// The name.
     pub name: PolicyName,
 }

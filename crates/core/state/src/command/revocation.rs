@@ -1,10 +1,10 @@
-//! Commands about certificates that count no more.
+//! Certificate revocation commands.
 
 use alloc::string::String;
 
-/// Revokes the certificates that somebody has now.
+/// Revokes an identity's current certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RevokeIdentity {
-    /// Whose, as they say it: `operator/ann`.
+    /// The identity as it appears in its certificates, such as `operator/ann`.
     pub identity: String,
 }

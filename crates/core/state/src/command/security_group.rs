@@ -1,31 +1,31 @@
-//! Commands about security groups.
+//! Security group commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::{SecurityGroupId, SecurityGroupRule};
 
-/// Makes a security group. It lets its tasks reach everybody, and nobody reach them.
+/// Creates a security group that allows all egress and no ingress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateSecurityGroup {
-    /// Its name; its id follows from it.
+    /// Name, from which the ID is derived.
     pub name: String,
-    /// What it is for.
+    /// The description.
     pub description: String,
 }
 
-/// Changes what a security group allows, all of it or nothing. Refused where a task of the group is on an instance that could
-/// not keep from it what is not allowed any more.
+/// Changes a security group's rules atomically. Rejected if a task of the group is on an instance that could
+/// not enforce the result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeSecurityGroupRules {
     /// The group.
     pub group: SecurityGroupId,
-    /// Rules to add. None of them may be there.
+    /// Rules to add; none may exist yet.
     pub allowed: Vec<SecurityGroupRule>,
-    /// Rules to take away. All of them must be there.
+    /// Rules to remove; all must exist.
     pub revoked: Vec<SecurityGroupRule>,
 }
 
-/// Deletes a security group. Refused while a task, a service or a rule of another group names it.
+/// Deletes a security group. Rejected while a task, a service or another group's rule refers to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeleteSecurityGroup {
     /// The group.

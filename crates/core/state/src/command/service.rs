@@ -1,4 +1,4 @@
-//! Commands about services and their deployments.
+//! Service and deployment commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,170 +12,172 @@ use barque_model::{
 
 use super::task::ClientToken;
 
-/// Creates a service with its first deployment. The name of an INACTIVE service may be used again.
+/// Creates a service with its first deployment. The name of an INACTIVE service may be reused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateService {
     /// Cluster and name.
     pub key: ServiceKey,
-    /// What it runs: an ACTIVE revision. `None` leaves that, and what becomes of its tasks, to an EXTERNAL controller.
+    /// An ACTIVE task definition revision. `None` selects the EXTERNAL deployment controller.
     pub definition: Option<TaskDefinitionId>,
-    /// How many; 0 for a DAEMON service, whose controller counts its instances.
+    /// Desired number of tasks; 0 for a DAEMON service, whose controller derives it from the instances.
     pub desired_count: u32,
-    /// How tasks are scheduled.
+    /// Scheduling strategy.
     pub scheduling_strategy: SchedulingStrategy,
-    /// How deployments go.
+    /// Deployment configuration.
     pub deployment_configuration: DeploymentConfiguration,
-    /// Rules that bind.
+    /// Placement constraints.
     pub placement_constraints: Vec<PlacementConstraint>,
-    /// Preferences.
+    /// Placement strategies.
     pub placement_strategy: Vec<PlacementStrategy>,
-    /// How tasks are launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// Which capacity providers get which part of the tasks.
+    /// Capacity provider strategy.
     pub capacity_provider_strategy: Vec<StrategyItem>,
-    /// Where the interfaces of its tasks belong, in network mode `awsvpc`.
+    /// Network configuration for `awsvpc` mode.
     pub network: Option<NetworkConfiguration>,
-    /// What else it is told about its tasks.
+    /// Other service settings.
     pub settings: ServiceSettings,
-    /// Its tags.
+    /// Resource tags.
     pub tags: Vec<Tag>,
-    /// Number of its first deployment, if it has one.
+    /// ID of the first deployment, if there is one.
     pub deployment: DeploymentId,
-    /// Who creates it (an ARN).
+    /// ARN of the creating principal.
     pub created_by: String,
-    /// Makes a repeated call answer with the same service.
+    /// Idempotency token: a repeated call returns the same service.
     pub token: Option<ClientToken>,
 }
 
-/// Changes a service. A new definition, another network or `force_new_deployment` begins a deployment, the rest does not (the per-field
-/// text of the service model's UpdateService).
+/// Updates a service. As in ECS's UpdateService, only a new task definition, a network change or
+/// `force_new_deployment` starts a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateService {
     /// Cluster and name.
     pub key: ServiceKey,
-    /// What changes.
+    /// The changes.
     pub changes: ServiceChanges,
-    /// Number of the deployment that this may begin.
+    /// ID of the new deployment, if the update starts one.
     pub deployment: DeploymentId,
 }
 
-/// What changes; `None` stays as it is.
+/// Changes to a service. `None` keeps the current value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServiceChanges {
-    /// What it runs: an ACTIVE revision.
+    /// An ACTIVE task definition revision.
     pub definition: Option<TaskDefinitionId>,
-    /// How many.
+    /// Desired number of tasks.
     pub desired_count: Option<u32>,
-    /// How deployments go: what is given changes, the rest stays.
+    /// Changes to the deployment configuration.
     pub deployment_configuration: DeploymentConfigurationChange,
-    /// Rules that bind.
+    /// Placement constraints.
     pub placement_constraints: Option<Vec<PlacementConstraint>>,
-    /// Preferences.
+    /// Placement strategies.
     pub placement_strategy: Option<Vec<PlacementStrategy>>,
-    /// Which capacity providers get which part of the tasks.
+    /// Capacity provider strategy.
     pub capacity_provider_strategy: Option<Vec<StrategyItem>>,
-    /// Where the interfaces of its tasks belong.
+    /// Network configuration of the tasks.
     pub network: Option<NetworkConfiguration>,
-    /// What else it is told about its tasks: what is given changes, the rest stays.
+    /// Changes to the other service settings.
     pub settings: ServiceSettingsChange,
-    /// Begin a deployment even if nothing else changes.
+    /// Start a deployment even if nothing else changes.
     pub force_new_deployment: bool,
-    /// It goes back to this revision of its own: to what that ran, even if the definition is INACTIVE, in its network and
-    /// launched as it was. `definition` and `network` do not count then.
+    /// An earlier service revision to roll back to, with its task definition (even if INACTIVE), network and
+    /// launch type. Overrides `definition` and `network`.
     pub revision: Option<DeploymentId>,
 }
 
-/// Deletes a service: DRAINING, desired count 0. Refused above 0 without force.
+/// Deletes a service, setting it to DRAINING with a desired count of 0. Without `force`, rejected if the
+/// desired count is above 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteService {
     /// Cluster and name.
     pub key: ServiceKey,
-    /// Even if its desired count is above 0.
+    /// Delete even if the desired count is above 0.
     pub force: bool,
 }
 
-/// A decision: a deployment has come further.
+/// Controller decision: advances a deployment by one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdvanceDeployment {
     /// The service.
     pub key: ServiceKey,
     /// The deployment.
     pub deployment: DeploymentId,
-    /// How far.
+    /// The step.
     pub step: DeploymentStep,
     /// Messages for the service's events, oldest first.
     pub events: Vec<String>,
 }
 
-/// How far a deployment has come.
+/// A step of a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DeploymentStep {
-    /// It reached its steady state: rolloutState COMPLETED.
+    /// The deployment reached a steady state; sets `rolloutState` to COMPLETED.
     Complete,
-    /// An older one has no tasks left that should run: it leaves the list.
+    /// Removes an older deployment that has no more tasks that should run.
     Retire,
-    /// Its tasks fail to start: none before this time. Only older releases propose this step.
+    /// Backs off after failed starts. Only older releases propose this step.
     Delay {
-        /// The next try.
+        /// Time of the next attempt.
         next_start_at: Timestamp,
     },
-    /// Tasks of it fit on no instance and count as failed. Needs [`SCHEDULING_LEVEL`](crate::SCHEDULING_LEVEL).
+    /// Counts tasks that fit on no instance as failed. Requires
+    /// [`SCHEDULING_LEVEL`](crate::SCHEDULING_LEVEL).
     Unplaced {
         /// How many tasks count as failed.
         count: u32,
         /// When unplaced tasks are counted next.
         next_count_at: Timestamp,
     },
-    /// It is given up.
+    /// Fails the deployment.
     Fail {
-        /// Why.
+        /// The reason.
         cause: FailureCause,
-        /// The revision that takes its place; none leaves it PRIMARY, but it starts no more tasks.
+        /// The revision to roll back to. With `None`, the deployment stays PRIMARY but starts no more tasks.
         rollback_to: Option<DeploymentId>,
     },
-    /// An alarm that guards it went off: it is given up.
+    /// Fails the deployment because a monitored alarm fired.
     Alarm {
-        /// Which ones.
+        /// Names of the alarms.
         alarms: Vec<String>,
-        /// The revision that takes its place, as for `Fail`.
+        /// The revision to roll back to, as for `Fail`.
         rollback_to: Option<DeploymentId>,
     },
-    /// A task of it has proved itself, so that the count of failures begins anew.
+    /// Resets the failure count because a task became healthy.
     Recover {
-        /// Since when it counts as healthy.
-        proved_at: Timestamp,
+        /// When the task began to count as healthy.
+        healthy_at: Timestamp,
     },
-    /// It reached its steady state, but is to be watched for a while before it is completed.
+    /// The deployment reached a steady state and starts its bake time.
     Bake,
-    /// Its stage is over.
+    /// Advances to the next stage.
     Proceed {
-        /// Which stage.
+        /// The stage that finished.
         from: LifecycleStage,
-        /// How much production traffic it had.
+        /// Share of production traffic in that stage.
         production: Share,
     },
-    /// Traffic goes as it should.
-    Direct {
-        /// How much production traffic goes to what it brings.
+    /// Records that traffic has been shifted.
+    ShiftTraffic {
+        /// Share of production traffic on the new revision.
         production: Share,
-        /// How much test traffic does.
+        /// Share of test traffic on the new revision.
         test: Share,
     },
-    /// A pause is over, and it goes on.
+    /// Ends a pause and continues the deployment.
     Resume {
-        /// Which pause.
+        /// ID of the pause.
         pause: u32,
-        /// Nobody said anything in time.
+        /// Whether the pause timed out.
         is_timeout: bool,
     },
-    /// So many instances should have a task of a DAEMON service.
+    /// Sets the desired count of a DAEMON service to its number of eligible instances.
     Resize {
-        /// How many.
+        /// Desired number of tasks.
         desired_count: u32,
     },
 }
 
-/// A decision: a DRAINING service has no tasks left that should run, and becomes INACTIVE.
+/// Controller decision: sets a DRAINING service to INACTIVE once it has no tasks that should run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CloseService {
     /// The service.

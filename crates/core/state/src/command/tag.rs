@@ -1,16 +1,16 @@
-//! Commands about tags.
+//! Tag commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use barque_model::{Tag, Tagged};
+use barque_model::{Tag, TaggedResource};
 
-/// Changes the tags of something. A key that is both set and removed is set.
+/// Changes the tags of a resource. A key that is both set and removed is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeTags {
-    /// What carries them.
-    pub resource: Tagged,
-    /// Tags to add, or to give another value.
+    /// The resource.
+    pub resource: TaggedResource,
+    /// Tags to add or overwrite.
     pub set: Vec<Tag>,
-    /// Keys of tags to take away. Those that are not there are passed over.
+    /// Keys of tags to remove. Missing keys are ignored.
     pub removed: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Commands about tasks.
+//! Task commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,127 +6,131 @@ use barque_model::id::{
     CapacityProviderName, ClusterName, DeploymentId, InstanceId, ServiceName, TaskDefinitionId, TaskId,
 };
 use barque_model::{
-    Failure, LaunchType, NetworkConfiguration, PlacementWish, StopCode, Tag, TaskOverride, TaskReport,
+    Failure, LaunchType, NetworkConfiguration, PlacementRules, StopCode, Tag, TaskOverride, TaskReport,
     Timestamp,
 };
 
-/// Starts tasks where placement put them. Each task is checked by itself: room, ports, instance, definition,
-/// deployment, `distinctInstance`. The refused ones are in the output; the others have started. A token whose call
-/// started something answers with the same tasks as they are now, and nothing refused; a call that started nothing may be made
-/// again.
+/// Starts tasks on the instances that placement selected.
+///
+/// Each task is checked individually (resources, ports, instance, definition, deployment and
+/// `distinctInstance`), and the output lists the accepted and the rejected ones. Repeating a token whose call
+/// started tasks returns their current state and no rejections; a call that started nothing may be retried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartTasks {
-    /// The cluster of all of them.
+    /// The cluster.
     pub cluster: ClusterName,
     /// The tasks.
     pub tasks: Vec<NewTask>,
-    /// Makes a repeated call answer with the same tasks.
+    /// Idempotency token: a repeated call returns the same tasks.
     pub token: Option<ClientToken>,
 }
 
 /// A task to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewTask {
-    /// Its id.
+    /// The ID.
     pub id: TaskId,
-    /// Where it goes; `None` lets it wait for capacity of its provider, until [`PlaceTasks`] names an instance.
+    /// Target instance. With `None`, the task waits for its capacity provider until [`PlaceTasks`] assigns an
+    /// instance.
     pub instance: Option<InstanceId>,
-    /// What it runs. Service tasks may run an INACTIVE revision.
+    /// The task definition. Service tasks may use an INACTIVE revision.
     pub definition: TaskDefinitionId,
     /// Changes for this task.
     pub overrides: TaskOverride,
-    /// Its group.
+    /// Task group.
     pub group: String,
-    /// Who started it; for service tasks the deployment's id.
+    /// The `startedBy` value; the deployment ID for service tasks.
     pub started_by: String,
-    /// Service and deployment it belongs to: both must still want tasks.
+    /// The task's service and deployment, both of which must still accept tasks.
     pub service: Option<(ServiceName, DeploymentId)>,
-    /// How it is launched.
+    /// Launch type.
     pub launch_type: LaunchType,
-    /// The capacity provider whose instances it goes to.
+    /// The task's capacity provider.
     pub capacity_provider: Option<CapacityProviderName>,
-    /// How it wants to be placed; only a task that waits is placed later and needs it.
-    pub placement: PlacementWish,
-    /// Its tags.
+    /// Placement constraints and strategies; needed only by a task that waits for capacity.
+    pub placement: PlacementRules,
+    /// Resource tags.
     pub tags: Vec<Tag>,
     /// Whether ExecuteCommand may run commands in its containers.
     pub enable_execute_command: bool,
     /// No other task of its group may be on the instance.
     pub distinct_instance: bool,
-    /// Where its interface should belong, in network mode `awsvpc`.
+    /// Network configuration for `awsvpc` mode.
     pub network: Option<NetworkConfiguration>,
 }
 
-/// A decision: tasks that wait for capacity go to instances. Each is checked by itself, as when it starts.
+/// Controller decision: assigns waiting tasks to instances. Each is checked individually, as in
+/// [`StartTasks`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlaceTasks {
-    /// The cluster of all of them.
+    /// The cluster.
     pub cluster: ClusterName,
     /// The tasks, each with its instance.
-    pub places: Vec<(TaskId, InstanceId)>,
+    pub placements: Vec<(TaskId, InstanceId)>,
 }
 
-/// A caller's promise that calls with the same token are one call.
+/// An idempotency token: calls with the same token count as one call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientToken {
-    /// Scope and token: the operation and the cluster are part of it.
+    /// The token, scoped by operation and cluster.
     pub token: String,
-    /// A digest of all parameters: the same token with another digest is refused.
+    /// Digest of all parameters. Reusing the token with a different digest is rejected.
     pub parameters_digest: u128,
 }
 
-/// Says all that came of a call with a client token, where that is more than its first tasks: a repeated call has the same answer.
-/// The failures of old calls are forgotten before their tasks are.
+/// Records the complete result of a call with a client token, when that goes beyond its first batch of tasks,
+/// so that a repeated call gets the same response. The failures of old calls expire before their tasks do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompleteCall {
     /// Scope and token, as in [`ClientToken`].
     pub token: String,
-    /// All tasks that it started.
+    /// All tasks that the call started.
     pub tasks: Vec<TaskId>,
-    /// Why it started no more.
+    /// Reasons why the remaining tasks were not started.
     pub failures: Vec<Failure>,
 }
 
-/// Asks tasks to stop. Those that should stop already keep their first reason. Unknown tasks are refused, and of those that a
-/// service's scheduler stops (by its stop code) also healthy ones that the service cannot spare.
+/// Requests that tasks stop. A task that is already stopping keeps its first reason. Unknown tasks are
+/// rejected, as are scheduler-initiated stops that would take a service below its minimum healthy count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopTasks {
-    /// The cluster of all of them.
+    /// The cluster.
     pub cluster: ClusterName,
     /// The tasks.
     pub tasks: Vec<TaskId>,
-    /// Why, as a code.
+    /// Stop code.
     pub stop_code: StopCode,
-    /// Why, in words.
+    /// Human-readable reason.
     pub reason: String,
 }
 
-/// Protects tasks of services from scaling in and from deployments, for a while by the state's clock, or ends that. Tasks
-/// that are unknown, belong to no service or should stop already are in the output.
+/// Sets or clears the protection of service tasks from scale-in and deployments, timed by the state's clock.
+/// Tasks that are unknown, standalone or already stopping are rejected in the output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProtectTasks {
-    /// The cluster of all of them.
+    /// The cluster.
     pub cluster: ClusterName,
     /// The tasks.
     pub tasks: Vec<TaskId>,
-    /// For how long from now on; `None` ends it.
+    /// Duration from now; `None` clears the protection.
     pub duration_ms: Option<u64>,
 }
 
-/// What an agent says of its tasks. Reports may come twice and out of order: status never moves back.
+/// Records an agent's task status reports. Reports may be duplicated or reordered; a status never moves
+/// backwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReportTasks {
-    /// The agent's instance; reports about tasks of other instances are passed over.
+    /// The agent's instance. Reports about tasks of other instances are ignored.
     pub instance: InstanceId,
     /// One per task that changed.
     pub reports: Vec<TaskReport>,
 }
 
-/// Lets stopped tasks leave the state, oldest first.
+/// Removes stopped tasks from the state, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ForgetStoppedTasks {
-    /// Those that stopped before this.
+pub struct PurgeStoppedTasks {
+    /// Only tasks that stopped before this time.
     pub stopped_before: Timestamp,
-    /// At most so many in one command, to keep apply short.
+    /// Maximum number of tasks to remove, which keeps `apply` short.
     pub count_max: u32,
 }

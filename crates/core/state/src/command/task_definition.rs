@@ -1,25 +1,25 @@
-//! Commands about task definitions.
+//! Task definition commands.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::task_definition::{TaskDefinitionSpec, compatibilities};
 use barque_model::{Attribute, TaskDefinitionId, capability};
 
-/// Adds the next revision of a family. Revisions are never used twice.
+/// Adds the next revision of a family. Revision numbers are never reused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterTaskDefinition {
-    /// What to register, validated.
+    /// The validated specification.
     pub spec: TaskDefinitionSpec,
-    /// Who registers it (an ARN).
+    /// ARN of the registering principal.
     pub registered_by: String,
-    /// What an instance must have for its tasks.
+    /// Attributes that an instance needs to run the tasks.
     pub requires_attributes: Vec<Attribute>,
-    /// Launch types that it is valid for.
+    /// Compatible launch types.
     pub compatibilities: Vec<String>,
 }
 
 impl RegisterTaskDefinition {
-    /// Works out what the proposer must: what the definition asks of its machines, and where it may run.
+    /// Creates the command, deriving the required attributes and compatible launch types from `spec`.
     #[must_use]
     pub fn new(spec: TaskDefinitionSpec, registered_by: String) -> Self {
         let requires_attributes = capability::required(&spec);
@@ -28,23 +28,23 @@ impl RegisterTaskDefinition {
     }
 }
 
-/// Makes a revision INACTIVE: what uses it goes on, nothing new may. Done twice, it stays done.
+/// Sets a revision to INACTIVE: existing users continue, but new ones are rejected. Idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeregisterTaskDefinition {
-    /// Which one.
+    /// The revision.
     pub id: TaskDefinitionId,
 }
 
-/// Makes an INACTIVE revision DELETE_IN_PROGRESS: it goes when nothing uses it any more. Done twice, it stays done.
+/// Sets an INACTIVE revision to DELETE_IN_PROGRESS; it is removed once it is no longer in use. Idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTaskDefinition {
-    /// Which one.
+    /// The revision.
     pub id: TaskDefinitionId,
 }
 
-/// Lets revisions go that are DELETE_IN_PROGRESS and that nothing uses; passes over others.
+/// Removes DELETE_IN_PROGRESS revisions that are no longer in use, and ignores all others.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ForgetTaskDefinitions {
-    /// Which ones; a few, as each is looked for among all tasks.
+pub struct PurgeTaskDefinitions {
+    /// The revisions. Keep the list short: each is searched for among all tasks.
     pub ids: Vec<TaskDefinitionId>,
 }

@@ -1,37 +1,37 @@
-//! Commands about task sets, for services whose deployment controller is EXTERNAL.
+//! Task set commands, for services whose deployment controller is EXTERNAL.
 
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use barque_model::{Share, TaskSet};
 
 use super::task::ClientToken;
 
-/// Creates a task set, ACTIVE.
+/// Creates an ACTIVE task set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTaskSet {
     /// The service.
     pub key: ServiceKey,
-    /// Its number.
+    /// Task set ID.
     pub id: DeploymentId,
-    /// What it runs: an ACTIVE revision.
+    /// An ACTIVE task definition revision.
     pub definition: TaskDefinitionId,
-    /// The rest.
+    /// Remaining task set attributes.
     pub task_set: TaskSet,
-    /// Makes a repeated call answer with the same task set.
+    /// Idempotency token: a repeated call returns the same task set.
     pub token: Option<ClientToken>,
 }
 
-/// Gives a task set another part of the service's count.
+/// Sets a task set's share of the service's desired count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScaleTaskSet {
     /// The service.
     pub key: ServiceKey,
     /// The task set.
     pub id: DeploymentId,
-    /// Which part.
+    /// Share of the service's desired count.
     pub scale: Share,
 }
 
-/// Makes a task set the PRIMARY one. The service then shows what it runs.
+/// Makes a task set PRIMARY. The service then reports that set's task definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PromoteTaskSet {
     /// The service.
@@ -40,13 +40,14 @@ pub struct PromoteTaskSet {
     pub id: DeploymentId,
 }
 
-/// Deletes a task set: DRAINING until its tasks have stopped. Refused above 0 without force.
+/// Deletes a task set, which is DRAINING until its tasks have stopped. Without `force`, rejected if it is
+/// scaled above 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTaskSet {
     /// The service.
     pub key: ServiceKey,
     /// The task set.
     pub id: DeploymentId,
-    /// Even if it should have tasks.
+    /// Delete even if the task set is not scaled to zero.
     pub force: bool,
 }

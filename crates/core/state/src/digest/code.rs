@@ -1,4 +1,4 @@
-//! Numbers of commands, events and rejections in the digest. They are never given to another, only added.
+//! Digest codes of commands, events and rejections. Codes may be added but are never changed or reused.
 
 use crate::command::Command;
 use crate::event::{AccessChange, Event};
@@ -17,7 +17,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::StartTasks(_) => 9,
         Command::StopTasks(_) => 10,
         Command::ReportTasks(_) => 11,
-        Command::ForgetStoppedTasks(_) => 12,
+        Command::PurgeStoppedTasks(_) => 12,
         Command::CreateService(_) => 13,
         Command::UpdateService(_) => 14,
         Command::DeleteService(_) => 15,
@@ -26,7 +26,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::RecordServiceEvents(_) => 18,
         Command::RaiseFeatureLevel(_) => 19,
         Command::DeleteTaskDefinition(_) => 100,
-        Command::ForgetTaskDefinitions(_) => 101,
+        Command::PurgeTaskDefinitions(_) => 101,
         Command::ChangeTags(_) => 220,
         Command::SetAccountSetting(_) => 221,
         Command::ProtectTasks(_) => 222,
@@ -74,9 +74,9 @@ pub(super) fn of_event(event: &Event) -> u64 {
         Event::TaskStarted(_) => 8,
         Event::TaskStopRequested(_) => 9,
         Event::TaskUpdated(_) => 10,
-        Event::TaskCameToRun(_) => 540,
+        Event::TaskReachedRunning(_) => 540,
         Event::TaskStopped(_) => 11,
-        Event::TaskForgotten(_) => 12,
+        Event::TaskPurged(_) => 12,
         Event::ServiceCreated(_) => 13,
         Event::ServiceUpdated(_) => 14,
         Event::ServiceDeleted(_) => 15,
@@ -112,8 +112,8 @@ pub(super) fn of_rejection(rejection: &Rejection) -> u64 {
         Rejection::InstanceNotActive(_) => 11,
         Rejection::InstanceDisconnected(_) => 12,
         Rejection::InstanceHasTasks(_) => 13,
-        Rejection::NoRoom { .. } => 14,
-        Rejection::PortTaken { .. } => 15,
+        Rejection::InsufficientResources { .. } => 14,
+        Rejection::PortInUse { .. } => 15,
         Rejection::NotDistinct(_) => 16,
         Rejection::TaskExists(_) => 17,
         Rejection::TaskNotFound(_) => 18,
@@ -162,10 +162,10 @@ fn of_capacity(rejection: &CapacityRejection) -> u64 {
         CapacityRejection::TooManyAttributes(_) => 181,
         CapacityRejection::ProviderNotFound(_) => 182,
         CapacityRejection::ProviderExists(_) => 183,
-        CapacityRejection::GroupTaken(_) => 184,
+        CapacityRejection::GroupInUse(_) => 184,
         CapacityRejection::ProviderInUse(_) => 185,
         CapacityRejection::ProviderAssociated(..) => 186,
         CapacityRejection::InstanceNotIdle(_) => 187,
-        CapacityRejection::NoDevice(..) => 460,
+        CapacityRejection::InsufficientDevices(..) => 460,
     }
 }

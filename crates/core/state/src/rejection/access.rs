@@ -1,25 +1,25 @@
-//! Refusals about users, their keys and policies.
+//! Rejections concerning users, access keys and policies.
 
 use alloc::string::String;
 use barque_model::{PolicyName, UserName, limits};
 use core::fmt;
 
-/// Why users, keys or policies stay as they are.
+/// Why a command on users, access keys or policies was rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessRejection {
     /// No such user.
     UserNotFound(UserName),
     /// A user of this name exists.
     UserExists(UserName),
-    /// The user has as many access keys as he may.
+    /// The user has reached the access key limit.
     TooManyKeys(UserName),
-    /// The user would have more policies than he may.
+    /// The user would exceed the policy limit.
     TooManyPolicies(UserName),
     /// No such access key.
     KeyNotFound(String),
     /// No such policy.
     PolicyNotFound(PolicyName),
-    /// A user has the policy.
+    /// The policy is attached to a user.
     PolicyInUse(PolicyName, UserName),
 }
 

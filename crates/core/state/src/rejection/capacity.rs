@@ -1,28 +1,28 @@
-//! Refusals about capacity: instances, capacity providers, tasks that wait.
+//! Rejections concerning instances, capacity providers and waiting tasks.
 
 use barque_model::container_definition::ResourceType;
 use barque_model::{CapacityProviderName, ClusterName, InstanceId, TaskId};
 use core::fmt;
 
-/// Why a command about capacity was refused.
+/// Why a capacity command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CapacityRejection {
-    /// The task does not wait for capacity, or not any more.
+    /// The task is not waiting for capacity.
     TaskNotWaiting(TaskId),
     /// The instance would have too many custom attributes.
     TooManyAttributes(InstanceId),
-    /// No such capacity provider, or the cluster does not have it.
+    /// No such capacity provider, or it is not associated with the cluster.
     ProviderNotFound(CapacityProviderName),
     /// A capacity provider of this name exists.
     ProviderExists(CapacityProviderName),
-    /// Another capacity provider has the instance group.
-    GroupTaken(CapacityProviderName),
+    /// The instance group belongs to another capacity provider.
+    GroupInUse(CapacityProviderName),
     /// Tasks or services of the cluster use the capacity provider.
     ProviderInUse(CapacityProviderName),
-    /// A cluster has the capacity provider.
+    /// The capacity provider is associated with a cluster.
     ProviderAssociated(CapacityProviderName, ClusterName),
-    /// The instance has not enough GPUs, or devices of another kind, left for the task.
-    NoDevice(InstanceId, ResourceType),
+    /// The instance has too few free devices of this kind for the task.
+    InsufficientDevices(InstanceId, ResourceType),
     /// The instance has tasks, or does not belong to the capacity provider.
     InstanceNotIdle(InstanceId),
 }
@@ -40,7 +40,7 @@ impl fmt::Display for CapacityRejection {
             Self::ProviderExists(_) => f.write_str(
                 "The specified capacity provider already exists. To change its configuration, update it.",
             ),
-            Self::GroupTaken(name) => write!(
+            Self::GroupInUse(name) => write!(
                 f,
                 "The Auto Scaling group is used by the capacity provider '{name}' already. Specify another one."
             ),
@@ -52,7 +52,7 @@ impl fmt::Display for CapacityRejection {
                 "The capacity provider cannot be used or deleted because it is associated with cluster: {cluster}. \
                  Remove the capacity provider from the cluster and try again."
             ),
-            Self::NoDevice(id, kind) => {
+            Self::InsufficientDevices(id, kind) => {
                 write!(f, "Container instance {id} has not enough {kind} resources free for the task.")
             }
             Self::InstanceNotIdle(id) => write!(f, "Container instance {id} is not idle."),

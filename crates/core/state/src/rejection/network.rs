@@ -1,18 +1,18 @@
-//! Refusals about the network of tasks.
+//! Rejections concerning the task network.
 
 use barque_model::{InstanceId, SubnetId};
 use core::fmt;
 
-/// Why a task gets no interface, or the network cannot change.
+/// Why a task cannot get an interface, or the network cannot be changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NetworkRejection {
-    /// The instance has as many interfaces as it can have.
+    /// The instance has reached its network interface limit.
     NoInterface(InstanceId),
     /// The instance is in none of the subnets that the task may be in.
     OutsideSubnets(InstanceId),
-    /// All addresses of the subnet are taken.
+    /// The subnet has no free addresses.
     NoAddress(SubnetId),
-    /// Tasks have addresses of the network.
+    /// Tasks hold addresses in the network.
     InUse,
 }
 

@@ -1,38 +1,38 @@
-//! Requests by id, and in the order they were applied.
+//! Applied requests, by ID and in apply order.
 
-use super::piece_map::PieceMap;
+use super::sharded_map::ShardedMap;
 use crate::entry::RequestId;
-use crate::request::RequestUse;
+use crate::request::RequestRecord;
 use alloc::collections::VecDeque;
 use barque_model::Timestamp;
 
-/// How long a request is remembered. Nobody waits that long for an answer: the longest deadline of a proposer is a
-/// fraction of it.
-pub const REQUEST_KEPT_MS: u64 = 10 * 60 * 1000;
+/// How long a request is retained: several times the longest deadline of a proposer.
+pub const REQUEST_RETENTION_MS: u64 = 10 * 60 * 1000;
 
-/// How many requests are remembered at most, however young: about 10 MiB. At 10 000 writes a second they span ten
-/// seconds, many times what a change of leaders takes; proposers do not try longer than that under such a load.
+/// Maximum number of requests retained, regardless of age: about 10 MiB. At 10 000 writes per second that
+/// spans ten seconds, many times the duration of a leader change; proposers do not retry for longer under
+/// such load.
 pub const REQUESTS_MAX: usize = 100_000;
 
-/// How many are remembered however old they are, and of the others two go with each that comes: a clock that jumps by years ages all
-/// of them at once, and some may just be on their way again.
+/// Number of requests retained regardless of age. Above it, at most two expire per entry, because a clock
+/// jump ages all of them at once while some may still be retried.
 pub const REQUESTS_MIN: usize = 1000;
 
-/// The requests applied last.
+/// The most recently applied requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
-    by_id: PieceMap<RequestId, RequestUse>,
-    /// Oldest first. The clock never goes back, so this is also their order in time.
+    by_id: ShardedMap<RequestId, RequestRecord>,
+    /// Oldest first. The clock is monotonic, so this is also time order.
     order: VecDeque<RequestId>,
 }
 
 impl Requests {
-    pub(crate) fn get(&self, id: RequestId) -> Option<&RequestUse> {
+    pub(crate) fn get(&self, id: RequestId) -> Option<&RequestRecord> {
         self.by_id.get(&id)
     }
 
-    /// Oldest first.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (RequestId, &RequestUse)> {
+    /// Iterates from oldest to newest.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (RequestId, &RequestRecord)> {
         self.order.iter().filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
@@ -40,26 +40,26 @@ impl Requests {
         self.by_id.len()
     }
 
-    pub(crate) fn insert(&mut self, id: RequestId, used: RequestUse) {
-        if self.by_id.insert(id, used).is_none() {
+    pub(crate) fn insert(&mut self, id: RequestId, record: RequestRecord) {
+        if self.by_id.insert(id, record).is_none() {
             self.order.push_back(id);
         }
         while self.order.len() > REQUESTS_MAX {
-            self.forget_oldest();
+            self.evict_oldest();
         }
     }
 
     pub(crate) fn expire(&mut self, now: Timestamp) {
-        let is_old = |used: &RequestUse| now.since_ms(used.applied_at) > REQUEST_KEPT_MS;
+        let is_old = |record: &RequestRecord| now.since_ms(record.applied_at) > REQUEST_RETENTION_MS;
         for _ in 0..2 {
             let oldest = self.order.front().filter(|_| self.order.len() > REQUESTS_MIN);
             if oldest.and_then(|id| self.by_id.get(id)).is_some_and(is_old) {
-                self.forget_oldest();
+                self.evict_oldest();
             }
         }
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         if let Some(id) = self.order.pop_front() {
             self.by_id.remove(&id);
         }

@@ -1,4 +1,4 @@
-//! Security groups by id. The one of tasks that name none is always there.
+//! Security groups by ID. The default group always exists.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -38,18 +38,18 @@ impl SecurityGroups {
         self.0.remove(&id);
     }
 
-    /// Those that are not as every state begins with them.
-    pub(crate) fn changed(&self) -> Vec<Arc<SecurityGroup>> {
+    /// Returns all groups except an unmodified default group.
+    pub(crate) fn non_initial(&self) -> Vec<Arc<SecurityGroup>> {
         let initial = SecurityGroup::initial();
         self.iter().filter(|group| ***group != initial).cloned().collect()
     }
 
-    /// Whether there is anything that tasks with this configuration may not do.
-    pub(crate) fn are_closed(&self, network: Option<&NetworkConfiguration>) -> bool {
+    /// Returns whether the groups of this configuration restrict any traffic.
+    pub(crate) fn restrict_traffic(&self, network: Option<&NetworkConfiguration>) -> bool {
         let groups = groups_of(network);
         let is_open = |direction| {
-            let everything = SecurityGroupRule::everything(direction);
-            groups.iter().filter_map(|id| self.get(*id)).any(|group| group.rules.contains(&everything))
+            let allow_all = SecurityGroupRule::allow_all(direction);
+            groups.iter().filter_map(|id| self.get(*id)).any(|group| group.rules.contains(&allow_all))
         };
         !(is_open(Direction::Ingress) && is_open(Direction::Egress))
     }

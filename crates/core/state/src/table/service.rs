@@ -1,20 +1,20 @@
-//! Services by cluster and name, and the INACTIVE ones by the time they became so.
+//! Services by cluster and name, and INACTIVE services by closing time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use barque_model::id::{ClusterName, ServiceKey, ServiceName};
 use barque_model::{SchedulingStrategy, Service, Timestamp};
 
-/// How long an INACTIVE service stays describable, unless its name is used again before: clients wait for INACTIVE
-/// with `DescribeServices`, so it must not vanish under them, and a day is more than any of them waits.
-pub const INACTIVE_SERVICE_KEPT_MS: u64 = 24 * 60 * 60 * 1000;
+/// How long an INACTIVE service stays describable, unless its name is reused. Clients poll `DescribeServices`
+/// for INACTIVE, and a day exceeds any waiter's timeout.
+pub const INACTIVE_SERVICE_RETENTION_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// All services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Services {
     by_cluster: BTreeMap<ClusterName, BTreeMap<ServiceName, Arc<Service>>>,
     closed: BTreeSet<(Timestamp, ServiceKey)>,
-    /// DAEMON services that are not INACTIVE: whoever places anything leaves room for them.
+    /// DAEMON services that are not INACTIVE. Placement reserves capacity for them.
     daemons: BTreeSet<ServiceKey>,
 }
 
@@ -31,7 +31,7 @@ impl Services {
         self.by_cluster.get(cluster).into_iter().flat_map(BTreeMap::values)
     }
 
-    /// DAEMON services of a cluster that are not INACTIVE.
+    /// Returns the DAEMON services of a cluster that are not INACTIVE.
     pub(crate) fn daemons_of<'a>(
         &'a self,
         cluster: &'a ClusterName,
@@ -39,14 +39,14 @@ impl Services {
         self.daemons.iter().filter(move |key| key.cluster == *cluster).filter_map(|key| self.get(key))
     }
 
-    /// INACTIVE services with the time they became so, oldest first.
+    /// Returns the INACTIVE services with their closing times, oldest first.
     pub(crate) fn closed(&self) -> impl Iterator<Item = &(Timestamp, ServiceKey)> {
         self.closed.iter()
     }
 
-    /// Inserts a service or takes the place of one of the same key.
+    /// Inserts a service or replaces the one with the same key.
     pub(crate) fn put(&mut self, service: Arc<Service>) {
-        // A day holds few deleted services, and a name is rarely used again: no second index for this.
+        // Few services are deleted per day and names are rarely reused, so this scan needs no index.
         self.closed.retain(|(_, key)| *key != service.key);
         if service.scheduling_strategy == SchedulingStrategy::Daemon {
             self.daemons.insert(service.key.clone());
@@ -57,7 +57,7 @@ impl Services {
         of_cluster.insert(service.key.name.clone(), service);
     }
 
-    /// Changes a service in place, but for its key.
+    /// Mutates a service in place. The key must not change.
     pub(crate) fn change(
         &mut self,
         key: &ServiceKey,
@@ -68,14 +68,14 @@ impl Services {
         Some(Arc::clone(slot))
     }
 
-    /// Remembers when a service became INACTIVE.
+    /// Records when a service became INACTIVE.
     pub(crate) fn close(&mut self, key: ServiceKey, at: Timestamp) {
         self.daemons.remove(&key);
         self.closed.insert((at, key));
     }
 
     pub(crate) fn expire(&mut self, now: Timestamp) {
-        while self.closed.first().is_some_and(|(at, _)| now.since_ms(*at) > INACTIVE_SERVICE_KEPT_MS) {
+        while self.closed.first().is_some_and(|(at, _)| now.since_ms(*at) > INACTIVE_SERVICE_RETENTION_MS) {
             if let Some((_, key)) = self.closed.pop_first() {
                 self.remove(&key);
             }

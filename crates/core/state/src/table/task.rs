@@ -1,8 +1,8 @@
-//! Tasks by id, with indexes by cluster, service and instance, and those that are STOPPED by time.
+//! Tasks by ID, with indexes by cluster, service and instance, and STOPPED tasks by stop time.
 
-use super::brief::TaskBrief;
-use super::piece_map::PieceMap;
-use super::usage::{Usage, Was};
+use super::sharded_map::ShardedMap;
+use super::summary::TaskSummary;
+use super::usage::{PreviousUsage, Usage};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use barque_model::id::{ClusterName, DeploymentId, InstanceId, ServiceKey, ServiceName, TaskId};
@@ -14,16 +14,17 @@ use core::ops::Bound;
 /// All tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tasks {
-    by_id: PieceMap<TaskId, Arc<Task>>,
+    by_id: ShardedMap<TaskId, Arc<Task>>,
     by_cluster: BTreeMap<ClusterName, ClusterTasks>,
     by_instance: BTreeMap<InstanceId, BTreeSet<TaskId>>,
-    /// Those of each instance that are not STOPPED, with their generations. An instance that has run thousands has few of them.
+    /// The tasks of each instance that are not STOPPED, with their generations. This stays small even after
+    /// an instance has run thousands.
     assigned: BTreeMap<InstanceId, BTreeMap<TaskId, u64>>,
     stopped: BTreeSet<(Timestamp, TaskId)>,
     usage: BTreeMap<InstanceId, Usage>,
-    /// Those that wait for capacity, by the time they came to be.
+    /// Tasks waiting for capacity, by creation time.
     waiting: BTreeSet<(Timestamp, TaskId)>,
-    /// Addresses in the task network that no other task may get.
+    /// Addresses in the task network that tasks hold.
     addresses: BTreeSet<Ipv4Addr>,
 }
 
@@ -35,51 +36,52 @@ struct ClusterTasks {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ServiceTasks {
-    briefs: BTreeMap<TaskId, TaskBrief>,
+    summaries: BTreeMap<TaskId, TaskSummary>,
     counts: ServiceCounts,
-    /// How many of each deployment are desired to be RUNNING; none are left out.
-    wanted: BTreeMap<DeploymentId, u32>,
+    /// Number of tasks per deployment whose desired status is RUNNING. Zero counts are omitted.
+    desired_running: BTreeMap<DeploymentId, u32>,
 }
 
 impl ServiceTasks {
     fn add(&mut self, deployment: DeploymentId, last: TaskStatus, desired: DesiredStatus) {
         self.counts.add(last, desired);
         if desired == DesiredStatus::Running {
-            *self.wanted.entry(deployment).or_default() += 1;
+            *self.desired_running.entry(deployment).or_default() += 1;
         }
     }
 
     fn remove(&mut self, deployment: DeploymentId, last: TaskStatus, desired: DesiredStatus) {
         self.counts.remove(last, desired);
         if desired == DesiredStatus::Running
-            && let Some(wanted) = self.wanted.get_mut(&deployment)
+            && let Some(desired_running) = self.desired_running.get_mut(&deployment)
         {
-            *wanted = wanted.saturating_sub(1);
-            if *wanted == 0 {
-                self.wanted.remove(&deployment);
+            *desired_running = desired_running.saturating_sub(1);
+            if *desired_running == 0 {
+                self.desired_running.remove(&deployment);
             }
         }
     }
 }
 
-/// How many tasks a service has.
+/// Task counts of a service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ServiceCounts {
-    /// Not STOPPED.
+    /// Tasks that are not STOPPED.
     pub(crate) live: u32,
-    /// Desired to be RUNNING.
-    pub(crate) wanted: u32,
+    /// Tasks whose desired status is RUNNING.
+    pub(crate) desired_running: u32,
 }
 
 impl ServiceCounts {
     fn add(&mut self, last: TaskStatus, desired: DesiredStatus) {
         self.live += u32::from(last != TaskStatus::Stopped);
-        self.wanted += u32::from(desired == DesiredStatus::Running);
+        self.desired_running += u32::from(desired == DesiredStatus::Running);
     }
 
     fn remove(&mut self, last: TaskStatus, desired: DesiredStatus) {
         self.live = self.live.saturating_sub(u32::from(last != TaskStatus::Stopped));
-        self.wanted = self.wanted.saturating_sub(u32::from(desired == DesiredStatus::Running));
+        self.desired_running =
+            self.desired_running.saturating_sub(u32::from(desired == DesiredStatus::Running));
     }
 }
 
@@ -96,8 +98,8 @@ impl Tasks {
         self.by_id.len()
     }
 
-    /// The map itself, to be shared.
-    pub(crate) const fn all(&self) -> &PieceMap<TaskId, Arc<Task>> {
+    /// Returns the underlying map, for sharing with a snapshot.
+    pub(crate) const fn all(&self) -> &ShardedMap<TaskId, Arc<Task>> {
         &self.by_id
     }
 
@@ -120,46 +122,50 @@ impl Tasks {
         self.resolve(self.by_instance.get(&instance))
     }
 
-    /// Those on an instance that are not STOPPED, with their generations.
+    /// Returns the tasks on an instance that are not STOPPED, with their generations.
     pub(crate) fn assigned_to(&self, instance: InstanceId) -> impl Iterator<Item = (TaskId, u64)> {
         self.assigned.get(&instance).into_iter().flatten().map(|(id, generation)| (*id, *generation))
     }
 
-    /// Those of a service after an id that are `wanted`. The others are not read.
+    /// Returns a service's tasks with IDs greater than `after` whose summaries match the predicate. Other
+    /// tasks are not loaded.
     pub(crate) fn of_service(
         &self,
         key: &ServiceKey,
         after: Option<TaskId>,
-        wanted: impl Fn(&TaskBrief) -> bool,
+        predicate: impl Fn(&TaskSummary) -> bool,
     ) -> impl Iterator<Item = &Arc<Task>> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let briefs = self
+        let summaries = self
             .service_tasks(key)
             .into_iter()
-            .flat_map(move |tasks| tasks.briefs.range((start, Bound::Unbounded)));
-        briefs.filter(move |(_, brief)| wanted(brief)).filter_map(|(id, _)| self.by_id.get(id))
+            .flat_map(move |tasks| tasks.summaries.range((start, Bound::Unbounded)));
+        summaries.filter(move |(_, summary)| predicate(summary)).filter_map(|(id, _)| self.by_id.get(id))
     }
 
-    pub(crate) fn briefs_of_service(&self, key: &ServiceKey) -> impl Iterator<Item = (&TaskId, &TaskBrief)> {
-        self.service_tasks(key).into_iter().flat_map(|tasks| &tasks.briefs)
+    pub(crate) fn summaries_of_service(
+        &self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = (&TaskId, &TaskSummary)> {
+        self.service_tasks(key).into_iter().flat_map(|tasks| &tasks.summaries)
     }
 
     pub(crate) fn counts_of_service(&self, key: &ServiceKey) -> ServiceCounts {
         self.service_tasks(key).map(|tasks| tasks.counts).unwrap_or_default()
     }
 
-    /// How many tasks of a deployment are desired to be RUNNING.
-    pub(crate) fn wanted_of(&self, key: &ServiceKey, deployment: DeploymentId) -> u32 {
+    /// Returns the number of a deployment's tasks whose desired status is RUNNING.
+    pub(crate) fn desired_running_count(&self, key: &ServiceKey, deployment: DeploymentId) -> u32 {
         let of_service = self.service_tasks(key);
-        of_service.and_then(|tasks| tasks.wanted.get(&deployment)).copied().unwrap_or_default()
+        of_service.and_then(|tasks| tasks.desired_running.get(&deployment)).copied().unwrap_or_default()
     }
 
-    /// STOPPED tasks, those that stopped first before the others.
+    /// Returns the STOPPED tasks, oldest first.
     pub(crate) fn stopped(&self) -> impl Iterator<Item = &(Timestamp, TaskId)> {
         self.stopped.iter()
     }
 
-    /// STOPPED tasks, those that stopped last before the others, from below a time and an id on.
+    /// Returns the STOPPED tasks, newest first, starting after the optional cursor `before`.
     pub(crate) fn stopped_before(
         &self,
         before: Option<(Timestamp, TaskId)>,
@@ -176,27 +182,27 @@ impl Tasks {
         self.usage.get(&instance)
     }
 
-    /// Instances on which something is taken.
+    /// Returns the usage of every instance that has reservations.
     pub(crate) fn usages(&self) -> impl Iterator<Item = (InstanceId, &Usage)> {
         self.usage.iter().map(|(id, usage)| (*id, usage))
     }
 
-    /// Whether a task has the address.
+    /// Returns whether a task holds the address.
     pub(crate) fn holds_address(&self, address: Ipv4Addr) -> bool {
         self.addresses.contains(&address)
     }
 
-    /// How many addresses of a range belong to tasks.
+    /// Returns the number of addresses in `range` that tasks hold.
     pub(crate) fn addresses_in(&self, range: AddressRange) -> u32 {
         self.addresses.range(range.first()..=range.last()).map(|_| 1).sum()
     }
 
-    /// Whether any task has an address.
+    /// Returns whether any task holds an address.
     pub(crate) fn has_addresses(&self) -> bool {
         !self.addresses.is_empty()
     }
 
-    /// Adds a task whose id is not in use.
+    /// Adds a task whose ID is not in use.
     pub(crate) fn insert(&mut self, task: Arc<Task>) {
         let id = task.id;
         if !self.by_cluster.contains_key(&task.cluster) {
@@ -209,7 +215,7 @@ impl Tasks {
                     of_cluster.services.insert(name.clone(), ServiceTasks::default());
                 }
                 if let Some(of_service) = of_cluster.services.get_mut(name) {
-                    of_service.briefs.extend(TaskBrief::of(&task).map(|brief| (id, brief)));
+                    of_service.summaries.extend(TaskSummary::of(&task).map(|summary| (id, summary)));
                     of_service.add(*deployment, task.last_status, task.desired_status);
                 }
             }
@@ -233,12 +239,12 @@ impl Tasks {
         self.by_id.insert(id, task);
     }
 
-    /// Those that wait for capacity, the longest waiting first.
+    /// Returns the tasks that are waiting for capacity, oldest first.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.waiting.iter().filter_map(|(_, id)| self.by_id.get(id))
     }
 
-    /// Puts a task that waits on an instance, and changes it with that.
+    /// Assigns a waiting task to an instance and applies `change` to it.
     pub(crate) fn place(
         &mut self,
         id: TaskId,
@@ -253,42 +259,44 @@ impl Tasks {
         Some(task)
     }
 
-    /// Changes a task in place. Its status, times and words may change, and the ports that its machine chose for it, and its
-    /// address be released when it is STOPPED; its id, cluster, service, instance, group and what else it reserves may not, so
-    /// that only the counts, those ports and the order of STOPPED tasks can need a change with it.
+    /// Mutates a task in place.
+    ///
+    /// Its status, times, reasons and dynamic ports may change, and its address may be released when it is
+    /// STOPPED. Its ID, cluster, service, instance, group and other reservations must not, so only the
+    /// counts, dynamic ports and stopped index need updating.
     pub(crate) fn change<R>(&mut self, id: TaskId, change: impl FnOnce(&mut Task) -> R) -> Option<R> {
         let slot = self.by_id.get_mut(&id)?;
         let (last, desired, generation) = (slot.last_status, slot.desired_status, slot.generation);
-        let (was, brief) = (Was::of(slot), TaskBrief::of(slot));
+        let (before, summary) = (PreviousUsage::of(slot), TaskSummary::of(slot));
         let result = change(Arc::make_mut(slot));
         let task: &Task = slot;
-        let now = TaskBrief::of(task);
-        if now != brief
+        let new_summary = TaskSummary::of(task);
+        if new_summary != summary
             && let Some((name, deployment)) = &task.service
             && let Some(of_cluster) = self.by_cluster.get_mut(&task.cluster)
             && let Some(of_service) = of_cluster.services.get_mut(name)
         {
-            of_service.briefs.extend(now.map(|brief| (id, brief)));
+            of_service.summaries.extend(new_summary.map(|summary| (id, summary)));
             of_service.remove(*deployment, last, desired);
             of_service.add(*deployment, task.last_status, task.desired_status);
         }
         if !task.is_stopped()
             && let Some(usage) = task.instance.and_then(|instance| self.usage.get_mut(&instance))
         {
-            usage.rebind(task, &was);
+            usage.rebind(task, &before);
         }
         if task.generation != generation
-            && let Some(known) =
+            && let Some(stored_generation) =
                 task.instance.and_then(|instance| self.assigned.get_mut(&instance)?.get_mut(&id))
         {
-            *known = task.generation;
+            *stored_generation = task.generation;
         }
         if (last, desired) == (task.last_status, task.desired_status) {
             return Some(result);
         }
         if !task.is_stopped() {
             if let Some(usage) = task.instance.and_then(|instance| self.usage.get_mut(&instance)) {
-                usage.recount(task, &was);
+                usage.recount(task, &before);
             }
         } else if last != TaskStatus::Stopped {
             self.stopped.insert((task.times.stopped_at.unwrap_or_default(), id));
@@ -296,8 +304,8 @@ impl Tasks {
             if let Some(interface) = task.interface.filter(|interface| interface.is_released) {
                 self.addresses.remove(&interface.address);
             }
-            release(&mut self.usage, task, &was);
-            withdraw(&mut self.assigned, task);
+            release(&mut self.usage, task, &before);
+            unassign(&mut self.assigned, task);
         }
         Some(result)
     }
@@ -312,9 +320,9 @@ impl Tasks {
             if let Some((name, deployment)) = &task.service
                 && let Some(of_service) = of_cluster.services.get_mut(name)
             {
-                of_service.briefs.remove(&id);
+                of_service.summaries.remove(&id);
                 of_service.remove(*deployment, task.last_status, task.desired_status);
-                if of_service.briefs.is_empty() {
+                if of_service.summaries.is_empty() {
                     of_cluster.services.remove(name);
                 }
             }
@@ -334,8 +342,8 @@ impl Tasks {
             self.stopped.remove(&(task.times.stopped_at.unwrap_or_default(), id));
         } else {
             self.waiting.remove(&(task.times.created_at, id));
-            release(&mut self.usage, &task, &Was::of(&task));
-            withdraw(&mut self.assigned, &task);
+            release(&mut self.usage, &task, &PreviousUsage::of(&task));
+            unassign(&mut self.assigned, &task);
         }
         Some(task)
     }
@@ -349,23 +357,23 @@ impl Tasks {
     }
 }
 
-fn release(usages: &mut BTreeMap<InstanceId, Usage>, task: &Task, was: &Was) {
+fn release(usages: &mut BTreeMap<InstanceId, Usage>, task: &Task, before: &PreviousUsage) {
     if let Some(instance) = task.instance
         && let Some(usage) = usages.get_mut(&instance)
     {
-        usage.remove(task, was);
+        usage.remove(task, before);
         if usage.is_empty() {
             usages.remove(&instance);
         }
     }
 }
 
-/// The service that a task belongs to.
+/// Returns the key of the task's service, if any.
 pub(crate) fn service_key(task: &Task) -> Option<ServiceKey> {
     task.service.as_ref().map(|(name, _)| ServiceKey { cluster: task.cluster.clone(), name: name.clone() })
 }
 
-fn withdraw(assigned: &mut BTreeMap<InstanceId, BTreeMap<TaskId, u64>>, task: &Task) {
+fn unassign(assigned: &mut BTreeMap<InstanceId, BTreeMap<TaskId, u64>>, task: &Task) {
     if let Some(instance) = task.instance
         && let Some(tasks) = assigned.get_mut(&instance)
     {

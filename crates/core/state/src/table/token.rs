@@ -1,34 +1,34 @@
-//! Client tokens, and in the order of their use.
+//! Client tokens, by value and by time of use.
 
-use super::piece_map::PieceMap;
-use crate::request::TokenUse;
+use super::sharded_map::ShardedMap;
+use crate::request::TokenRecord;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use barque_model::{Timestamp, limits};
 
-/// How many client tokens are remembered at most, however young. ECS promises none for longer than it likes ("up to
-/// 24 hours"), and boto3 invents one for every `RunTask`, so that a busy caller fills this: about 20 MiB.
+/// Maximum number of client tokens retained, regardless of age: about 20 MiB. ECS promises only "up to 24
+/// hours", and boto3 generates a token for every `RunTask`, so a busy caller reaches this limit.
 pub const TOKENS_MAX: usize = 100_000;
 
-/// Of how many of them it is remembered why they started less than they should: up to 20 KiB each. A call is repeated soon.
+/// Number of tokens whose failures are retained, at up to 20 KiB each. Retries happen soon after the call.
 const FAILED_MAX: usize = 1000;
 
 /// All client tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tokens {
-    by_token: PieceMap<String, TokenUse>,
+    by_token: ShardedMap<String, TokenRecord>,
     by_time: BTreeSet<(Timestamp, String)>,
-    /// Those with failures, by time too.
+    /// Tokens with failures, ordered by time.
     failed: BTreeSet<(Timestamp, String)>,
 }
 
 impl Tokens {
-    pub(crate) fn get(&self, token: &str) -> Option<&TokenUse> {
+    pub(crate) fn get(&self, token: &str) -> Option<&TokenRecord> {
         self.by_token.get(token)
     }
 
-    /// The map itself, to be shared.
-    pub(crate) const fn all(&self) -> &PieceMap<String, TokenUse> {
+    /// Returns the underlying map, for sharing with a snapshot.
+    pub(crate) const fn all(&self) -> &ShardedMap<String, TokenRecord> {
         &self.by_token
     }
 
@@ -36,39 +36,39 @@ impl Tokens {
         self.by_token.len()
     }
 
-    pub(crate) fn insert(&mut self, token: String, used: TokenUse) {
+    pub(crate) fn insert(&mut self, token: String, record: TokenRecord) {
         if let Some(before) = self.by_token.get(token.as_str()) {
-            let place = (before.used_at, token.clone());
-            self.by_time.remove(&place);
-            self.failed.remove(&place);
+            let time_key = (before.used_at, token.clone());
+            self.by_time.remove(&time_key);
+            self.failed.remove(&time_key);
         }
-        let place = (used.used_at, token.clone());
-        if !used.failures.is_empty() {
-            self.failed.insert(place.clone());
+        let time_key = (record.used_at, token.clone());
+        if !record.failures.is_empty() {
+            self.failed.insert(time_key.clone());
         }
-        self.by_time.insert(place);
-        self.by_token.insert(token, used);
+        self.by_time.insert(time_key);
+        self.by_token.insert(token, record);
         while self.by_token.len() > TOKENS_MAX {
-            self.forget_oldest();
+            self.evict_oldest();
         }
         while self.failed.len() > FAILED_MAX {
             let Some((_, token)) = self.failed.pop_first() else { break };
-            if let Some(used) = self.by_token.get_mut(token.as_str()) {
-                used.failures.clear();
+            if let Some(record) = self.by_token.get_mut(token.as_str()) {
+                record.failures.clear();
             }
         }
     }
 
     pub(crate) fn expire(&mut self, now: Timestamp) {
-        while self.by_time.first().is_some_and(|(at, _)| now.since_ms(*at) > limits::TOKEN_KEPT_MS) {
-            self.forget_oldest();
+        while self.by_time.first().is_some_and(|(at, _)| now.since_ms(*at) > limits::TOKEN_RETENTION_MS) {
+            self.evict_oldest();
         }
     }
 
-    fn forget_oldest(&mut self) {
-        if let Some(place) = self.by_time.pop_first() {
-            self.failed.remove(&place);
-            self.by_token.remove(place.1.as_str());
+    fn evict_oldest(&mut self) {
+        if let Some(time_key) = self.by_time.pop_first() {
+            self.failed.remove(&time_key);
+            self.by_token.remove(time_key.1.as_str());
         }
     }
 }

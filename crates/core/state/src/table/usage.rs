@@ -1,4 +1,4 @@
-//! What the tasks of an instance take.
+//! Per-instance totals of what tasks reserve.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -6,56 +6,56 @@ use alloc::vec::Vec;
 use barque_model::device::Device;
 use barque_model::{Port, Resources, Task, TaskStatus};
 
-/// The sum over all tasks of an instance that are not STOPPED.
+/// The totals over all tasks of an instance that are not STOPPED.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Usage {
-    /// CPU and memory taken.
+    /// Reserved CPU and memory.
     pub reserved: Resources,
-    /// Host ports taken because task definitions name them.
+    /// Static host ports from task definitions.
     pub ports: BTreeSet<Port>,
-    /// Those that the machine chose for running tasks, with the number of tasks that say so: one that has ended may tell that
-    /// later than its successor on the port tells that it runs.
+    /// Dynamic host ports, each with the number of tasks that report it. The count can exceed one because a
+    /// task's exit may be reported after its successor on the port has started.
     pub dynamic_ports: BTreeMap<Port, u32>,
-    /// What is taken of its GPUs and the like, in thousandths of each.
+    /// Allocation of each device, in thousandths.
     pub devices: BTreeMap<Device, u32>,
-    /// Its tasks by group.
+    /// Task counts by group.
     pub groups: BTreeMap<String, GroupUsage>,
     /// Tasks that are RUNNING.
     pub running_tasks: u32,
     /// Tasks that are neither RUNNING nor STOPPED.
     pub pending_tasks: u32,
-    /// Tasks with an interface of their own.
+    /// Tasks with their own network interface.
     pub interfaces: u32,
 }
 
-/// The tasks of a group on an instance that are not STOPPED.
+/// Counts of a group's tasks on an instance that are not STOPPED.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupUsage {
-    /// All of them.
+    /// Total number of tasks.
     pub present: u32,
-    /// Those of them that are on their way out.
-    pub leaving: u32,
+    /// Number of those that are stopping.
+    pub terminating: u32,
 }
 
-/// How a task counted before it changed.
+/// How a task contributed to the totals before it changed.
 #[derive(Debug, Clone)]
-pub(super) struct Was {
+pub(super) struct PreviousUsage {
     last_status: TaskStatus,
-    is_leaving: bool,
+    is_terminating: bool,
     dynamic_ports: Vec<Port>,
 }
 
-impl Was {
+impl PreviousUsage {
     pub(super) fn of(task: &Task) -> Self {
         let dynamic_ports = task.dynamic_ports().collect();
-        Self { last_status: task.last_status, is_leaving: task.is_leaving(), dynamic_ports }
+        Self { last_status: task.last_status, is_terminating: task.is_terminating(), dynamic_ports }
     }
 }
 
 impl Usage {
-    /// Takes what the task takes. It must not be STOPPED.
+    /// Adds a task's reservations. The task must not be STOPPED.
     pub(super) fn add(&mut self, task: &Task) {
-        self.reserved = self.reserved.plus(task.reserved);
+        self.reserved = self.reserved.saturating_add(task.reserved);
         self.ports.extend(task.ports.iter().copied());
         self.bind(task);
         for share in &task.devices {
@@ -66,14 +66,14 @@ impl Usage {
         }
         if let Some(group) = self.groups.get_mut(&task.group) {
             group.present += 1;
-            group.leaving += u32::from(task.is_leaving());
+            group.terminating += u32::from(task.is_terminating());
         }
         self.interfaces += u32::from(task.interface.is_some());
         *self.counter(task.last_status) += 1;
     }
 
-    /// Gives back what the task took while it was as `was` says, not STOPPED.
-    pub(super) fn remove(&mut self, task: &Task, was: &Was) {
+    /// Releases the reservations that a task held in its previous state, which was not STOPPED.
+    pub(super) fn remove(&mut self, task: &Task, before: &PreviousUsage) {
         self.reserved = Resources {
             cpu_units: self.reserved.cpu_units.saturating_sub(task.reserved.cpu_units),
             memory_mib: self.reserved.memory_mib.saturating_sub(task.reserved.memory_mib),
@@ -81,42 +81,42 @@ impl Usage {
         for port in &task.ports {
             self.ports.remove(port);
         }
-        self.unbind(&was.dynamic_ports);
+        self.unbind(&before.dynamic_ports);
         for share in &task.devices {
-            if let Some(taken) = self.devices.get_mut(&share.device) {
-                *taken = taken.saturating_sub(share.thousandths);
-                if *taken == 0 {
+            if let Some(allocated) = self.devices.get_mut(&share.device) {
+                *allocated = allocated.saturating_sub(share.thousandths);
+                if *allocated == 0 {
                     self.devices.remove(&share.device);
                 }
             }
         }
         if let Some(group) = self.groups.get_mut(&task.group) {
             group.present = group.present.saturating_sub(1);
-            group.leaving = group.leaving.saturating_sub(u32::from(was.is_leaving));
+            group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
             if group.present == 0 {
                 self.groups.remove(&task.group);
             }
         }
         self.interfaces = self.interfaces.saturating_sub(u32::from(task.interface.is_some()));
-        let counter = self.counter(was.last_status);
+        let counter = self.counter(before.last_status);
         *counter = counter.saturating_sub(1);
     }
 
-    /// The task was as `was` says and has changed; neither then nor now is it STOPPED.
-    pub(super) fn recount(&mut self, task: &Task, was: &Was) {
+    /// Updates the counts after a task changed between two states that are not STOPPED.
+    pub(super) fn recount(&mut self, task: &Task, before: &PreviousUsage) {
         if let Some(group) = self.groups.get_mut(&task.group) {
-            group.leaving = group.leaving.saturating_sub(u32::from(was.is_leaving));
-            group.leaving += u32::from(task.is_leaving());
+            group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
+            group.terminating += u32::from(task.is_terminating());
         }
-        let counter = self.counter(was.last_status);
+        let counter = self.counter(before.last_status);
         *counter = counter.saturating_sub(1);
         *self.counter(task.last_status) += 1;
     }
 
-    /// The machine has chosen other ports for the task than it had.
-    pub(super) fn rebind(&mut self, task: &Task, was: &Was) {
-        if !task.dynamic_ports().eq(was.dynamic_ports.iter().copied()) {
-            self.unbind(&was.dynamic_ports);
+    /// Updates the dynamic ports if the task's have changed.
+    pub(super) fn rebind(&mut self, task: &Task, before: &PreviousUsage) {
+        if !task.dynamic_ports().eq(before.dynamic_ports.iter().copied()) {
+            self.unbind(&before.dynamic_ports);
             self.bind(task);
         }
     }
@@ -138,9 +138,9 @@ impl Usage {
         }
     }
 
-    /// Whether a host port is taken, however it came to that.
+    /// Returns whether a host port is in use, statically or dynamically.
     #[must_use]
-    pub fn has_taken(&self, port: &Port) -> bool {
+    pub fn is_port_in_use(&self, port: &Port) -> bool {
         self.ports.contains(port) || self.dynamic_ports.contains_key(port)
     }
 
@@ -148,7 +148,7 @@ impl Usage {
         if status == TaskStatus::Running { &mut self.running_tasks } else { &mut self.pending_tasks }
     }
 
-    /// Whether nothing is taken.
+    /// Returns whether nothing is reserved.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()

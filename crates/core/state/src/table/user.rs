@@ -1,4 +1,4 @@
-//! Users by name, and by the ids of their access keys.
+//! Users by name and by access key ID.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -25,13 +25,13 @@ impl Users {
         self.by_name.len()
     }
 
-    /// The access key of this id with its user.
+    /// Returns an access key and its user.
     pub(crate) fn access_key(&self, id: &str) -> Option<(&Arc<User>, &AccessKey)> {
         let user = self.by_name.get(self.by_key.get(id)?)?;
         Some((user, user.access_keys.iter().find(|key| key.id == id)?))
     }
 
-    /// Puts a user in the place of the one of his name.
+    /// Inserts a user or replaces the one with the same name.
     pub(crate) fn put(&mut self, user: Arc<User>) {
         self.remove(&user.name);
         self.by_key.extend(user.access_keys.iter().map(|key| (key.id.clone(), user.name.clone())));
@@ -39,8 +39,8 @@ impl Users {
     }
 
     pub(crate) fn remove(&mut self, name: &UserName) {
-        let gone = self.by_name.remove(name);
-        for key in gone.iter().flat_map(|user| &user.access_keys) {
+        let removed = self.by_name.remove(name);
+        for key in removed.iter().flat_map(|user| &user.access_keys) {
             self.by_key.remove(&key.id);
         }
     }

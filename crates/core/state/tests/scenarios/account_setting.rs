@@ -1,4 +1,4 @@
-use crate::{check, tell};
+use crate::{apply_and_show, check};
 use barque_model::AccountSettingName;
 use barque_state::Command;
 use barque_state::command::SetAccountSetting;
@@ -13,7 +13,7 @@ fn set(principal: &str, value: Option<&str>) -> Command {
 }
 
 #[test]
-fn each_principal_has_settings_of_its_own() {
+fn settings_are_per_principal() {
     check(
         |world| {
             let commands = [
@@ -23,10 +23,10 @@ fn each_principal_has_settings_of_its_own() {
                 set("ann", None),
                 set("ann", None),
             ];
-            let text = commands.map(|command| tell(world, command)).concat();
-            let of =
+            let text = commands.map(|command| apply_and_show(world, command)).concat();
+            let setting_of =
                 |principal| world.state().account_setting(AccountSettingName::TaskLongArnFormat, principal);
-            format!("{text}{:?} {:?}", of("ann"), of("root"))
+            format!("{text}{:?} {:?}", setting_of("ann"), setting_of("root"))
         },
         expect![[r#"
             done

@@ -1,4 +1,4 @@
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::{Tag, TaskStatus};
 use barque_state::Command;
 use barque_state::command::{CloseService, CreateCluster, DeleteCluster, DeleteService, DeregisterInstance};
@@ -14,10 +14,11 @@ fn delete(name: &str) -> Command {
 }
 
 #[test]
-fn an_active_cluster_is_answered_as_it_is() {
+fn create_returns_existing_active_cluster() {
     check(
         |world| {
-            let text = tell(world, create("blue", "first")) + &tell(world, create("blue", "second"));
+            let text = apply_and_show(world, create("blue", "first"))
+                + &apply_and_show(world, create("blue", "second"));
             let tags = &world.state().cluster(&cluster_name("blue")).unwrap().tags;
             format!("{text}{}", tags[0].key)
         },
@@ -30,11 +31,11 @@ fn an_active_cluster_is_answered_as_it_is() {
 }
 
 #[test]
-fn a_deleted_cluster_stays_inactive_until_it_is_created_again() {
+fn deleted_cluster_stays_inactive_until_recreated() {
     check(
         |world| {
             [delete("blue"), create("blue", "a"), delete("blue"), delete("blue"), create("blue", "b")]
-                .map(|command| tell(world, command))
+                .map(|command| apply_and_show(world, command))
                 .concat()
         },
         expect![[r#"
@@ -51,13 +52,13 @@ fn a_deleted_cluster_stays_inactive_until_it_is_created_again() {
 }
 
 #[test]
-fn a_cluster_in_use_is_not_deleted() {
+fn rejects_deleting_cluster_in_use() {
     check(
         |world| {
             let i1 = world.instance(1, "a", 1024, 1024);
             let web = world.definition("web", 128, 128, &[]);
             let key = world.service("site", &web, 1);
-            let mut text = tell(world, delete("default"));
+            let mut text = apply_and_show(world, delete("default"));
             let task = world.service_task(1, "site", i1);
             world.report(task, TaskStatus::Stopped);
             let cluster = cluster_name("default");
@@ -66,11 +67,11 @@ fn a_cluster_in_use_is_not_deleted() {
                 instance: i1,
                 force: false,
             }));
-            text += &tell(world, delete("default"));
+            text += &apply_and_show(world, delete("default"));
             world.accept(Command::DeleteService(DeleteService { key: key.clone(), force: true }));
-            text += &tell(world, delete("default"));
+            text += &apply_and_show(world, delete("default"));
             world.accept(Command::CloseService(CloseService { key }));
-            text + &tell(world, delete("default"))
+            text + &apply_and_show(world, delete("default"))
         },
         expect![[r#"
             rejected: The Cluster cannot be deleted while Container Instances are active or draining.

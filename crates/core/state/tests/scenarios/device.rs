@@ -1,4 +1,4 @@
-//! GPUs: who gets which, and that none is given twice.
+//! GPU allocation.
 
 use crate::{check, cluster_name};
 use barque_model::container_definition::{ResourceRequirement, ResourceType};
@@ -13,8 +13,8 @@ use barque_state::command::{NewTask, RegisterInstance, StartTasks};
 use barque_state::{Command, Output};
 use expect_test::expect;
 
-/// A machine with so many GPUs.
-fn machine(world: &mut Builder, gpus: u32) {
+/// Registers an instance with the given number of GPUs.
+fn register_gpu_instance(world: &mut Builder, gpus: u32) {
     let device = |number: u32| Device { kind: ResourceType::Gpu, id: format!("GPU-{number}") };
     world.accept(Command::RegisterInstance(RegisterInstance {
         id: InstanceId(1),
@@ -29,10 +29,10 @@ fn machine(world: &mut Builder, gpus: u32) {
     }));
 }
 
-/// A definition whose containers want these amounts.
-fn wants(world: &mut Builder, amounts: &[&str]) -> TaskDefinitionId {
-    let container = |(at, amount): (usize, &&str)| ContainerDefinition {
-        name: format!("c{at}"),
+/// Registers a definition with one container per GPU amount.
+fn gpu_definition(world: &mut Builder, amounts: &[&str]) -> TaskDefinitionId {
+    let container = |(index, amount): (usize, &&str)| ContainerDefinition {
+        name: format!("c{index}"),
         image: "image".into(),
         memory_mib: Some(64),
         essential: true,
@@ -47,31 +47,31 @@ fn wants(world: &mut Builder, amounts: &[&str]) -> TaskDefinitionId {
     world.register(TaskDefinitionSpec::new(Family::new("train").unwrap(), containers))
 }
 
-/// Starts a task and says what it got, or why it did not start.
+/// Starts a task and describes its devices or its rejection.
 fn start(world: &mut Builder, number: u128, amounts: &[&str]) -> String {
     start_with(world, number, amounts, TaskOverride::default())
 }
 
 fn start_with(world: &mut Builder, number: u128, amounts: &[&str], overrides: TaskOverride) -> String {
-    let definition = wants(world, amounts);
+    let definition = gpu_definition(world, amounts);
     let tasks = vec![NewTask { overrides, ..new_task(number, &definition, InstanceId(1)) }];
     let start = StartTasks { cluster: cluster_name("default"), tasks, token: None };
-    let Output::Tasks { accepted, refused } = world.accept(Command::StartTasks(start)) else {
-        panic!("tasks are answered with tasks");
+    let Output::Tasks { accepted, rejected } = world.accept(Command::StartTasks(start)) else {
+        panic!("expected Output::Tasks");
     };
     let share = |share: &barque_model::device::DeviceShare| {
         format!(" {} {} {}", share.container, share.device.id, share.thousandths)
     };
-    let got = accepted.iter().flat_map(|task| &task.devices).map(share);
-    let why = refused.iter().map(|(_, rejection)| format!(" {rejection}"));
-    format!("{number}:{}\n", got.chain(why).collect::<Vec<_>>().join(","))
+    let allocated = accepted.iter().flat_map(|task| &task.devices).map(share);
+    let reasons = rejected.iter().map(|(_, rejection)| format!(" {rejection}"));
+    format!("{number}:{}\n", allocated.chain(reasons).collect::<Vec<_>>().join(","))
 }
 
 #[test]
-fn each_container_gets_its_gpus_and_a_stopped_task_gives_them_back() {
+fn allocates_gpus_per_container_and_releases_on_stop() {
     check(
         |world| {
-            machine(world, 3);
+            register_gpu_instance(world, 3);
             let mut text = start(world, 1, &["1", "1"]);
             text += &start(world, 2, &["2"]);
             text += &start(world, 3, &["1"]);
@@ -88,10 +88,10 @@ fn each_container_gets_its_gpus_and_a_stopped_task_gives_them_back() {
 }
 
 #[test]
-fn parts_share_a_gpu_and_whole_ones_stay_whole() {
+fn fractional_requests_pack_onto_one_gpu() {
     check(
         |world| {
-            machine(world, 2);
+            register_gpu_instance(world, 2);
             let mut text = start(world, 1, &["0.5"]);
             text += &start(world, 2, &["0.3"]);
             text += &start(world, 3, &["0.3", "1"]);
@@ -107,11 +107,11 @@ fn parts_share_a_gpu_and_whole_ones_stay_whole() {
 }
 
 #[test]
-fn one_task_may_want_other_gpus_than_its_definition() {
+fn override_replaces_gpu_requirements() {
     check(
         |world| {
-            machine(world, 2);
-            let over = |container: &str, value: &str| TaskOverride {
+            register_gpu_instance(world, 2);
+            let override_gpus = |container: &str, value: &str| TaskOverride {
                 containers: vec![ContainerOverride {
                     name: container.into(),
                     resource_requirements: vec![ResourceRequirement {
@@ -123,9 +123,9 @@ fn one_task_may_want_other_gpus_than_its_definition() {
                 }],
                 ..TaskOverride::default()
             };
-            let mut text = start_with(world, 1, &["1", "1"], over("c1", "0.5"));
-            text += &start_with(world, 2, &["2"], over("c0", "many"));
-            text + &start_with(world, 3, &["2"], over("c0", "0.5"))
+            let mut text = start_with(world, 1, &["1", "1"], override_gpus("c1", "0.5"));
+            text += &start_with(world, 2, &["2"], override_gpus("c0", "many"));
+            text + &start_with(world, 3, &["2"], override_gpus("c0", "0.5"))
         },
         expect![[r#"
             1: c0 GPU-0 1000, c1 GPU-1 500

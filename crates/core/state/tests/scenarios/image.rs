@@ -1,4 +1,4 @@
-//! What the images of a service's revision stand for.
+//! Image digest pinning for service revisions.
 
 use crate::check;
 use barque_model::container_definition::ContainerDefinition;
@@ -10,8 +10,8 @@ use barque_state::builder::{Builder, task_report};
 use barque_state::command::{ReportTasks, ServiceChanges, UpdateService};
 use expect_test::expect;
 
-/// One instance, and a service whose container `loose` follows its tag.
-fn site(world: &mut Builder) -> InstanceId {
+/// Creates one instance and a service whose container `loose` has version consistency disabled.
+fn setup_site(world: &mut Builder) -> InstanceId {
     let i1 = world.instance(1, "a", 4096, 4096);
     let container = |name: &str, version_consistency| ContainerDefinition {
         name: name.into(),
@@ -27,8 +27,8 @@ fn site(world: &mut Builder) -> InstanceId {
     i1
 }
 
-/// A task says that it has its images: each `NAME=DIGIT`, with `!` if no registry knows it.
-fn pulled(world: &mut Builder, task: u128, images: &str) {
+/// Reports a task's images, each as `NAME=DIGIT`, with a trailing `!` if it is not from a registry.
+fn report_images(world: &mut Builder, task: u128, images: &str) {
     let container = |word: &str| {
         let (name, digit) = word.trim_end_matches('!').split_once('=').unwrap();
         ContainerReport {
@@ -49,7 +49,7 @@ fn pulled(world: &mut Builder, task: u128, images: &str) {
     world.accept(Command::ReportTasks(ReportTasks { instance: InstanceId(1), reports: vec![report] }));
 }
 
-/// The digests of each revision, the youngest first, by their first digit.
+/// Formats each revision's digests by their first digit, newest revision first.
 fn revisions(world: &Builder) -> String {
     let service = world.state().services().next().unwrap();
     let images = service.revisions.iter().map(|revision| {
@@ -60,15 +60,15 @@ fn revisions(world: &Builder) -> String {
 }
 
 #[test]
-fn all_tasks_of_a_revision_get_what_its_first_one_got() {
+fn first_task_pins_digests_for_revision() {
     check(
         |world| {
-            let i1 = site(world);
+            let i1 = setup_site(world);
             world.service_task(1, "site", i1);
             world.service_task(2, "site", i1);
-            pulled(world, 1, "main=1 loose=1");
+            report_images(world, 1, "main=1 loose=1");
             let first = revisions(world);
-            pulled(world, 2, "main=2 side=2");
+            report_images(world, 2, "main=2 side=2");
             let both = revisions(world);
             let key = world.state().services().next().unwrap().key.clone();
             let changes = ServiceChanges { force_new_deployment: true, ..ServiceChanges::default() };
@@ -78,7 +78,7 @@ fn all_tasks_of_a_revision_get_what_its_first_one_got() {
                 deployment: DeploymentId(77),
             }));
             world.service_task(3, "site", i1);
-            pulled(world, 3, "main=3");
+            report_images(world, 3, "main=3");
             [first, both, revisions(world)].concat()
         },
         expect![[r#"
@@ -90,12 +90,12 @@ fn all_tasks_of_a_revision_get_what_its_first_one_got() {
 }
 
 #[test]
-fn an_image_that_no_registry_knows_stays_what_each_machine_has() {
+fn local_image_is_not_pinned() {
     check(
         |world| {
-            let i1 = site(world);
+            let i1 = setup_site(world);
             world.service_task(1, "site", i1);
-            pulled(world, 1, "main=1! side=1");
+            report_images(world, 1, "main=1! side=1");
             revisions(world)
         },
         expect![[r#"

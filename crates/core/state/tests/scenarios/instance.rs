@@ -1,5 +1,5 @@
 use crate::support::render;
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::{Attribute, InstanceId, InstanceStatus, Port, Protocol, Resources, TaskStatus};
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
@@ -8,7 +8,7 @@ use barque_state::command::{
 };
 use expect_test::expect;
 
-fn describe(cluster: &str, cpu_units: u32) -> RegisterInstance {
+fn registration(cluster: &str, cpu_units: u32) -> RegisterInstance {
     RegisterInstance {
         id: InstanceId(1),
         cluster: cluster_name(cluster),
@@ -23,7 +23,7 @@ fn describe(cluster: &str, cpu_units: u32) -> RegisterInstance {
 }
 
 fn register(cluster: &str, cpu_units: u32) -> Command {
-    Command::RegisterInstance(describe(cluster, cpu_units))
+    Command::RegisterInstance(registration(cluster, cpu_units))
 }
 
 fn set_status(number: u128, status: InstanceStatus) -> Command {
@@ -39,18 +39,21 @@ fn deregister(cluster: &str, force: bool) -> Command {
 fn start(world: &mut Builder, number: u128, cpu_units: u32) -> String {
     let job = world.definition("job", cpu_units, 128, &[]);
     let tasks = vec![new_task(number, &job, InstanceId(1))];
-    tell(world, Command::StartTasks(StartTasks { cluster: cluster_name("default"), tasks, token: None }))
+    apply_and_show(
+        world,
+        Command::StartTasks(StartTasks { cluster: cluster_name("default"), tasks, token: None }),
+    )
 }
 
 #[test]
-fn an_agent_that_comes_back_changes_only_what_is_new() {
+fn reregistration_updates_only_changed_fields() {
     check(
         |world| {
-            let mut text = tell(world, register("default", 1024));
-            text += &tell(world, register("default", 1024));
+            let mut text = apply_and_show(world, register("default", 1024));
+            text += &apply_and_show(world, register("default", 1024));
             world.accept(set_status(1, InstanceStatus::Draining));
             world.set_connected(InstanceId(1), false);
-            text += &tell(world, register("default", 2048));
+            text += &apply_and_show(world, register("default", 2048));
             text + &render(world.state())
         },
         expect![[r#"
@@ -66,16 +69,16 @@ fn an_agent_that_comes_back_changes_only_what_is_new() {
 }
 
 #[test]
-fn an_instance_needs_an_active_cluster_and_stays_in_it() {
+fn instance_requires_active_cluster_and_cannot_move() {
     check(
         |world| {
-            let mut text = tell(world, register("none", 1024));
+            let mut text = apply_and_show(world, register("none", 1024));
             world.accept(register("default", 1024));
             let name = cluster_name("other");
             let tags = Vec::new();
             world.accept(Command::CreateCluster(barque_state::command::CreateCluster { name, tags }));
-            text += &tell(world, register("other", 1024));
-            text + &tell(world, deregister("other", false))
+            text += &apply_and_show(world, register("other", 1024));
+            text + &apply_and_show(world, deregister("other", false))
         },
         expect![[r#"
             rejected: Cluster not found.
@@ -86,7 +89,7 @@ fn an_instance_needs_an_active_cluster_and_stays_in_it() {
 }
 
 #[test]
-fn attributes_and_ports_are_kept_in_order_and_once() {
+fn attributes_and_ports_are_sorted_and_deduplicated() {
     check(
         |world| {
             let attribute =
@@ -99,7 +102,7 @@ fn attributes_and_ports_are_kept_in_order_and_once() {
                     attribute("stack", "x"),
                 ],
                 reserved_ports: vec![port(51678), port(22), port(22)],
-                ..describe("default", 1024)
+                ..registration("default", 1024)
             };
             world.accept(Command::RegisterInstance(command));
             let instance = world.state().instance(InstanceId(1)).unwrap();
@@ -113,7 +116,7 @@ fn attributes_and_ports_are_kept_in_order_and_once() {
 }
 
 #[test]
-fn nothing_more_fits_on_a_machine_that_became_smaller_than_its_tasks() {
+fn shrunk_instance_accepts_no_more_tasks() {
     check(
         |world| {
             world.accept(register("default", 1024));
@@ -140,13 +143,13 @@ fn status_is_active_or_draining() {
     check(
         |world| {
             world.accept(register("default", 1024));
-            let mut text = tell(world, set_status(1, InstanceStatus::Draining));
-            text += &tell(world, set_status(1, InstanceStatus::Draining));
+            let mut text = apply_and_show(world, set_status(1, InstanceStatus::Draining));
+            text += &apply_and_show(world, set_status(1, InstanceStatus::Draining));
             text += &start(world, 1, 128);
-            text += &tell(world, set_status(1, InstanceStatus::Active));
-            text += &tell(world, set_status(1, InstanceStatus::Inactive));
-            text += &tell(world, set_status(1, InstanceStatus::Deregistering));
-            text + &tell(world, set_status(9, InstanceStatus::Active))
+            text += &apply_and_show(world, set_status(1, InstanceStatus::Active));
+            text += &apply_and_show(world, set_status(1, InstanceStatus::Inactive));
+            text += &apply_and_show(world, set_status(1, InstanceStatus::Deregistering));
+            text + &apply_and_show(world, set_status(9, InstanceStatus::Active))
         },
         expect![[r#"
             instance 1 DRAINING v2
@@ -170,7 +173,8 @@ fn connectivity_is_recorded_when_it_changes() {
             world.instance(2, "a", 1024, 1024);
             world.wait_ms(5_000);
             let changes = vec![(InstanceId(1), false), (InstanceId(2), true), (InstanceId(9), false)];
-            let mut text = tell(world, Command::SetInstancesConnected(SetInstancesConnected { changes }));
+            let mut text =
+                apply_and_show(world, Command::SetInstancesConnected(SetInstancesConnected { changes }));
             text += &start(world, 1, 128);
             let since = |number| world.state().instance(InstanceId(number)).unwrap().connectivity_changed_at;
             text + &format!("1 since {}, 2 since {}", since(1), since(2))
@@ -184,7 +188,7 @@ fn connectivity_is_recorded_when_it_changes() {
 }
 
 #[test]
-fn deregistration_by_force_ends_the_tasks() {
+fn forced_deregistration_stops_tasks() {
     check(
         |world| {
             world.accept(register("default", 1024));
@@ -194,11 +198,11 @@ fn deregistration_by_force_ends_the_tasks() {
             let [first, second, third] = [1, 2, 3].map(barque_model::TaskId);
             world.report(first, TaskStatus::Running).report(second, TaskStatus::Running).stop(second);
             world.report(third, TaskStatus::Stopped);
-            let mut text = tell(world, deregister("default", false));
-            text += &tell(world, deregister("default", true));
-            text += &tell(world, deregister("default", true));
-            // Its agent comes back: as a new instance, with no tasks.
-            text += &tell(world, register("default", 1024));
+            let mut text = apply_and_show(world, deregister("default", false));
+            text += &apply_and_show(world, deregister("default", true));
+            text += &apply_and_show(world, deregister("default", true));
+            // The agent registers again, as a new instance without tasks.
+            text += &apply_and_show(world, register("default", 1024));
             text + &render(world.state())
         },
         expect![[r#"
@@ -219,23 +223,23 @@ fn deregistration_by_force_ends_the_tasks() {
 }
 
 #[test]
-fn a_deregistered_instance_can_be_described_for_an_hour() {
+fn deregistered_instance_is_describable_for_one_hour() {
     let mut world = Builder::new("default");
     world.accept(register("default", 1024));
     world.accept(deregister("default", false));
     let status = |world: &Builder| {
-        let former = world.state().former_instance(InstanceId(1));
-        former.map(|instance| (instance.status, instance.connected))
+        let deregistered = world.state().deregistered_instance(InstanceId(1));
+        deregistered.map(|instance| (instance.status, instance.connected))
     };
     assert_eq!(status(&world), Some((InstanceStatus::Inactive, false)));
     let parts = world.state().to_parts();
     assert!(
-        barque_state::State::from_parts(parts).former_instance(InstanceId(1)).is_some(),
-        "in snapshots too"
+        barque_state::State::from_parts(parts).deregistered_instance(InstanceId(1)).is_some(),
+        "snapshots include deregistered instances"
     );
     world.wait_ms(60 * 60 * 1000 + 1).definition("any", 1, 64, &[]);
     assert_eq!(status(&world), None);
-    // One that comes back is no former one any more.
+    // Registering again removes the deregistered record.
     world.accept(register("default", 1024));
     world.accept(deregister("default", false));
     world.accept(register("default", 1024));

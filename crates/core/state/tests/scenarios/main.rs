@@ -1,5 +1,5 @@
-//! What each command does, told as short stories. One file per aggregate.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! Scenario tests for each command, with one file per aggregate.
+#![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 #[path = "../support/mod.rs"]
 mod support;
@@ -24,12 +24,13 @@ mod waiting;
 
 use barque_state::builder::Builder;
 use expect_test::Expect;
-use support::tell;
+use support::apply_and_show;
 
-/// Plays a story in a fresh world with the cluster `default`; what it returns is compared. The state is sound after it.
-fn check(story: impl FnOnce(&mut Builder) -> String, expected: Expect) {
+/// Runs a scenario on a fresh state with the cluster `default`, compares its output and checks the state's
+/// invariants.
+fn check(scenario: impl FnOnce(&mut Builder) -> String, expected: Expect) {
     let mut world = Builder::new("default");
-    let text = story(&mut world);
+    let text = scenario(&mut world);
     expected.assert_eq(&text);
     assert_eq!(world.state().check(), Vec::<String>::new());
 }

@@ -1,6 +1,6 @@
-//! Tasks with an interface of their own, and the network that their addresses are from.
+//! The task network and `awsvpc` tasks.
 
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerDefinition, DeploymentId, FailureCause, Family, InstanceId, NetworkConfiguration,
@@ -27,7 +27,7 @@ fn definition(world: &mut Builder) -> TaskDefinitionId {
     world.register(spec)
 }
 
-/// An instance of a zone that can have two interfaces.
+/// Registers an instance in `zone` with a limit of two interfaces.
 fn instance(world: &mut Builder, number: u128, zone: &str) -> InstanceId {
     let attribute =
         |name: &str, value: Option<&str>| Attribute { name: name.into(), value: value.map(Into::into) };
@@ -58,7 +58,7 @@ fn range(text: &str) -> Command {
     Command::SetNetworkRange(SetNetworkRange { range: text.parse().unwrap() })
 }
 
-fn only(zone: &str) -> Option<NetworkConfiguration> {
+fn only_zone(zone: &str) -> Option<NetworkConfiguration> {
     Some(NetworkConfiguration { subnets: vec![SubnetId::of(zone)], ..NetworkConfiguration::default() })
 }
 
@@ -76,7 +76,7 @@ fn addresses(state: &State) -> String {
 }
 
 #[test]
-fn a_task_has_its_address_until_its_containers_are_gone() {
+fn task_holds_address_until_stopped() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
@@ -86,7 +86,7 @@ fn a_task_has_its_address_until_its_containers_are_gone() {
             world.report(first, TaskStatus::Running).stop(first);
             world.task(3, &web, a);
             let mut text = addresses(world.state());
-            text += &tell(world, start(vec![new_task(4, &web, a)]));
+            text += &apply_and_show(world, start(vec![new_task(4, &web, a)]));
             world.report(first, TaskStatus::Stopped);
             world.task(5, &web, a);
             text + &addresses(world.state())
@@ -105,13 +105,14 @@ fn a_task_has_its_address_until_its_containers_are_gone() {
 }
 
 #[test]
-fn a_task_goes_only_where_its_subnets_are() {
+fn task_is_placed_only_in_its_subnets() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
             let (a, b) = (instance(world, 1, "a"), instance(world, 2, "b"));
-            let of = |number, instance| NewTask { network: only("b"), ..new_task(number, &web, instance) };
-            tell(world, start(vec![of(1, a), of(2, b)]))
+            let task_in_zone_b =
+                |number, instance| NewTask { network: only_zone("b"), ..new_task(number, &web, instance) };
+            apply_and_show(world, start(vec![task_in_zone_b(1, a), task_in_zone_b(2, b)]))
         },
         expect![[r#"
             task 2 PROVISIONING->RUNNING v1
@@ -121,9 +122,9 @@ fn a_task_goes_only_where_its_subnets_are() {
     );
 }
 
-/// Its machine may only be cut off, and run it still.
+/// The host may be partitioned and still running the task.
 #[test]
-fn a_lost_task_keeps_its_address() {
+fn lost_task_keeps_address() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
@@ -136,7 +137,7 @@ fn a_lost_task_keeps_its_address() {
                 force: true,
             }));
             assert!(world.state().task(TaskId(1)).unwrap().is_stopped());
-            addresses(world.state()) + &tell(world, range("10.0.0.0/16"))
+            addresses(world.state()) + &apply_and_show(world, range("10.0.0.0/16"))
         },
         expect![[r#"
             1 10.178.0.4
@@ -146,15 +147,15 @@ fn a_lost_task_keeps_its_address() {
 }
 
 #[test]
-fn the_range_changes_while_nobody_uses_it() {
+fn range_can_change_while_unused() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
             let a = instance(world, 1, "a");
             let before = world.state().network().subnets()[0].id;
-            let mut text = tell(world, range("10.9.0.0/16"));
-            text += &tell(world, range("10.9.0.0/16"));
-            text += &tell(world, range("10.9.0.0/30"));
+            let mut text = apply_and_show(world, range("10.9.0.0/16"));
+            text += &apply_and_show(world, range("10.9.0.0/16"));
+            text += &apply_and_show(world, range("10.9.0.0/30"));
             assert_eq!(world.state().network().subnets()[0].id, before);
             world.task(1, &web, a);
             text + &addresses(world.state())
@@ -170,7 +171,7 @@ fn the_range_changes_while_nobody_uses_it() {
 }
 
 #[test]
-fn another_network_begins_a_deployment_and_a_rollback_brings_the_former_back() {
+fn network_change_starts_deployment_and_rollback_restores_it() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
@@ -184,19 +185,19 @@ fn another_network_begins_a_deployment_and_a_rollback_brings_the_former_back() {
                     deployment: DeploymentId(deployment),
                 })
             };
-            world.accept(update(only("a"), 7));
-            world.accept(update(only("a"), 8));
+            world.accept(update(only_zone("a"), 7));
+            world.accept(update(only_zone("a"), 8));
             world.accept(update(None, 9));
             let service = world.state().service(&key).unwrap();
             let ids: Vec<u64> = service.deployments.iter().map(|deployment| deployment.id.0).collect();
-            assert_eq!(ids.len(), 2, "the same network again changes nothing");
-            assert_eq!(service.revisions[0].network, only("a"));
+            assert_eq!(ids.len(), 2, "repeating the same network starts no deployment");
+            assert_eq!(service.revisions[0].network, only_zone("a"));
             assert_eq!(service.revisions[1].network, None);
             let first = service.revisions[1].id;
             let step = DeploymentStep::Fail { cause: FailureCause::Request, rollback_to: Some(first) };
             let (key, deployment) = (key.clone(), DeploymentId(7));
-            let back = AdvanceDeployment { key: key.clone(), deployment, step, events: Vec::new() };
-            world.accept(Command::AdvanceDeployment(back));
+            let rollback = AdvanceDeployment { key: key.clone(), deployment, step, events: Vec::new() };
+            world.accept(Command::AdvanceDeployment(rollback));
             assert_eq!(world.state().service(&key).unwrap().network, None);
             format!("{} deployments, the newest was {}\n", ids.len(), ids[0])
         },

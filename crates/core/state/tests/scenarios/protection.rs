@@ -1,4 +1,4 @@
-use crate::{check, tell};
+use crate::{apply_and_show, check};
 use barque_model::TaskId;
 use barque_state::Command;
 use barque_state::builder::Builder;
@@ -11,7 +11,7 @@ fn protect(world: &Builder, tasks: &[TaskId], duration_ms: Option<u64>) -> Comma
 }
 
 #[test]
-fn tasks_of_services_are_protected_for_a_while() {
+fn service_task_protection_expires() {
     check(
         |world| {
             let instance = world.instance(1, "a", 512, 512);
@@ -19,21 +19,21 @@ fn tasks_of_services_are_protected_for_a_while() {
             world.service("site", &web, 2);
             let (task, stopped) =
                 (world.service_task(7, "site", instance), world.service_task(8, "site", instance));
-            let alone = world.task(9, &web, instance);
+            let standalone = world.task(9, &web, instance);
             world.stop(stopped);
-            let command = protect(world, &[task, stopped, alone, TaskId(99)], Some(60_000));
-            let mut text = tell(world, command);
-            let of = |world: &Builder| {
+            let command = protect(world, &[task, stopped, standalone, TaskId(99)], Some(60_000));
+            let mut text = apply_and_show(world, command);
+            let protection_status = |world: &Builder| {
                 let task = world.state().task(task).unwrap();
                 format!("protected: {}\n", task.is_protected(world.now()))
             };
-            text += &of(world);
+            text += &protection_status(world);
             world.wait_ms(59_999);
-            text += &of(world);
+            text += &protection_status(world);
             world.wait_ms(1);
-            text += &of(world);
+            text += &protection_status(world);
             let command = protect(world, &[task], None);
-            text + &tell(world, command) + &of(world)
+            text + &apply_and_show(world, command) + &protection_status(world)
         },
         expect![[r#"
             task 7 PENDING->RUNNING v2

@@ -1,7 +1,7 @@
-//! What agents say of their tasks.
+//! Task status reports from agents.
 
 use crate::support::render;
-use crate::{check, tell};
+use crate::{apply_and_show, check};
 use barque_model::task::NetworkBinding;
 use barque_model::{
     ContainerReport, HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskReport, TaskStatus, Timestamp,
@@ -13,14 +13,14 @@ use expect_test::expect;
 
 const TASK: TaskId = TaskId(1);
 
-/// One instance with one task.
+/// Creates one instance with one task.
 fn one_task(world: &mut Builder) {
     let i1 = world.instance(1, "a", 1024, 1024);
     let job = world.definition("job", 128, 128, &[]);
     world.task(TASK.0, &job, i1);
 }
 
-/// One instance with a service of one task.
+/// Creates one instance and a service with one task.
 fn one_service_task(world: &mut Builder) {
     let i1 = world.instance(1, "a", 1024, 1024);
     let job = world.definition("job", 128, 128, &[]);
@@ -28,12 +28,12 @@ fn one_service_task(world: &mut Builder) {
     world.service_task(TASK.0, "site", i1);
 }
 
-fn says(report: TaskReport) -> Command {
+fn report_command(report: TaskReport) -> Command {
     Command::ReportTasks(ReportTasks { instance: InstanceId(1), reports: vec![report] })
 }
 
-fn says_status(status: TaskStatus) -> Command {
-    says(task_report(TASK, status))
+fn status_report(status: TaskStatus) -> Command {
+    report_command(task_report(TASK, status))
 }
 
 fn container(last_status: TaskStatus) -> ContainerReport {
@@ -52,12 +52,12 @@ fn container(last_status: TaskStatus) -> ContainerReport {
 }
 
 #[test]
-fn late_and_repeated_reports_change_nothing() {
+fn stale_and_duplicate_reports_are_ignored() {
     check(
         |world| {
             one_task(world);
             [TaskStatus::Running, TaskStatus::Running, TaskStatus::Pending, TaskStatus::Provisioning]
-                .map(|status| tell(world, says_status(status)))
+                .map(|status| apply_and_show(world, status_report(status)))
                 .concat()
         },
         expect![[r#"
@@ -71,16 +71,17 @@ fn late_and_repeated_reports_change_nothing() {
 }
 
 #[test]
-fn reports_of_strangers_and_of_unknown_tasks_are_passed_over() {
+fn ignores_reports_from_other_instances_and_for_unknown_tasks() {
     check(
         |world| {
             one_task(world);
             world.instance(2, "a", 1024, 1024);
             let reports =
                 vec![task_report(TASK, TaskStatus::Stopped), task_report(TaskId(9), TaskStatus::Running)];
-            let stranger = ReportTasks { instance: InstanceId(2), reports: reports.clone() };
-            let nobody = ReportTasks { instance: InstanceId(9), reports };
-            tell(world, Command::ReportTasks(stranger)) + &tell(world, Command::ReportTasks(nobody))
+            let other_instance = ReportTasks { instance: InstanceId(2), reports: reports.clone() };
+            let unknown_instance = ReportTasks { instance: InstanceId(9), reports };
+            apply_and_show(world, Command::ReportTasks(other_instance))
+                + &apply_and_show(world, Command::ReportTasks(unknown_instance))
         },
         expect![[r#"
             done
@@ -90,7 +91,7 @@ fn reports_of_strangers_and_of_unknown_tasks_are_passed_over() {
 }
 
 #[test]
-fn a_container_tells_its_life() {
+fn merges_container_reports_over_lifecycle() {
     check(
         |world| {
             one_task(world);
@@ -114,27 +115,27 @@ fn a_container_tells_its_life() {
             };
             let other = ContainerReport { exit_code: Some(0), reason: "Fine".into(), ..ended.clone() };
             let stray = ContainerReport { name: "nobody".into(), ..ended.clone() };
-            let mut shown = String::new();
+            let mut output = String::new();
             for report in [running.clone(), restarted, ended, running, other, stray] {
-                world.accept(says(TaskReport {
+                world.accept(report_command(TaskReport {
                     containers: vec![report],
                     ..task_report(TASK, TaskStatus::Running)
                 }));
                 let task = world.state().task(TASK).unwrap();
-                let known = &task.containers[0];
-                shown += &format!(
+                let state = &task.containers[0];
+                output += &format!(
                     "v{} {} {} {:?} '{}' {} ports={:?} restarts={}\n",
                     task.version,
-                    known.last_status,
-                    known.health,
-                    known.exit_code,
-                    known.reason,
-                    known.runtime_id,
-                    known.network_bindings.iter().map(|it| it.host_port).collect::<Vec<_>>(),
-                    known.restart_count,
+                    state.last_status,
+                    state.health,
+                    state.exit_code,
+                    state.reason,
+                    state.runtime_id,
+                    state.network_bindings.iter().map(|binding| binding.host_port).collect::<Vec<_>>(),
+                    state.restart_count,
                 );
             }
-            shown
+            output
         },
         expect![[r#"
             v2 RUNNING HEALTHY None '' abc ports=[32768] restarts=0
@@ -148,23 +149,23 @@ fn a_container_tells_its_life() {
 }
 
 #[test]
-fn a_task_that_ends_by_itself_says_why() {
+fn unexpected_exit_sets_stop_code_and_reason() {
     let reports = [
-        ("ran, no words", vec![TaskStatus::Running, TaskStatus::Stopped], None, ""),
-        ("never ran, no words", vec![TaskStatus::Stopped], None, ""),
+        ("ran, no reason", vec![TaskStatus::Running, TaskStatus::Stopped], None, ""),
+        ("never ran, no reason", vec![TaskStatus::Stopped], None, ""),
         ("stops first", vec![TaskStatus::Running, TaskStatus::Stopping, TaskStatus::Stopped], None, "Exited"),
-        ("code and words", vec![TaskStatus::Stopped], Some(StopCode::EssentialContainerExited), "Exit 1"),
+        ("code and reason", vec![TaskStatus::Stopped], Some(StopCode::EssentialContainerExited), "Exit 1"),
     ];
-    let mut shown = String::new();
+    let mut output = String::new();
     for (name, statuses, stop_code, reason) in reports {
         let mut world = Builder::new("default");
         one_task(&mut world);
         for status in statuses {
             let report = TaskReport { stop_code, reason: reason.into(), ..task_report(TASK, status) };
-            world.accept(says(report));
+            world.accept(report_command(report));
         }
         let task = world.state().task(TASK).unwrap();
-        shown += &format!("{name}: {} \"{}\"\n", task.stop_code.unwrap(), task.stopped_reason);
+        output += &format!("{name}: {} \"{}\"\n", task.stop_code.unwrap(), task.stopped_reason);
         assert_eq!(world.state().check(), Vec::<String>::new());
     }
     expect![[r#"
@@ -173,7 +174,7 @@ fn a_task_that_ends_by_itself_says_why() {
         stops first: EssentialContainerExited "Exited"
         code and words: EssentialContainerExited "Exit 1"
     "#]]
-    .assert_eq(&shown);
+    .assert_eq(&output);
 }
 
 #[test]
@@ -185,7 +186,7 @@ fn times_are_set_once() {
             let first = TaskReport {
                 pull_started_at: at(1),
                 pull_stopped_at: at(2),
-                // It cannot have started before it runs.
+                // Ignored, because the task is not RUNNING yet.
                 started_at: at(3),
                 ..task_report(TASK, TaskStatus::Pending)
             };
@@ -196,7 +197,7 @@ fn times_are_set_once() {
             };
             let third = TaskReport { execution_stopped_at: at(5), ..task_report(TASK, TaskStatus::Stopped) };
             for report in [first, second, third] {
-                world.wait_ms(1_000).accept(says(report));
+                world.wait_ms(1_000).accept(report_command(report));
             }
             format!("{:#?}", world.state().task(TASK).unwrap().times)
         },
@@ -240,23 +241,23 @@ fn times_are_set_once() {
 }
 
 #[test]
-fn health_goes_both_ways_but_not_by_a_late_report() {
+fn health_changes_both_ways_except_by_stale_report() {
     check(
         |world| {
             one_task(world);
-            let health = |status, health| says(TaskReport { health, ..task_report(TASK, status) });
-            let mut shown = String::new();
-            for (status, verdict) in [
+            let health = |status, health| report_command(TaskReport { health, ..task_report(TASK, status) });
+            let mut output = String::new();
+            for (status, health_status) in [
                 (TaskStatus::Running, HealthStatus::Healthy),
                 (TaskStatus::Running, HealthStatus::Unhealthy),
                 (TaskStatus::Running, HealthStatus::Healthy),
                 (TaskStatus::Pending, HealthStatus::Unhealthy),
             ] {
-                world.wait_ms(1_000).accept(health(status, verdict));
+                world.wait_ms(1_000).accept(health(status, health_status));
                 let task = world.state().task(TASK).unwrap();
-                shown += &format!("{} since {}\n", task.health, task.health_changed_at);
+                output += &format!("{} since {}\n", task.health, task.health_changed_at);
             }
-            shown
+            output
         },
         expect![[r#"
             HEALTHY since 1001.000
@@ -268,16 +269,16 @@ fn health_goes_both_ways_but_not_by_a_late_report() {
 }
 
 #[test]
-fn tasks_that_never_ran_are_counted_until_one_runs() {
+fn failed_starts_are_counted_until_task_runs() {
     check(
         |world| {
             one_service_task(world);
             let i1 = InstanceId(1);
-            let mut text = tell(world, says_status(TaskStatus::Stopped));
+            let mut text = apply_and_show(world, status_report(TaskStatus::Stopped));
             let second = world.service_task(2, "site", i1);
             world.report(second, TaskStatus::Stopped);
             text += &render(world.state());
-            // Told to stop before it ran: no failure of its own.
+            // A task that is stopped on request before it runs is not a failure.
             let third = world.service_task(3, "site", i1);
             world.stop(third).report(third, TaskStatus::Stopped);
             let fourth = world.service_task(4, "site", i1);
@@ -285,7 +286,7 @@ fn tasks_that_never_ran_are_counted_until_one_runs() {
                 instance: i1,
                 reports: vec![task_report(fourth, TaskStatus::Running)],
             });
-            text += &tell(world, report);
+            text += &apply_and_show(world, report);
             text + &render(world.state())
         },
         expect![[r#"

@@ -1,17 +1,17 @@
-//! Requests that come twice, feature levels, and a log that is not one.
+//! Request deduplication, feature levels and out-of-order entries.
 
 use crate::support::show;
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::{AuditHead, AuditRecord, TaskStatus, Timestamp};
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{CreateCluster, DeleteCluster, DeregisterInstance, StartTasks};
-use barque_state::{Command, Entry, REQUEST_KEPT_MS, REQUESTS_MAX, REQUESTS_MIN, RequestId, State};
+use barque_state::{Command, Entry, REQUEST_RETENTION_MS, REQUESTS_MAX, REQUESTS_MIN, RequestId, State};
 use expect_test::expect;
 
 const REQUEST: RequestId = RequestId(1 << 100);
 
 #[test]
-fn a_repeated_request_is_answered_with_what_is_now() {
+fn repeated_request_returns_current_state() {
     check(
         |world| {
             let i1 = world.instance(1, "a", 1024, 1024);
@@ -22,13 +22,13 @@ fn a_repeated_request_is_answered_with_what_is_now() {
             let mut text = show(&world.apply_as(REQUEST, command.clone()));
             world.report(barque_model::TaskId(1), TaskStatus::Running);
             text += &show(&world.apply_as(REQUEST, command.clone()));
-            // However far the clock jumps, a request that is on its way again is known.
-            world.wait_ms(1000 * REQUEST_KEPT_MS);
+            // A retried request is recognized however far the clock jumps.
+            world.wait_ms(1000 * REQUEST_RETENTION_MS);
             text += &show(&world.apply_as(REQUEST, command.clone()));
             for _ in 0..REQUESTS_MIN {
                 world.apply(Command::RaiseFeatureLevel(0));
             }
-            world.wait_ms(REQUEST_KEPT_MS + 1);
+            world.wait_ms(REQUEST_RETENTION_MS + 1);
             world.apply(Command::RaiseFeatureLevel(0));
             text + &show(&world.apply_as(REQUEST, command))
         },
@@ -46,9 +46,9 @@ fn a_repeated_request_is_answered_with_what_is_now() {
     );
 }
 
-/// The caller may have been told of the refusal already.
+/// The caller may already have received the rejection.
 #[test]
-fn a_refusal_stays_a_refusal() {
+fn repeated_request_keeps_rejection() {
     check(
         |world| {
             let name = cluster_name("blue");
@@ -56,7 +56,7 @@ fn a_refusal_stays_a_refusal() {
             let mut text = show(&world.apply_as(REQUEST, delete.clone()));
             world.accept(Command::CreateCluster(CreateCluster { name, tags: Vec::new() }));
             text += &show(&world.apply_as(REQUEST, delete.clone()));
-            text + &tell(world, delete)
+            text + &apply_and_show(world, delete)
         },
         expect![[r#"
             rejected: Cluster not found.
@@ -68,7 +68,7 @@ fn a_refusal_stays_a_refusal() {
 }
 
 #[test]
-fn only_so_many_requests_are_remembered() {
+fn request_table_is_bounded() {
     let mut world = Builder::new("default");
     let command = || Command::RaiseFeatureLevel(0);
     world.apply_as(REQUEST, command());
@@ -82,9 +82,9 @@ fn only_so_many_requests_are_remembered() {
 }
 
 #[test]
-fn the_feature_level_only_rises() {
+fn feature_level_only_increases() {
     check(
-        |world| [2, 2, 1, 3].map(|level| tell(world, Command::RaiseFeatureLevel(level))).concat(),
+        |world| [2, 2, 1, 3].map(|level| apply_and_show(world, Command::RaiseFeatureLevel(level))).concat(),
         expect![[r#"
             done
               FeatureLevelRaised 2
@@ -98,7 +98,7 @@ fn the_feature_level_only_rises() {
 
 #[test]
 #[should_panic(expected = "entry 5 came after entry 5")]
-fn an_entry_is_never_applied_twice() {
+fn panics_on_repeated_log_index() {
     let entry = |request| Entry {
         index: 5,
         proposed_at: Timestamp(0),
@@ -112,9 +112,9 @@ fn an_entry_is_never_applied_twice() {
     state.apply(&entry(2));
 }
 
-/// Who asked for a change is known from the moment on that it is made.
+/// A change and its audit record are applied atomically.
 #[test]
-fn the_calls_that_ask_for_a_change_are_recorded_with_it() {
+fn audit_calls_are_recorded_with_accepted_command() {
     let call = AuditRecord {
         at: Timestamp(1),
         principal: "ann".into(),
@@ -144,13 +144,13 @@ fn the_calls_that_ask_for_a_change_are_recorded_with_it() {
     };
     let recorded = AuditHead::default().after(&call);
     assert_eq!(apply(1, 1), recorded);
-    assert_eq!(apply(2, 1), recorded, "the same request again changes nothing");
-    assert_eq!(apply(3, 3), recorded, "what is refused is told by whoever asked for it");
+    assert_eq!(apply(2, 1), recorded, "a repeated request adds no record");
+    assert_eq!(apply(3, 3), recorded, "a rejected call is recorded separately by its proposer");
 }
 
-/// Nothing but descriptions knows the instance any more.
+/// The instance exists only in the deregistered table by then.
 #[test]
-fn a_repeated_deregistration_is_answered_with_the_instance() {
+fn repeated_deregistration_returns_instance() {
     check(
         |world| {
             let instance = world.instance(1, "a", 1024, 1024);

@@ -1,6 +1,6 @@
-//! Who may reach tasks with an interface of their own, and on which instances that can be kept.
+//! Security groups and the instances that can enforce them.
 
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
@@ -63,7 +63,7 @@ fn from_group(name: &str) -> SecurityGroupRule {
     SecurityGroupRule { direction: Direction::Ingress, traffic, peer: Peer::Group(SecurityGroupId::of(name)) }
 }
 
-fn within(group: &str) -> Option<NetworkConfiguration> {
+fn in_group(group: &str) -> Option<NetworkConfiguration> {
     let security_groups = vec![SecurityGroupId::of(group)];
     Some(NetworkConfiguration { security_groups, ..NetworkConfiguration::default() })
 }
@@ -73,7 +73,7 @@ fn start(task: NewTask) -> Command {
 }
 
 #[test]
-fn a_group_has_a_name_of_its_own_and_each_rule_once() {
+fn rejects_duplicate_names_and_rules() {
     check(
         |world| {
             let rule = from_group("front");
@@ -89,7 +89,7 @@ fn a_group_has_a_name_of_its_own_and_each_rule_once() {
                 change("nobody", &[rule], &[]),
                 delete("default"),
             ]
-            .map(|command| tell(world, command))
+            .map(|command| apply_and_show(world, command))
             .concat()
         },
         expect![[r#"
@@ -111,25 +111,25 @@ fn a_group_has_a_name_of_its_own_and_each_rule_once() {
 }
 
 #[test]
-fn a_task_in_a_closed_group_goes_where_it_can_be_kept() {
+fn restrictive_group_requires_filtering_instance() {
     check(
         |world| {
             let web = definition(world);
-            let (able, unable) = (instance(world, 1, true), instance(world, 2, false));
+            let (filtering, non_filtering) = (instance(world, 1, true), instance(world, 2, false));
             world.accept(create("back"));
-            let of = |number, instance, group| NewTask {
-                network: within(group),
+            let task_in_group = |number, instance, group| NewTask {
+                network: in_group(group),
                 ..new_task(number, &web, instance)
             };
             let commands = [
-                start(of(1, unable, "back")),
-                start(of(1, able, "back")),
-                start(of(2, unable, "default")),
-                start(of(3, able, "nobody")),
-                // The task on the instance that cannot filter would stay open.
-                change("default", &[], &[SecurityGroupRule::everything(Direction::Ingress)]),
+                start(task_in_group(1, non_filtering, "back")),
+                start(task_in_group(1, filtering, "back")),
+                start(task_in_group(2, non_filtering, "default")),
+                start(task_in_group(3, filtering, "nobody")),
+                // Rejected: the instance that cannot filter would leave its task reachable.
+                change("default", &[], &[SecurityGroupRule::allow_all(Direction::Ingress)]),
             ];
-            commands.map(|command| tell(world, command)).concat()
+            commands.map(|command| apply_and_show(world, command)).concat()
         },
         expect![[r#"
             refused 1: Container instance 00000000000000000000000000000002 does not have the attribute barque.capability.security-groups, which the task definition requires.
@@ -144,30 +144,30 @@ fn a_task_in_a_closed_group_goes_where_it_can_be_kept() {
 }
 
 #[test]
-fn a_group_stays_as_long_as_somebody_needs_it() {
+fn rejects_deleting_group_in_use() {
     check(
         |world| {
             let web = definition(world);
-            let able = instance(world, 1, true);
+            let filtering = instance(world, 1, true);
             for name in ["front", "back", "side"] {
                 world.accept(create(name));
             }
             world.accept(change("front", &[from_group("back")], &[]));
-            world.accept(start(NewTask { network: within("side"), ..new_task(7, &web, able) }));
+            world.accept(start(NewTask { network: in_group("side"), ..new_task(7, &web, filtering) }));
             world.service("site", &web, 0);
-            let changes = ServiceChanges { network: within("front"), ..ServiceChanges::default() };
+            let changes = ServiceChanges { network: in_group("front"), ..ServiceChanges::default() };
             let deployment = barque_model::DeploymentId(77);
             world.accept(Command::UpdateService(UpdateService {
                 key: world.key("site"),
                 changes,
                 deployment,
             }));
-            let mut text = ["front", "back", "side"].map(|name| tell(world, delete(name))).concat();
+            let mut text = ["front", "back", "side"].map(|name| apply_and_show(world, delete(name))).concat();
             let task = barque_model::TaskId(7);
             world.stop(task).report(task, TaskStatus::Stopped);
-            text += &tell(world, delete("side"));
-            text += &tell(world, change("front", &[], &[from_group("back")]));
-            text + &tell(world, delete("back"))
+            text += &apply_and_show(world, delete("side"));
+            text += &apply_and_show(world, change("front", &[], &[from_group("back")]));
+            text + &apply_and_show(world, delete("back"))
         },
         expect![[r#"
             rejected: The security group 'front' is in use by the service default/site
@@ -184,7 +184,7 @@ fn a_group_stays_as_long_as_somebody_needs_it() {
 }
 
 #[test]
-fn a_task_set_names_no_group_that_is_not_there() {
+fn rejects_task_set_with_unknown_group() {
     check(
         |world| {
             let web = definition(world);
@@ -196,11 +196,11 @@ fn a_task_set_names_no_group_that_is_not_there() {
                     scale: Share::WHOLE,
                     launch_type: LaunchType::Ec2,
                     capacity_provider_strategy: Vec::new(),
-                    network: within(group),
+                    network: in_group(group),
                     tags: Vec::new(),
                 };
                 let (key, definition, id) = (key.clone(), web.clone(), barque_model::DeploymentId(77));
-                tell(
+                apply_and_show(
                     world,
                     Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token: None }),
                 )

@@ -1,5 +1,5 @@
 use crate::support::render;
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::ServiceKey;
 use barque_model::{
@@ -11,7 +11,7 @@ use barque_state::command::{
     AdvanceDeployment, ClientToken, CloseService, CreateService, DeleteService, DeploymentStep,
     DeregisterTaskDefinition, RecordServiceEvents, ServiceChanges, UpdateService,
 };
-use barque_state::{Command, INACTIVE_SERVICE_KEPT_MS};
+use barque_state::{Command, INACTIVE_SERVICE_RETENTION_MS};
 use expect_test::expect;
 
 fn site() -> ServiceKey {
@@ -61,21 +61,22 @@ fn advance(deployment: u64, step: DeploymentStep, events: &[&str]) -> Command {
     })
 }
 
-/// A service of two tasks of `web:1`, and a `web:2`.
-fn a_service(world: &mut Builder) -> [TaskDefinitionId; 2] {
+/// Creates a service with two tasks of `web:1`, and registers `web:2`.
+fn setup_service(world: &mut Builder) -> [TaskDefinitionId; 2] {
     let revisions = [1, 2].map(|_| world.definition("web", 128, 128, &[]));
     world.accept(create(&revisions[0], None));
     revisions
 }
 
 #[test]
-fn a_service_begins_with_its_first_deployment() {
+fn create_starts_first_deployment() {
     check(
         |world| {
             let web = world.definition("web", 128, 128, &[]);
-            let mut text = tell(world, create(&web, None)) + &tell(world, create(&web, None));
-            let nobody = TaskDefinitionId { revision: 9, ..web };
-            text += &tell(world, create(&nobody, None));
+            let mut text =
+                apply_and_show(world, create(&web, None)) + &apply_and_show(world, create(&web, None));
+            let unknown = TaskDefinitionId { revision: 9, ..web };
+            text += &apply_and_show(world, create(&unknown, None));
             text + &render(world.state())
         },
         expect![[r#"
@@ -90,20 +91,20 @@ fn a_service_begins_with_its_first_deployment() {
 }
 
 #[test]
-fn a_token_answers_with_the_service_it_made() {
+fn repeated_token_returns_created_service() {
     check(
         |world| {
             let web = world.definition("web", 128, 128, &[]);
-            let mut text = tell(world, create(&web, Some(("t", 1))));
+            let mut text = apply_and_show(world, create(&web, Some(("t", 1))));
             world.accept(update(2, ServiceChanges { desired_count: Some(3), ..ServiceChanges::default() }));
-            text += &tell(world, create(&web, Some(("t", 1))));
-            text += &tell(world, create(&web, Some(("t", 2))));
-            text += &tell(world, create(&web, Some(("u", 1))));
+            text += &apply_and_show(world, create(&web, Some(("t", 1))));
+            text += &apply_and_show(world, create(&web, Some(("t", 2))));
+            text += &apply_and_show(world, create(&web, Some(("u", 1))));
             for command in [delete(true), close()] {
                 world.accept(command);
             }
             world.wait_ms(1_000);
-            text + &tell(world, create(&web, Some(("t", 1))))
+            text + &apply_and_show(world, create(&web, Some(("t", 1))))
         },
         expect![[r#"
             service default/site ACTIVE desired=2 v1
@@ -118,10 +119,10 @@ fn a_token_answers_with_the_service_it_made() {
 }
 
 #[test]
-fn what_begins_a_deployment_and_what_does_not() {
+fn only_definition_change_or_force_starts_deployment() {
     check(
         |world| {
-            let [one, two] = a_service(world);
+            let [one, two] = setup_service(world);
             world.accept(advance(1, DeploymentStep::Complete, &[]));
             let none = ServiceChanges::default;
             let mut text = String::new();
@@ -134,7 +135,7 @@ fn what_begins_a_deployment_and_what_does_not() {
                 (2, ServiceChanges { definition: Some(two), ..none() }),
                 (3, ServiceChanges { force_new_deployment: true, desired_count: Some(1), ..none() }),
             ] {
-                text += &tell(world, update(deployment, changes));
+                text += &apply_and_show(world, update(deployment, changes));
             }
             text + &render(world.state())
         },
@@ -159,17 +160,20 @@ fn what_begins_a_deployment_and_what_does_not() {
 }
 
 #[test]
-fn an_inactive_revision_is_kept_but_not_taken_up() {
+fn inactive_revision_can_be_kept_but_not_adopted() {
     check(
         |world| {
-            let [one, two] = a_service(world);
+            let [one, two] = setup_service(world);
             for id in [one.clone(), two.clone()] {
                 world.accept(Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id }));
             }
-            let to =
+            let with_definition =
                 |definition| ServiceChanges { definition: Some(definition), ..ServiceChanges::default() };
-            let mut text = tell(world, update(2, to(two)));
-            text += &tell(world, update(2, ServiceChanges { force_new_deployment: true, ..to(one) }));
+            let mut text = apply_and_show(world, update(2, with_definition(two)));
+            text += &apply_and_show(
+                world,
+                update(2, ServiceChanges { force_new_deployment: true, ..with_definition(one) }),
+            );
             text
         },
         expect![[r#"
@@ -181,33 +185,36 @@ fn an_inactive_revision_is_kept_but_not_taken_up() {
 }
 
 #[test]
-fn a_deployment_goes_its_way() {
+fn deployment_steps_are_validated_and_idempotent() {
     check(
         |world| {
-            let [_, two] = a_service(world);
+            let [_, two] = setup_service(world);
             let i1 = world.instance(1, "a", 1024, 1024);
             let old = world.service_task(1, "site", i1);
             world.report(old, TaskStatus::Running);
             world.accept(update(2, ServiceChanges { definition: Some(two), ..ServiceChanges::default() }));
             let mut text = String::new();
             let next_start_at = Timestamp(5);
-            text += &tell(
+            text += &apply_and_show(
                 world,
                 advance(2, DeploymentStep::Delay { next_start_at }, &["(service site) is waiting."]),
             );
-            text += &tell(
+            text += &apply_and_show(
                 world,
                 advance(2, DeploymentStep::Delay { next_start_at }, &["(service site) is waiting."]),
             );
-            text += &tell(world, advance(1, DeploymentStep::Complete, &[]));
-            text += &tell(world, advance(2, DeploymentStep::Retire, &[]));
-            text += &tell(world, advance(1, DeploymentStep::Retire, &[]));
+            text += &apply_and_show(world, advance(1, DeploymentStep::Complete, &[]));
+            text += &apply_and_show(world, advance(2, DeploymentStep::Retire, &[]));
+            text += &apply_and_show(world, advance(1, DeploymentStep::Retire, &[]));
             world.stop(old).report(old, TaskStatus::Stopped);
-            text += &tell(world, advance(1, DeploymentStep::Retire, &[]));
-            text += &tell(world, advance(1, DeploymentStep::Retire, &[]));
+            text += &apply_and_show(world, advance(1, DeploymentStep::Retire, &[]));
+            text += &apply_and_show(world, advance(1, DeploymentStep::Retire, &[]));
             let steady = "(service site) has reached a steady state.";
-            text += &tell(world, advance(2, DeploymentStep::Complete, &["(service site) one.", steady]));
-            text += &tell(world, advance(2, DeploymentStep::Complete, &[steady]));
+            text += &apply_and_show(
+                world,
+                advance(2, DeploymentStep::Complete, &["(service site) one.", steady]),
+            );
+            text += &apply_and_show(world, advance(2, DeploymentStep::Complete, &[steady]));
             text + &render(world.state())
         },
         expect![[r#"
@@ -235,27 +242,27 @@ fn a_deployment_goes_its_way() {
 }
 
 #[test]
-fn a_service_drains_and_closes() {
+fn deleted_service_drains_then_closes() {
     check(
         |world| {
-            let [one, _] = a_service(world);
+            let [one, _] = setup_service(world);
             let i1 = world.instance(1, "a", 1024, 1024);
             let task = world.service_task(1, "site", i1);
-            let mut text = tell(world, close());
-            text += &tell(world, delete(false));
-            text += &tell(world, delete(true));
-            text += &tell(world, delete(false));
-            text += &tell(world, create(&one, None));
-            text += &tell(
+            let mut text = apply_and_show(world, close());
+            text += &apply_and_show(world, delete(false));
+            text += &apply_and_show(world, delete(true));
+            text += &apply_and_show(world, delete(false));
+            text += &apply_and_show(world, create(&one, None));
+            text += &apply_and_show(
                 world,
                 update(2, ServiceChanges { desired_count: Some(1), ..ServiceChanges::default() }),
             );
-            text += &tell(world, advance(1, DeploymentStep::Complete, &[]));
-            text += &tell(world, close());
+            text += &apply_and_show(world, advance(1, DeploymentStep::Complete, &[]));
+            text += &apply_and_show(world, close());
             world.stop(task).report(task, TaskStatus::Stopped);
-            text += &tell(world, close());
-            text += &tell(world, close());
-            text += &tell(world, delete(true));
+            text += &apply_and_show(world, close());
+            text += &apply_and_show(world, close());
+            text += &apply_and_show(world, delete(true));
             text + &render(world.state())
         },
         expect![[r#"
@@ -280,20 +287,21 @@ fn a_service_drains_and_closes() {
 }
 
 #[test]
-fn an_inactive_service_is_kept_a_day_or_until_its_name_is_used() {
+fn inactive_service_is_retained_until_expiry_or_reuse() {
     check(
         |world| {
-            let [one, _] = a_service(world);
+            let [one, _] = setup_service(world);
             for command in [delete(true), close()] {
                 world.accept(command);
             }
-            let mut text = tell(world, create(&one, None));
+            let mut text = apply_and_show(world, create(&one, None));
             for command in [delete(true), close()] {
                 world.accept(command);
             }
-            let status =
-                |world: &Builder| format!("{:?}\n", world.state().service(&site()).map(|it| it.status));
-            world.wait_ms(INACTIVE_SERVICE_KEPT_MS).set_connected(InstanceId(9), true);
+            let status = |world: &Builder| {
+                format!("{:?}\n", world.state().service(&site()).map(|service| service.status))
+            };
+            world.wait_ms(INACTIVE_SERVICE_RETENTION_MS).set_connected(InstanceId(9), true);
             text += &status(world);
             world.wait_ms(1).set_connected(InstanceId(9), true);
             text + &status(world)
@@ -308,15 +316,15 @@ fn an_inactive_service_is_kept_a_day_or_until_its_name_is_used() {
 }
 
 #[test]
-fn the_last_hundred_events_are_kept() {
+fn retains_last_hundred_events() {
     check(
         |world| {
-            a_service(world);
+            setup_service(world);
             let record = |count: usize| {
-                let messages = (0..count).map(|at| format!("(service site) {at}")).collect();
+                let messages = (0..count).map(|index| format!("(service site) {index}")).collect();
                 Command::RecordServiceEvents(RecordServiceEvents { key: site(), messages })
             };
-            let mut text = tell(world, record(0)) + &tell(world, record(3));
+            let mut text = apply_and_show(world, record(0)) + &apply_and_show(world, record(3));
             world.accept(record(limits::SERVICE_EVENTS_MAX + 40));
             world.accept(record(1));
             let events = &world.state().service(&site()).unwrap().events;
@@ -337,9 +345,9 @@ fn the_last_hundred_events_are_kept() {
 }
 
 #[test]
-fn whoever_goes_back_is_launched_as_before() {
+fn rollback_restores_launch_type() {
     let mut world = Builder::new("default");
-    let [_, second] = a_service(&mut world);
+    let [_, second] = setup_service(&mut world);
     let provider = CapacityProviderName::new("FARGATE").unwrap();
     let strategy = vec![StrategyItem { provider, base: 0, weight: 1 }];
     let changes = ServiceChanges {
@@ -359,9 +367,9 @@ fn whoever_goes_back_is_launched_as_before() {
 }
 
 #[test]
-fn a_former_revision_comes_again_as_a_whole() {
+fn update_to_earlier_revision_restores_all_fields() {
     let mut world = Builder::new("default");
-    let [first, second] = a_service(&mut world);
+    let [first, second] = setup_service(&mut world);
     let provider = CapacityProviderName::new("FARGATE").unwrap();
     let strategy = vec![StrategyItem { provider, base: 0, weight: 1 }];
     let changes = ServiceChanges {
@@ -371,15 +379,23 @@ fn a_former_revision_comes_again_as_a_whole() {
     };
     world.accept(update(2, changes));
     world.accept(Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id: first.clone() }));
-    let back = |to| ServiceChanges { revision: Some(DeploymentId(to)), ..ServiceChanges::default() };
-    world.accept(update(3, back(1)));
+    let rollback_to = |to| ServiceChanges { revision: Some(DeploymentId(to)), ..ServiceChanges::default() };
+    world.accept(update(3, rollback_to(1)));
     let service = world.state().service(&site()).unwrap().clone();
     assert_eq!((&service.definition, service.launch_type), (&Some(first), LaunchType::Ec2));
     assert!(service.capacity_provider_strategy.is_empty());
-    assert_eq!(service.primary().map(|primary| primary.id), Some(DeploymentId(3)), "it is a new deployment");
+    assert_eq!(
+        service.primary().map(|primary| primary.id),
+        Some(DeploymentId(3)),
+        "the rollback starts a new deployment"
+    );
 
-    world.accept(update(4, back(1)));
-    assert_eq!(world.state().service(&site()).unwrap().version, service.version, "it is there already");
-    let unknown = tell(&mut world, update(5, back(9)));
+    world.accept(update(4, rollback_to(1)));
+    assert_eq!(
+        world.state().service(&site()).unwrap().version,
+        service.version,
+        "the service already runs that revision"
+    );
+    let unknown = apply_and_show(&mut world, update(5, rollback_to(9)));
     assert!(unknown.contains("has no deployment"), "{unknown}");
 }

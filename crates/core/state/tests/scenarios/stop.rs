@@ -1,6 +1,6 @@
-//! What a service's scheduler may stop.
+//! Which tasks a service's scheduler may stop.
 
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::{InstanceId, StopCode, TaskId, TaskStatus};
 use barque_state::Command;
 use barque_state::builder::Builder;
@@ -12,26 +12,27 @@ fn stop(tasks: &[u128], stop_code: StopCode) -> Command {
     Command::StopTasks(StopTasks { cluster: cluster_name("default"), tasks, stop_code, reason: "why".into() })
 }
 
-/// A service of two tasks with three: two are RUNNING.
+/// Creates a service with a desired count of two and three tasks, of which two are RUNNING.
 fn world(world: &mut Builder) {
-    let here = world.instance(1, "a", 4096, 4096);
+    let instance = world.instance(1, "a", 4096, 4096);
     let web = world.definition("web", 64, 64, &[]);
     world.service("web", &web, 2);
     for number in [11, 12, 13] {
-        world.service_task(number, "web", here);
+        world.service_task(number, "web", instance);
     }
     world.report(TaskId(11), TaskStatus::Running).report(TaskId(12), TaskStatus::Running);
 }
 
 #[test]
-fn a_task_that_has_become_healthy_since_the_plan_is_not_stopped_if_it_is_missed() {
+fn rejects_scheduler_stop_of_task_needed_since_plan() {
     check(
         |builder| {
             world(builder);
-            // The plan was to stop the third, which did not run yet. Meanwhile it does, and another one has ended.
+            // The plan was to stop the third task, which was not running yet. Since then it has started and
+            // another has exited.
             builder.report(TaskId(13), TaskStatus::Running).report(TaskId(11), TaskStatus::Stopped);
-            let mut text = tell(builder, stop(&[13], StopCode::ServiceSchedulerInitiated));
-            text += &tell(builder, stop(&[13], StopCode::UserInitiated));
+            let mut text = apply_and_show(builder, stop(&[13], StopCode::ServiceSchedulerInitiated));
+            text += &apply_and_show(builder, stop(&[13], StopCode::UserInitiated));
             text
         },
         expect![[r#"
@@ -43,12 +44,12 @@ fn a_task_that_has_become_healthy_since_the_plan_is_not_stopped_if_it_is_missed(
 }
 
 #[test]
-fn of_several_only_as_many_stop_as_the_service_can_spare() {
+fn scheduler_stops_only_tasks_above_minimum() {
     check(
         |builder| {
             world(builder);
             builder.report(TaskId(13), TaskStatus::Running);
-            tell(builder, stop(&[11, 12, 13], StopCode::ServiceSchedulerInitiated))
+            apply_and_show(builder, stop(&[11, 12, 13], StopCode::ServiceSchedulerInitiated))
         },
         expect![[r#"
             task 11 RUNNING->STOPPED v3
@@ -60,12 +61,12 @@ fn of_several_only_as_many_stop_as_the_service_can_spare() {
 }
 
 #[test]
-fn what_no_agent_vouches_for_is_not_missed() {
+fn tasks_on_disconnected_instance_can_be_stopped() {
     check(
         |builder| {
             world(builder);
             builder.set_connected(InstanceId(1), false);
-            tell(builder, stop(&[11, 12], StopCode::ServiceSchedulerInitiated))
+            apply_and_show(builder, stop(&[11, 12], StopCode::ServiceSchedulerInitiated))
         },
         expect![[r#"
             task 11 RUNNING->STOPPED v3

@@ -1,28 +1,28 @@
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::capacity_provider::ProviderSettings;
-use barque_model::{CapacityProviderName, Tag, Tagged, TaskStatus};
+use barque_model::{CapacityProviderName, Tag, TaggedResource, TaskStatus};
 use barque_state::Command;
 use barque_state::builder::Builder;
 use barque_state::command::{ChangeTags, CreateCapacityProvider, DeleteCluster};
 use expect_test::expect;
 
-fn set(resource: &Tagged, key: &str, value: &str) -> Command {
+fn set(resource: &TaggedResource, key: &str, value: &str) -> Command {
     let set = vec![Tag { key: key.into(), value: value.into() }];
     Command::ChangeTags(ChangeTags { resource: resource.clone(), set, removed: Vec::new() })
 }
 
-fn remove(resource: &Tagged, key: &str) -> Command {
+fn remove(resource: &TaggedResource, key: &str) -> Command {
     let removed = vec![key.into()];
     Command::ChangeTags(ChangeTags { resource: resource.clone(), set: Vec::new(), removed })
 }
 
-fn tags(world: &Builder, resource: &Tagged) -> String {
+fn tags(world: &Builder, resource: &TaggedResource) -> String {
     let tags = world.state().tags(resource).unwrap().iter();
     tags.map(|tag| format!("{}={}\n", tag.key, tag.value)).collect()
 }
 
 #[test]
-fn everything_that_exists_can_be_tagged() {
+fn all_resource_types_can_be_tagged() {
     check(
         |world| {
             let instance = world.instance(1, "a", 512, 512);
@@ -31,26 +31,26 @@ fn everything_that_exists_can_be_tagged() {
             let task = world.service_task(7, "site", instance);
             let cluster = key.cluster.clone();
             let spare = CapacityProviderName::new("spare").unwrap();
-            let (settings, tags_now) = (ProviderSettings::default(), Vec::new());
+            let (settings, initial_tags) = (ProviderSettings::default(), Vec::new());
             let provider = CreateCapacityProvider {
                 name: spare.clone(),
                 group: "machines".into(),
                 settings,
-                tags: tags_now,
+                tags: initial_tags,
             };
             world.accept(Command::CreateCapacityProvider(provider));
             let all = [
-                Tagged::Cluster(cluster.clone()),
-                Tagged::Instance(cluster.clone(), instance),
-                Tagged::Service(key),
-                Tagged::Task(cluster, task),
-                Tagged::TaskDefinition(web),
-                Tagged::CapacityProvider(spare),
+                TaggedResource::Cluster(cluster.clone()),
+                TaggedResource::Instance(cluster.clone(), instance),
+                TaggedResource::Service(key),
+                TaggedResource::Task(cluster, task),
+                TaggedResource::TaskDefinition(web),
+                TaggedResource::CapacityProvider(spare),
             ];
             let mut text = String::new();
             for resource in &all {
-                assert_eq!(resource.to_string().parse::<Tagged>().as_ref(), Ok(resource));
-                text += &tell(world, set(resource, "team", "sea"));
+                assert_eq!(resource.to_string().parse::<TaggedResource>().as_ref(), Ok(resource));
+                text += &apply_and_show(world, set(resource, "team", "sea"));
                 text += &tags(world, resource);
             }
             text
@@ -79,17 +79,20 @@ fn everything_that_exists_can_be_tagged() {
 }
 
 #[test]
-fn a_tag_is_replaced_removed_and_bounded() {
+fn tags_are_replaced_removed_and_limited() {
     check(
         |world| {
-            let cluster = Tagged::Cluster(cluster_name("default"));
-            let mut text = tell(world, set(&cluster, "a", "1")) + &tell(world, set(&cluster, "a", "1"));
-            text += &(tell(world, set(&cluster, "a", "2")) + &tags(world, &cluster));
-            text += &(tell(world, remove(&cluster, "a")) + &tell(world, remove(&cluster, "a")));
+            let cluster = TaggedResource::Cluster(cluster_name("default"));
+            let mut text = apply_and_show(world, set(&cluster, "a", "1"))
+                + &apply_and_show(world, set(&cluster, "a", "1"));
+            text += &(apply_and_show(world, set(&cluster, "a", "2")) + &tags(world, &cluster));
+            text += &(apply_and_show(world, remove(&cluster, "a"))
+                + &apply_and_show(world, remove(&cluster, "a")));
             for number in 0..50 {
-                tell(world, set(&cluster, &format!("k{number}"), ""));
+                apply_and_show(world, set(&cluster, &format!("k{number}"), ""));
             }
-            text + &tell(world, set(&cluster, "one too many", "")) + &tell(world, set(&cluster, "k1", "new"))
+            text + &apply_and_show(world, set(&cluster, "one too many", ""))
+                + &apply_and_show(world, set(&cluster, "k1", "new"))
         },
         expect![[r#"
             done
@@ -109,13 +112,13 @@ fn a_tag_is_replaced_removed_and_bounded() {
 }
 
 #[test]
-fn what_is_not_there_has_no_tags() {
+fn rejects_tags_on_missing_or_inactive_resource() {
     check(
         |world| {
-            let nobody = Tagged::Cluster(cluster_name("none"));
-            let mut text = tell(world, set(&nobody, "a", ""));
-            tell(world, Command::DeleteCluster(DeleteCluster { name: cluster_name("default") }));
-            text += &tell(world, set(&Tagged::Cluster(cluster_name("default")), "a", ""));
+            let unknown = TaggedResource::Cluster(cluster_name("none"));
+            let mut text = apply_and_show(world, set(&unknown, "a", ""));
+            apply_and_show(world, Command::DeleteCluster(DeleteCluster { name: cluster_name("default") }));
+            text += &apply_and_show(world, set(&TaggedResource::Cluster(cluster_name("default")), "a", ""));
             text
         },
         expect![[r#"
@@ -126,17 +129,17 @@ fn what_is_not_there_has_no_tags() {
 }
 
 #[test]
-fn a_stopped_task_keeps_the_tags_it_had() {
+fn stopped_task_tags_are_read_only() {
     check(
         |world| {
             let instance = world.instance(1, "a", 512, 512);
             let web = world.definition("web", 10, 10, &[]);
             let task = world.task(7, &web, instance);
-            let tagged = Tagged::Task(cluster_name("default"), task);
-            tell(world, set(&tagged, "team", "sea"));
+            let tagged = TaggedResource::Task(cluster_name("default"), task);
+            apply_and_show(world, set(&tagged, "team", "sea"));
             world.report(task, TaskStatus::Stopped);
-            tell(world, set(&tagged, "team", "land"))
-                + &tell(world, remove(&tagged, "team"))
+            apply_and_show(world, set(&tagged, "team", "land"))
+                + &apply_and_show(world, remove(&tagged, "team"))
                 + &tags(world, &tagged)
         },
         expect![[r#"

@@ -1,5 +1,5 @@
 use crate::support::render;
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::task::{ContainerOverride, NetworkBinding};
 use barque_model::{
     ContainerReport, HealthStatus, InstanceId, Protocol, StopCode, TaskId, TaskOverride, TaskReport,
@@ -7,7 +7,7 @@ use barque_model::{
 };
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task, task_report};
-use barque_state::command::{ClientToken, ForgetStoppedTasks, NewTask, ReportTasks, StartTasks, StopTasks};
+use barque_state::command::{ClientToken, NewTask, PurgeStoppedTasks, ReportTasks, StartTasks, StopTasks};
 use expect_test::expect;
 
 fn start(tasks: Vec<NewTask>) -> Command {
@@ -28,19 +28,19 @@ fn stop(numbers: &[u128], reason: &str) -> Command {
     })
 }
 
-/// One instance of 1024 and 1024.
+/// Registers one instance with 1024 CPU units and 1024 MiB.
 fn one_instance(world: &mut Builder) -> InstanceId {
     world.instance(1, "a", 1024, 1024)
 }
 
 #[test]
-fn a_batch_starts_what_fits_and_refuses_the_rest() {
+fn batch_starts_fitting_tasks_and_rejects_rest() {
     check(
         |world| {
             let i1 = one_instance(world);
             let job = world.definition("job", 400, 128, &[]);
             let tasks = (1..=3).map(|number| new_task(number, &job, i1)).collect();
-            tell(world, start(tasks)) + &render(world.state())
+            apply_and_show(world, start(tasks)) + &render(world.state())
         },
         expect![[r#"
             task 1 PENDING->RUNNING v1
@@ -56,18 +56,18 @@ fn a_batch_starts_what_fits_and_refuses_the_rest() {
 }
 
 #[test]
-fn room_and_ports_are_free_only_when_the_task_is_stopped() {
+fn resources_and_ports_are_released_only_when_stopped() {
     check(
         |world| {
             let i1 = one_instance(world);
             let web = world.definition("web", 128, 128, &[80]);
             let first = world.task(1, &web, i1);
             world.report(first, TaskStatus::Running);
-            let mut text = tell(world, start(vec![new_task(2, &web, i1)]));
+            let mut text = apply_and_show(world, start(vec![new_task(2, &web, i1)]));
             world.stop(first);
-            text += &tell(world, start(vec![new_task(3, &web, i1)]));
+            text += &apply_and_show(world, start(vec![new_task(3, &web, i1)]));
             world.report(first, TaskStatus::Stopped);
-            text + &tell(world, start(vec![new_task(4, &web, i1)]))
+            text + &apply_and_show(world, start(vec![new_task(4, &web, i1)]))
         },
         expect![[r#"
             refused 2: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
@@ -79,7 +79,7 @@ fn room_and_ports_are_free_only_when_the_task_is_stopped() {
 }
 
 #[test]
-fn a_port_that_its_machine_chose_is_taken_until_a_task_is_stopped() {
+fn dynamic_port_is_in_use_until_task_stops() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -108,9 +108,9 @@ fn a_port_that_its_machine_chose_is_taken_until_a_task_is_stopped() {
             let report =
                 TaskReport { containers: vec![container], ..task_report(first, TaskStatus::Running) };
             world.accept(Command::ReportTasks(ReportTasks { instance: i1, reports: vec![report] }));
-            let mut text = tell(world, start(vec![new_task(2, &web, i1)]));
+            let mut text = apply_and_show(world, start(vec![new_task(2, &web, i1)]));
             world.report(first, TaskStatus::Stopped);
-            text += &tell(world, start(vec![new_task(3, &web, i1)]));
+            text += &apply_and_show(world, start(vec![new_task(3, &web, i1)]));
             text
         },
         expect![[r#"
@@ -122,7 +122,7 @@ fn a_port_that_its_machine_chose_is_taken_until_a_task_is_stopped() {
 }
 
 #[test]
-fn every_reason_to_refuse_a_task() {
+fn reports_each_task_rejection() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -131,21 +131,21 @@ fn every_reason_to_refuse_a_task() {
             let job = world.definition("job", 128, 128, &[]);
             let mut unknown = job.clone();
             unknown.revision = 9;
-            let known = world.task(1, &job, i1);
-            let lonely = |number| NewTask { distinct_instance: true, ..new_task(number, &job, i1) };
+            let existing = world.task(1, &job, i1);
+            let distinct = |number| NewTask { distinct_instance: true, ..new_task(number, &job, i1) };
             let mut foreign = new_task(7, &job, i1);
             foreign.overrides.containers =
                 vec![ContainerOverride { name: "nobody".into(), ..ContainerOverride::default() }];
             let tasks = vec![
-                new_task(known.0, &job, i1),
+                new_task(existing.0, &job, i1),
                 new_task(2, &job, InstanceId(9)),
                 new_task(3, &job, i2),
                 new_task(4, &unknown, i1),
-                lonely(5),
-                NewTask { group: "another".into(), ..lonely(6) },
+                distinct(5),
+                NewTask { group: "another".into(), ..distinct(6) },
                 foreign,
             ];
-            tell(world, start(tasks))
+            apply_and_show(world, start(tasks))
         },
         expect![[r#"
             task 6 PENDING->RUNNING v1
@@ -161,25 +161,26 @@ fn every_reason_to_refuse_a_task() {
 }
 
 #[test]
-fn overrides_count_in_what_is_reserved() {
+fn overrides_affect_reservation() {
     check(
         |world| {
             let i1 = one_instance(world);
             let job = world.definition("job", 128, 128, &[]);
-            let of_container = ContainerOverride {
+            let container_override = ContainerOverride {
                 name: "main".into(),
                 cpu_units: Some(300),
                 memory_reservation_mib: Some(64),
                 ..ContainerOverride::default()
             };
             let mut first = new_task(1, &job, i1);
-            first.overrides = TaskOverride { containers: vec![of_container], ..TaskOverride::default() };
+            first.overrides =
+                TaskOverride { containers: vec![container_override], ..TaskOverride::default() };
             world.start(first.clone());
             let mut second = NewTask { id: TaskId(2), ..first };
             second.overrides.memory_mib = Some(500);
             world.start(second);
-            let shown = world.state().tasks().map(|task| format!("{:?}\n", task.reserved));
-            shown.collect()
+            let lines = world.state().tasks().map(|task| format!("{:?}\n", task.reserved));
+            lines.collect()
         },
         expect![[r#"
             Resources { cpu_units: 300, memory_mib: 64 }
@@ -189,24 +190,24 @@ fn overrides_count_in_what_is_reserved() {
 }
 
 #[test]
-fn a_token_answers_with_the_same_tasks_as_they_are_now() {
+fn repeated_token_returns_current_tasks() {
     check(
         |world| {
             let i1 = one_instance(world);
             let job = world.definition("job", 400, 128, &[]);
             let tasks = vec![new_task(1, &job, i1), new_task(2, &job, i1), new_task(3, &job, i1)];
-            let mut text = tell(world, start_with_token(tasks, "t", 1));
+            let mut text = apply_and_show(world, start_with_token(tasks, "t", 1));
             world.report(TaskId(1), TaskStatus::Running);
-            text += &tell(world, start_with_token(vec![new_task(11, &job, i1)], "t", 1));
-            text += &tell(world, start_with_token(vec![new_task(11, &job, i1)], "t", 2));
-            // What started nothing may be asked for again.
-            text += &tell(world, start_with_token(vec![new_task(21, &job, i1)], "u", 1));
+            text += &apply_and_show(world, start_with_token(vec![new_task(11, &job, i1)], "t", 1));
+            text += &apply_and_show(world, start_with_token(vec![new_task(11, &job, i1)], "t", 2));
+            // A call that started nothing may be retried.
+            text += &apply_and_show(world, start_with_token(vec![new_task(21, &job, i1)], "u", 1));
             world.stop(TaskId(1)).report(TaskId(1), TaskStatus::Stopped);
-            text += &tell(world, start_with_token(vec![new_task(21, &job, i1)], "u", 1));
-            // After a day it is another call.
-            world.wait_ms(limits::TOKEN_KEPT_MS + 1);
+            text += &apply_and_show(world, start_with_token(vec![new_task(21, &job, i1)], "u", 1));
+            // After a day the token has expired.
+            world.wait_ms(limits::TOKEN_RETENTION_MS + 1);
             world.report(TaskId(2), TaskStatus::Stopped);
-            text + &tell(world, start_with_token(vec![new_task(31, &job, i1)], "t", 2))
+            text + &apply_and_show(world, start_with_token(vec![new_task(31, &job, i1)], "t", 2))
         },
         expect![[r#"
             task 1 PENDING->RUNNING v1
@@ -233,8 +234,8 @@ fn stopping_keeps_the_first_reason() {
             let i1 = one_instance(world);
             let job = world.definition("job", 128, 128, &[]);
             world.task(1, &job, i1);
-            let mut text = tell(world, stop(&[1, 9], "First"));
-            text += &tell(world, stop(&[1], "Second"));
+            let mut text = apply_and_show(world, stop(&[1, 9], "First"));
+            text += &apply_and_show(world, stop(&[1], "Second"));
             world.report(TaskId(1), TaskStatus::Stopped);
             text + &render(world.state())
         },
@@ -250,7 +251,7 @@ fn stopping_keeps_the_first_reason() {
 }
 
 #[test]
-fn a_long_reason_is_cut_between_characters() {
+fn long_reason_is_truncated_at_char_boundary() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -265,7 +266,7 @@ fn a_long_reason_is_cut_between_characters() {
 }
 
 #[test]
-fn service_tasks_need_a_deployment_that_wants_them() {
+fn service_task_requires_accepting_deployment() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -273,20 +274,20 @@ fn service_tasks_need_a_deployment_that_wants_them() {
             let job = world.definition("job", 10, 10, &[]);
             let key = world.service("site", &web, 1);
             let deployment = world.state().service(&key).unwrap().primary().unwrap().id;
-            let of = |number, name: &str, deployment| NewTask {
+            let service_task = |number, name: &str, deployment| NewTask {
                 service: Some((barque_model::ServiceName::new(name).unwrap(), deployment)),
                 ..new_task(number, &web, i1)
             };
             let tasks = vec![
-                of(1, "nobody", deployment),
-                of(2, "site", barque_model::DeploymentId(5)),
-                NewTask { definition: job, ..of(3, "site", deployment) },
-                of(4, "site", deployment),
-                of(5, "site", deployment),
+                service_task(1, "nobody", deployment),
+                service_task(2, "site", barque_model::DeploymentId(5)),
+                NewTask { definition: job, ..service_task(3, "site", deployment) },
+                service_task(4, "site", deployment),
+                service_task(5, "site", deployment),
                 // maximumPercent 200 of one task.
-                of(6, "site", deployment),
+                service_task(6, "site", deployment),
             ];
-            tell(world, start(tasks))
+            apply_and_show(world, start(tasks))
         },
         expect![[r#"
             task 4 PENDING->RUNNING v1
@@ -302,7 +303,7 @@ fn service_tasks_need_a_deployment_that_wants_them() {
 }
 
 #[test]
-fn stopped_tasks_are_forgotten_oldest_first() {
+fn purges_stopped_tasks_oldest_first() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -313,9 +314,9 @@ fn stopped_tasks_are_forgotten_oldest_first() {
             }
             world.task(5, &job, i1);
             let stopped_before = barque_model::Timestamp(1_004_000);
-            let forget =
-                |count_max| Command::ForgetStoppedTasks(ForgetStoppedTasks { stopped_before, count_max });
-            let text = tell(world, forget(2)) + &tell(world, forget(9));
+            let purge =
+                |count_max| Command::PurgeStoppedTasks(PurgeStoppedTasks { stopped_before, count_max });
+            let text = apply_and_show(world, purge(2)) + &apply_and_show(world, purge(9));
             text + &render(world.state())
         },
         expect![[r#"

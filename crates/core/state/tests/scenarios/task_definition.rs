@@ -1,9 +1,9 @@
-use crate::{check, tell};
+use crate::{apply_and_show, check};
 use barque_model::{Family, TaskDefinitionId, TaskStatus, Timestamp};
 use barque_state::Command;
 use barque_state::builder::new_task;
 use barque_state::command::{
-    DeleteTaskDefinition, DeregisterTaskDefinition, ForgetStoppedTasks, ForgetTaskDefinitions, StartTasks,
+    DeleteTaskDefinition, DeregisterTaskDefinition, PurgeStoppedTasks, PurgeTaskDefinitions, StartTasks,
 };
 use expect_test::expect;
 
@@ -12,14 +12,14 @@ fn deregister(id: &TaskDefinitionId) -> Command {
 }
 
 #[test]
-fn revisions_are_never_used_twice() {
+fn revisions_are_never_reused() {
     check(
         |world| {
             let mut text = String::new();
             for _ in 0..3 {
                 let id = world.definition("web", 128, 128, &[]);
-                text += &tell(world, deregister(&id));
-                text += &tell(world, deregister(&id));
+                text += &apply_and_show(world, deregister(&id));
+                text += &apply_and_show(world, deregister(&id));
             }
             text
         },
@@ -38,7 +38,7 @@ fn revisions_are_never_used_twice() {
 }
 
 #[test]
-fn the_latest_is_the_newest_active_one() {
+fn latest_is_newest_active_revision() {
     check(
         |world| {
             let ids = [1, 2, 3].map(|_| world.definition("web", 128, 128, &[]));
@@ -51,11 +51,11 @@ fn the_latest_is_the_newest_active_one() {
 }
 
 #[test]
-fn an_unknown_revision_is_not_found() {
+fn unknown_revision_is_not_found() {
     check(
         |world| {
             let id = TaskDefinitionId { family: Family::new("web").unwrap(), revision: 7 };
-            tell(world, deregister(&id))
+            apply_and_show(world, deregister(&id))
         },
         expect![[r#"
             rejected: Unable to describe task definition.
@@ -64,7 +64,7 @@ fn an_unknown_revision_is_not_found() {
 }
 
 #[test]
-fn an_inactive_revision_serves_its_services_and_nobody_new() {
+fn inactive_revision_is_usable_only_by_existing_services() {
     check(
         |world| {
             let i1 = world.instance(1, "a", 1024, 1024);
@@ -74,7 +74,7 @@ fn an_inactive_revision_serves_its_services_and_nobody_new() {
             world.service_task(1, "site", i1);
             let cluster = crate::cluster_name("default");
             let tasks = vec![new_task(2, &web, i1)];
-            tell(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
+            apply_and_show(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
         },
         expect![[r#"
             refused 2: TaskDefinition is inactive
@@ -83,23 +83,23 @@ fn an_inactive_revision_serves_its_services_and_nobody_new() {
 }
 
 #[test]
-fn a_deleted_revision_goes_when_nothing_uses_it_and_its_number_is_never_used_again() {
+fn deleted_revision_is_purged_when_unused_and_number_not_reused() {
     check(
         |world| {
             let i1 = world.instance(1, "a", 1024, 1024);
             let id = world.definition("web", 128, 128, &[]);
             let delete = Command::DeleteTaskDefinition(DeleteTaskDefinition { id: id.clone() });
-            let forget = || Command::ForgetTaskDefinitions(ForgetTaskDefinitions { ids: vec![id.clone()] });
+            let purge = || Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids: vec![id.clone()] });
             let task = world.task(1, &id, i1);
-            let mut text = tell(world, delete.clone());
+            let mut text = apply_and_show(world, delete.clone());
             world.accept(deregister(&id));
-            text += &tell(world, delete.clone());
-            text += &tell(world, delete);
-            text += &tell(world, forget());
+            text += &apply_and_show(world, delete.clone());
+            text += &apply_and_show(world, delete);
+            text += &apply_and_show(world, purge());
             world.stop(task).report(task, TaskStatus::Stopped);
             let stopped_before = Timestamp(u64::MAX);
-            world.accept(Command::ForgetStoppedTasks(ForgetStoppedTasks { stopped_before, count_max: 1 }));
-            text += &tell(world, forget());
+            world.accept(Command::PurgeStoppedTasks(PurgeStoppedTasks { stopped_before, count_max: 1 }));
+            text += &apply_and_show(world, purge());
             text + &world.definition("web", 128, 128, &[]).to_string()
         },
         expect![[r#"
@@ -115,7 +115,7 @@ fn a_deleted_revision_goes_when_nothing_uses_it_and_its_number_is_never_used_aga
 }
 
 #[test]
-fn a_machine_takes_only_what_it_can_do() {
+fn rejects_instance_without_required_attribute() {
     check(
         |world| {
             let i1 = world.instance(1, "a", 1024, 1024);
@@ -125,7 +125,7 @@ fn a_machine_takes_only_what_it_can_do() {
             let id = world.register(spec);
             let cluster = crate::cluster_name("default");
             let tasks = vec![new_task(1, &id, i1)];
-            tell(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
+            apply_and_show(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
         },
         expect![[r#"
             refused 1: Container instance 00000000000000000000000000000001 does not have the attribute barque.capability.links, which the task definition requires.

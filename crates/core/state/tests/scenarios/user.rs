@@ -1,4 +1,4 @@
-use crate::{check, tell};
+use crate::{apply_and_show, check};
 use barque_model::{PolicyName, UserName};
 use barque_state::Command;
 use barque_state::command::{
@@ -37,7 +37,7 @@ fn key(id: &str) -> Command {
 }
 
 #[test]
-fn a_user_has_two_keys_at_most_and_none_once_he_is_gone() {
+fn limits_user_to_two_keys_and_deletes_them_with_user() {
     check(
         |world| {
             let inactive = SetAccessKeyStatus { id: "AKIA1".into(), is_active: false };
@@ -53,13 +53,13 @@ fn a_user_has_two_keys_at_most_and_none_once_he_is_gone() {
                 Command::SetAccessKeyStatus(inactive),
                 Command::DeleteAccessKey(DeleteAccessKey { id: "AKIA2".into() }),
             ];
-            let mut text = commands.map(|command| tell(world, command)).concat();
+            let mut text = commands.map(|command| apply_and_show(world, command)).concat();
             let found = |world: &barque_state::builder::Builder| {
                 let found = world.state().access_key("AKIA1");
                 format!("{:?}\n", found.map(|(user, key)| (user.name.to_string(), key.is_active)))
             };
             text += &found(world);
-            text += &tell(world, Command::DeleteUser(DeleteUser { name: ann() }));
+            text += &apply_and_show(world, Command::DeleteUser(DeleteUser { name: ann() }));
             text + &found(world)
         },
         expect![[r#"
@@ -86,24 +86,25 @@ fn a_user_has_two_keys_at_most_and_none_once_he_is_gone() {
     );
 }
 
-/// An operator of his name is an administrator until the first policy, and must not become one by losing it.
+/// An operator with the user's name has full permissions until the first policy is attached, and must not
+/// regain them when it is detached.
 #[test]
-fn who_ever_had_a_policy_stays_limited_without_one() {
+fn user_stays_limited_after_last_policy_is_detached() {
     check(
         |world| {
             let is_limited =
                 |world: &barque_state::builder::Builder| world.state().user(&ann()).unwrap().is_limited;
-            tell(world, create());
+            apply_and_show(world, create());
             let before = is_limited(world);
-            let mut text = tell(world, change(&["read"], &[]));
-            text += &tell(world, put("read", "{}"));
-            text += &tell(world, put("read", "{}"));
-            text += &tell(world, change(&["read"], &["read"]));
+            let mut text = apply_and_show(world, change(&["read"], &[]));
+            text += &apply_and_show(world, put("read", "{}"));
+            text += &apply_and_show(world, put("read", "{}"));
+            text += &apply_and_show(world, change(&["read"], &["read"]));
             let untouched = is_limited(world);
-            text += &tell(world, change(&["read"], &[]));
-            text += &tell(world, Command::DeletePolicy(DeletePolicy { name: policy("read") }));
-            text += &tell(world, change(&[], &["read"]));
-            text += &tell(world, Command::DeletePolicy(DeletePolicy { name: policy("read") }));
+            text += &apply_and_show(world, change(&["read"], &[]));
+            text += &apply_and_show(world, Command::DeletePolicy(DeletePolicy { name: policy("read") }));
+            text += &apply_and_show(world, change(&[], &["read"]));
+            text += &apply_and_show(world, Command::DeletePolicy(DeletePolicy { name: policy("read") }));
             format!("{text}{before} {untouched} {}", is_limited(world))
         },
         expect![[r#"
@@ -123,17 +124,18 @@ fn who_ever_had_a_policy_stays_limited_without_one() {
     );
 }
 
-/// Without a user an operator may do everything: what his certificate was good for must not grow by deleting him.
+/// An operator without a user has full permissions, so deleting the user must not widen what the certificate
+/// allows.
 #[test]
-fn the_certificates_of_a_limited_user_go_with_him() {
+fn deleting_limited_user_revokes_certificates() {
     check(
         |world| {
-            tell(world, create());
-            let mut text = tell(world, Command::DeleteUser(DeleteUser { name: ann() }));
-            tell(world, create());
-            tell(world, put("read", "{}"));
-            tell(world, change(&["read"], &[]));
-            text += &tell(world, Command::DeleteUser(DeleteUser { name: ann() }));
+            apply_and_show(world, create());
+            let mut text = apply_and_show(world, Command::DeleteUser(DeleteUser { name: ann() }));
+            apply_and_show(world, create());
+            apply_and_show(world, put("read", "{}"));
+            apply_and_show(world, change(&["read"], &[]));
+            text += &apply_and_show(world, Command::DeleteUser(DeleteUser { name: ann() }));
             text + &format!("{:?}", world.state().revocations().keys())
         },
         expect![[r#"
@@ -147,15 +149,15 @@ fn the_certificates_of_a_limited_user_go_with_him() {
 }
 
 #[test]
-fn revocations_of_agents_are_forgotten_once_their_certificates_have_expired() {
+fn agent_revocations_expire_with_certificates() {
     check(
         |world| {
             let revoke =
                 |identity: &str| Command::RevokeIdentity(RevokeIdentity { identity: identity.into() });
-            let mut text = tell(world, revoke("agent/1"));
-            text += &tell(world, revoke("operator/ann"));
-            world.wait_ms(barque_model::limits::AGENT_REVOCATION_KEPT_MS);
-            text += &tell(world, revoke("agent/2"));
+            let mut text = apply_and_show(world, revoke("agent/1"));
+            text += &apply_and_show(world, revoke("operator/ann"));
+            world.wait_ms(barque_model::limits::AGENT_REVOCATION_RETENTION_MS);
+            text += &apply_and_show(world, revoke("agent/2"));
             text + &format!("{:?}", world.state().revocations().keys())
         },
         expect![[r#"

@@ -1,10 +1,10 @@
 //! Tasks that wait for capacity.
 
 use crate::support::render;
-use crate::{check, cluster_name, tell};
+use crate::{apply_and_show, check, cluster_name};
 use barque_model::capacity_provider::ManagedScaling;
 use barque_model::{
-    CapacityProviderName, InstanceId, PlacementConstraint, PlacementWish, TaskDefinitionId, TaskId,
+    CapacityProviderName, InstanceId, PlacementConstraint, PlacementRules, TaskDefinitionId, TaskId,
 };
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
@@ -20,21 +20,23 @@ fn start(tasks: Vec<NewTask>) -> Command {
     Command::StartTasks(StartTasks { cluster: cluster_name("default"), tasks, token: None })
 }
 
-fn place(places: &[(u128, u128)]) -> Command {
-    let places = places.iter().map(|(task, instance)| (TaskId(*task), InstanceId(*instance))).collect();
-    Command::PlaceTasks(PlaceTasks { cluster: cluster_name("default"), places })
+fn place(placements: &[(u128, u128)]) -> Command {
+    let placements =
+        placements.iter().map(|(task, instance)| (TaskId(*task), InstanceId(*instance))).collect();
+    Command::PlaceTasks(PlaceTasks { cluster: cluster_name("default"), placements })
 }
 
 #[test]
-fn a_task_waits_for_a_machine_and_goes_there() {
+fn waiting_task_is_placed_when_instance_registers() {
     check(
         |world: &mut Builder| {
             let job = world.definition("job", 400, 128, &[]);
             world.capacity_provider("spot", ManagedScaling::default());
-            let mut text = tell(world, start(vec![waiting(1, &job), waiting(2, &job), waiting(3, &job)]));
-            text += &tell(world, place(&[(1, 1)]));
+            let mut text =
+                apply_and_show(world, start(vec![waiting(1, &job), waiting(2, &job), waiting(3, &job)]));
+            text += &apply_and_show(world, place(&[(1, 1)]));
             let i1 = world.instance(1, "a", 1024, 1024);
-            text += &tell(world, place(&[(1, 1), (2, 1), (3, 1), (1, 1), (9, 1)]));
+            text += &apply_and_show(world, place(&[(1, 1), (2, 1), (3, 1), (1, 1), (9, 1)]));
             assert_eq!(world.state().tasks_on(i1).count(), 2);
             assert_eq!(world.state().waiting_tasks().map(|task| task.id).collect::<Vec<_>>(), [TaskId(3)]);
             text
@@ -59,13 +61,13 @@ fn a_task_waits_for_a_machine_and_goes_there() {
 }
 
 #[test]
-fn a_task_that_waits_is_stopped_at_once() {
+fn waiting_task_stops_immediately() {
     check(
         |world| {
             let job = world.definition("job", 400, 128, &[]);
             world.capacity_provider("spot", ManagedScaling::default());
-            let homeless = NewTask { capacity_provider: None, ..waiting(2, &job) };
-            let text = tell(world, start(vec![waiting(1, &job), homeless]));
+            let without_provider = NewTask { capacity_provider: None, ..waiting(2, &job) };
+            let text = apply_and_show(world, start(vec![waiting(1, &job), without_provider]));
             world.stop(TaskId(1));
             text + &render(world.state())
         },
@@ -79,19 +81,19 @@ fn a_task_that_waits_is_stopped_at_once() {
 }
 
 #[test]
-fn what_a_task_asked_for_binds_when_it_is_placed() {
+fn placement_enforces_waiting_task_constraints() {
     check(
         |world| {
             world.instance(1, "a", 1024, 1024);
             let job = world.definition("job", 100, 100, &[]);
             world.capacity_provider("spot", ManagedScaling::default());
-            let placement = PlacementWish {
+            let placement = PlacementRules {
                 constraints: vec![PlacementConstraint::DistinctInstance],
                 strategy: Vec::new(),
             };
-            let lonely = |number| NewTask { placement: placement.clone(), ..waiting(number, &job) };
-            world.accept(start(vec![lonely(1), lonely(2)]));
-            tell(world, place(&[(1, 1), (2, 1)]))
+            let distinct = |number| NewTask { placement: placement.clone(), ..waiting(number, &job) };
+            world.accept(start(vec![distinct(1), distinct(2)]));
+            apply_and_show(world, place(&[(1, 1), (2, 1)]))
         },
         expect![[r#"
             task 1 PENDING->RUNNING v2

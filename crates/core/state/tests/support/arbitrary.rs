@@ -1,4 +1,4 @@
-//! Any commands at all, over so few names and so little room that they get in each other's way.
+//! Generates arbitrary commands over few names and little capacity, so that they conflict often.
 
 use barque_model::capacity_provider::ProviderSettings;
 use barque_model::container_definition::{PortMapping, ResourceRequirement, ResourceType};
@@ -12,10 +12,10 @@ use barque_model::{
     AccountSettingName, Attribute, AuditRecord, CapacityProviderName, ClusterCapacity, ClusterName,
     ContainerDefinition, ContainerReport, DeploymentConfiguration, DeploymentConfigurationChange,
     DeploymentId, DeploymentStrategy, FailureCause, Family, HealthStatus, InstanceId, InstanceStatus,
-    LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementWish, PolicyName, Port,
+    LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementRules, PolicyName, Port,
     Protocol, Resources, RolloutChange, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName,
-    Share, StopCode, SubnetId, Tag, Tagged, TaskDefinitionId, TaskId, TaskOverride, TaskReport, TaskSet,
-    TaskStatus, Timestamp, UserName, capability,
+    Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride, TaskReport,
+    TaskSet, TaskStatus, Timestamp, UserName, capability,
 };
 use barque_state::command::*;
 use barque_state::{Command, Entry, RequestId};
@@ -26,52 +26,59 @@ use proptest::sample::select;
 
 const CLUSTERS: [&str; 2] = ["blue", "red"];
 const FAMILIES: [&str; 2] = ["web", "job"];
-/// Its tasks have interfaces of their own.
-const APART: &str = "apart";
-/// Its tasks take half a GPU.
-const TRAIN: &str = "train";
-/// A machine that Barque provides for one task of the family [`APART`], in the first cluster.
-const PROVIDED: u128 = 4;
+/// A family whose tasks use `awsvpc` mode.
+const AWSVPC_FAMILY: &str = "apart";
+/// A family whose tasks use half a GPU.
+const GPU_FAMILY: &str = "train";
+/// A Fargate instance in the first cluster, sized for one task of the family [`AWSVPC_FAMILY`].
+const FARGATE_INSTANCE: u128 = 4;
 const SERVICES: [&str; 2] = ["site", "queue"];
 
-/// A log: a world to start from, then whatever comes.
+/// Generates a log: the prelude, followed by arbitrary commands.
 pub fn log(length: usize) -> impl Strategy<Value = Vec<Entry>> {
     vec((command(), 0..90_000_u64), length / 2..length).prop_map(|commands| {
-        let given = prelude().into_iter().map(|command| (command, 1_000));
-        entries(given.chain(commands))
+        let initial = prelude().into_iter().map(|command| (command, 1_000));
+        entries(initial.chain(commands))
     })
 }
 
-/// Entries with indexes that leave gaps, as Raft's own entries do, and requests of their own.
+/// Builds entries with unique request IDs and gaps between indexes, as Raft's own entries would leave.
 pub fn entries(commands: impl IntoIterator<Item = (Command, u64)>) -> Vec<Entry> {
     let mut now = 1_000_000;
-    let timed = commands.into_iter().enumerate().map(|(at, (command, later_ms))| {
-        now += later_ms;
-        let index = at as u64 * 2 + 1;
-        // Clocks of proposers differ: some entries carry a time before the state's.
-        let proposed_at = Timestamp(now - later_ms % 7 * 1_000);
-        let request = RequestId(u128::from(index) << 64 | u128::from(later_ms));
+    let timed = commands.into_iter().enumerate().map(|(offset, (command, delay_ms))| {
+        now += delay_ms;
+        let index = offset as u64 * 2 + 1;
+        // Proposers' clocks differ, so some entries are timestamped before the state's clock.
+        let proposed_at = Timestamp(now - delay_ms % 7 * 1_000);
+        let request = RequestId(u128::from(index) << 64 | u128::from(delay_ms));
         Entry { index, proposed_at, request, principal: "test".into(), calls: Vec::new(), command }
     });
     timed.collect()
 }
 
-/// Two clusters with two instances each, two families and a service, so that most commands find something.
+/// Returns commands that create two clusters with two instances each, the families and a service, so that
+/// most commands have a target.
 pub fn prelude() -> Vec<Command> {
     let mut commands = Vec::new();
     for name in CLUSTERS {
         commands.push(Command::CreateCluster(CreateCluster { name: cluster_name(name), tags: Vec::new() }));
     }
     for number in 0..4 {
-        let home = CLUSTERS[usize::try_from(number).unwrap() / 2];
-        commands.push(register_instance(number, home, 800, 800, false));
+        let cluster = CLUSTERS[usize::try_from(number).unwrap() / 2];
+        commands.push(register_instance(number, cluster, 800, 800, false));
     }
     for (family, port) in FAMILIES.into_iter().zip([None, Some(80)]) {
         commands.push(register_definition(family, 256, 256, port));
     }
-    commands.push(register_instance(PROVIDED, home_of(InstanceId(PROVIDED)), 800, 800, false));
-    commands.push(register_definition(APART, 64, 64, None));
-    commands.push(register_definition(TRAIN, 64, 64, None));
+    commands.push(register_instance(
+        FARGATE_INSTANCE,
+        cluster_of(InstanceId(FARGATE_INSTANCE)),
+        800,
+        800,
+        false,
+    ));
+    commands.push(register_definition(AWSVPC_FAMILY, 64, 64, None));
+    commands.push(register_definition(GPU_FAMILY, 64, 64, None));
     commands.push(network_range("10.0.0.0/24"));
     commands.push(Command::CreateCapacityProvider(CreateCapacityProvider {
         name: spot(),
@@ -94,9 +101,9 @@ fn command() -> impl Strategy<Value = Command> {
         1 => any_definition().prop_map(|id| Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id })),
         1 => any_definition().prop_map(|id| Command::DeleteTaskDefinition(DeleteTaskDefinition { id })),
         1 => any_definition()
-            .prop_map(|id| Command::ForgetTaskDefinitions(ForgetTaskDefinitions { ids: vec![id] })),
+            .prop_map(|id| Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids: vec![id] })),
         1 => (0..6_u128, select(&CLUSTERS[..]), 300..1500_u32, 300..1500_u32, any::<bool>())
-            .prop_map(|(id, home, cpu, memory, reserves)| register_instance(id, home, cpu, memory, reserves)),
+            .prop_map(|(id, cluster, cpu, memory, reserves_http_port)| register_instance(id, cluster, cpu, memory, reserves_http_port)),
         1 => (any_cluster(), any_instance(), select(InstanceStatus::ALL)).prop_map(|(cluster, instance, status)| {
             Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status })
         }),
@@ -107,17 +114,17 @@ fn command() -> impl Strategy<Value = Command> {
         }),
         12 => start_tasks(),
         4 => (any_cluster(), vec((any_task(), any_instance()), 1..4))
-            .prop_map(|(cluster, places)| Command::PlaceTasks(PlaceTasks { cluster, places })),
+            .prop_map(|(cluster, placements)| Command::PlaceTasks(PlaceTasks { cluster, placements })),
         3 => (any_cluster(), vec(any_task(), 0..4), select(StopCode::ALL)).prop_map(|(cluster, tasks, stop_code)| {
             Command::StopTasks(StopTasks { cluster, tasks, stop_code, reason: "Enough".into() })
         }),
-        12 => (option::weighted(0.1, any_instance()), vec(report(), 1..4)).prop_map(|(stray, reports)| {
-            let instance = stray.unwrap_or(usual_instance(reports[0].task));
+        12 => (option::weighted(0.1, any_instance()), vec(report(), 1..4)).prop_map(|(other_instance, reports)| {
+            let instance = other_instance.unwrap_or(default_instance(reports[0].task));
             Command::ReportTasks(ReportTasks { instance, reports })
         }),
         1 => (1_000_000..6_000_000_u64, 0..4_u32).prop_map(|(before, count_max)| {
             let stopped_before = Timestamp(before);
-            Command::ForgetStoppedTasks(ForgetStoppedTasks { stopped_before, count_max })
+            Command::PurgeStoppedTasks(PurgeStoppedTasks { stopped_before, count_max })
         }),
         12 => service_command(),
         2 => (any_tagged(), select(&["team", "stage"][..]), any::<bool>()).prop_map(|(resource, key, set)| {
@@ -194,7 +201,7 @@ fn any_group() -> impl Strategy<Value = SecurityGroupId> + Clone {
 
 fn security_group_command() -> impl Strategy<Value = Command> {
     let rule = (any_group(), any::<bool>()).prop_map(|(group, is_open)| {
-        let everything = SecurityGroupRule::everything(Direction::Ingress);
+        let everything = SecurityGroupRule::allow_all(Direction::Ingress);
         if is_open { everything } else { SecurityGroupRule { peer: Peer::Group(group), ..everything } }
     });
     prop_oneof![
@@ -246,57 +253,63 @@ fn capacity_command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Mostly the tasks of one cluster that are at home there.
+/// Generates mostly tasks whose instances are in the chosen cluster.
 fn start_tasks() -> impl Strategy<Value = Command> {
     let cluster = prop_oneof![5 => Just("blue"), 2 => Just("red")];
     (cluster, vec(new_task(), 1..5), option::weighted(0.2, token())).prop_map(|(name, mut tasks, token)| {
-        let is_at_home = |task: &NewTask| task.instance.is_none_or(|instance| home_of(instance) == name);
-        tasks.retain(|task| is_at_home(task) || task.id.0 == 0);
+        let is_in_cluster =
+            |task: &NewTask| task.instance.is_none_or(|instance| cluster_of(instance) == name);
+        tasks.retain(|task| is_in_cluster(task) || task.id.0 == 0);
         Command::StartTasks(StartTasks { cluster: cluster_name(name), tasks, token })
     })
 }
 
-/// Tasks of the group `lonely` always ask for an instance of their own, so that no two of them may ever meet.
+/// Tasks of the group `lonely` always request `distinctInstance`, so no two may share an instance.
 fn new_task() -> impl Strategy<Value = NewTask> {
     let service = option::weighted(0.5, (select(&SERVICES[..]), any_deployment()));
     let group = select(&["lonely", "family:web"][..]);
     let cpu_units = option::weighted(0.2, 0..400_u32);
-    let stray = option::weighted(0.1, any_instance());
-    let waits = prop::bool::weighted(0.2);
+    let other_instance = option::weighted(0.1, any_instance());
+    let is_waiting = prop::bool::weighted(0.2);
     let subnet = option::weighted(0.1, select(&["", "elsewhere"][..]).prop_map(SubnetId::of));
     let network = (subnet, vec(any_group(), 0..2)).prop_map(|(subnet, security_groups)| {
         let subnets = subnet.into_iter().collect();
         let network = NetworkConfiguration { subnets, security_groups, assign_public_ip: false };
-        Some(network).filter(|network| !network.says_nothing())
+        Some(network).filter(|network| !network.is_unspecified())
     });
-    let new = (any_task(), (stray, waits), any_definition(), service, group, (cpu_units, network)).prop_map(
-        |(id, (stray, waits), definition, service, group, (cpu_units, network))| NewTask {
-            id,
-            instance: (!waits).then(|| stray.unwrap_or(usual_instance(id))),
-            definition,
-            overrides: TaskOverride { cpu_units, ..TaskOverride::default() },
-            group: group.to_string(),
-            started_by: String::new(),
-            service: service.map(|(name, deployment)| (ServiceName::new(name).unwrap(), deployment)),
-            launch_type: LaunchType::Ec2,
-            capacity_provider: waits.then(spot),
-            placement: PlacementWish {
-                constraints: Vec::from_iter(
-                    (group == "lonely").then_some(PlacementConstraint::DistinctInstance),
-                ),
-                strategy: Vec::new(),
-            },
-            tags: Vec::new(),
-            enable_execute_command: false,
-            distinct_instance: group == "lonely",
-            network,
-        },
-    );
+    let new =
+        (any_task(), (other_instance, is_waiting), any_definition(), service, group, (cpu_units, network))
+            .prop_map(
+                |(id, (other_instance, is_waiting), definition, service, group, (cpu_units, network))| {
+                    NewTask {
+                        id,
+                        instance: (!is_waiting).then(|| other_instance.unwrap_or(default_instance(id))),
+                        definition,
+                        overrides: TaskOverride { cpu_units, ..TaskOverride::default() },
+                        group: group.to_string(),
+                        started_by: String::new(),
+                        service: service
+                            .map(|(name, deployment)| (ServiceName::new(name).unwrap(), deployment)),
+                        launch_type: LaunchType::Ec2,
+                        capacity_provider: is_waiting.then(spot),
+                        placement: PlacementRules {
+                            constraints: Vec::from_iter(
+                                (group == "lonely").then_some(PlacementConstraint::DistinctInstance),
+                            ),
+                            strategy: Vec::new(),
+                        },
+                        tags: Vec::new(),
+                        enable_execute_command: false,
+                        distinct_instance: group == "lonely",
+                        network,
+                    }
+                },
+            );
     (new, prop::bool::weighted(0.2)).prop_map(|(new, is_fargate)| match is_fargate {
         false => new,
         true => NewTask {
-            instance: new.instance.map(|_| InstanceId(PROVIDED)),
-            definition: definition(APART, 1),
+            instance: new.instance.map(|_| InstanceId(FARGATE_INSTANCE)),
+            definition: definition(AWSVPC_FAMILY, 1),
             launch_type: LaunchType::Fargate,
             capacity_provider: None,
             service: None,
@@ -338,7 +351,7 @@ fn container_report(from: (&str, TaskStatus, Option<i32>, HealthStatus)) -> Cont
         exit_code,
         reason: String::new(),
         health,
-        // Those that a definition names are among them.
+        // The range includes the static ports of the definitions.
         network_bindings: exit_code.into_iter().map(|code| binding(79 + code as u16)).collect(),
         restart_count: 0,
     }
@@ -361,7 +374,7 @@ fn service_command() -> impl Strategy<Value = Command> {
         ),
         3 => (any_key(), option::weighted(0.3, any_definition()), option::of(0..6_u32), prop::bool::weighted(0.5), (1..4_u64).prop_map(DeploymentId))
             .prop_map(|(key, definition, desired_count, force_new_deployment, deployment)| {
-                // What there is to change about deployments follows from the rest: every second one comes about in stages.
+                // Derive the strategy from the ID, so that every second deployment is staged.
                 let strategy = deployment.0.is_multiple_of(2).then_some(DeploymentStrategy::BlueGreen);
                 let rollout = RolloutChange { strategy, ..RolloutChange::default() };
                 let deployment_configuration = DeploymentConfigurationChange { rollout, ..Default::default() };
@@ -384,7 +397,7 @@ fn service_command() -> impl Strategy<Value = Command> {
             .prop_map(|(key, messages)| Command::RecordServiceEvents(RecordServiceEvents { key, messages })),
         1 => (any_key(), 0..4_u32).prop_map(|(key, count)| {
             let new = create_service(key, definition("web", 1), count, DeploymentId(1), None);
-            let Command::CreateService(new) = new else { unreachable!("it is that command") };
+            let Command::CreateService(new) = new else { unreachable!("create_service returns CreateService") };
             Command::CreateService(CreateService { definition: None, ..new })
         }),
         3 => task_set_command(),
@@ -420,20 +433,20 @@ fn step() -> impl Strategy<Value = DeploymentStep> {
     prop_oneof![
         1 => Just(DeploymentStep::Complete),
         6 => Just(DeploymentStep::Retire),
-        1 => (0..9_u64).prop_map(|at| DeploymentStep::Delay { next_start_at: Timestamp(at) }),
+        1 => (0..9_u64).prop_map(|offset| DeploymentStep::Delay { next_start_at: Timestamp(offset) }),
         2 => (select(FailureCause::ALL), option::of(any_deployment()))
             .prop_map(|(cause, rollback_to)| DeploymentStep::Fail { cause, rollback_to }),
         1 => option::of(any_deployment())
             .prop_map(|rollback_to| DeploymentStep::Alarm { alarms: vec!["errors".into()], rollback_to }),
-        1 => any::<u32>().prop_map(|at| DeploymentStep::Recover { proved_at: Timestamp(at.into()) }),
+        1 => any::<u32>().prop_map(|offset| DeploymentStep::Recover { healthy_at: Timestamp(offset.into()) }),
         1 => Just(DeploymentStep::Bake),
         6 => (select(LifecycleStage::ALL), any::<bool>()).prop_map(|(from, is_over)| {
-            let production = if is_over { Share::WHOLE } else { Share::NOTHING };
+            let production = if is_over { Share::WHOLE } else { Share::ZERO };
             DeploymentStep::Proceed { from, production }
         }),
         2 => any::<(bool, bool)>().prop_map(|(production, test)| {
-            let share = |all| if all { Share::WHOLE } else { Share::NOTHING };
-            DeploymentStep::Direct { production: share(production), test: share(test) }
+            let share = |all| if all { Share::WHOLE } else { Share::ZERO };
+            DeploymentStep::ShiftTraffic { production: share(production), test: share(test) }
         }),
         1 => any::<bool>().prop_map(|is_timeout| DeploymentStep::Resume { pause: 1, is_timeout }),
     ]
@@ -451,30 +464,39 @@ fn token() -> impl Strategy<Value = ClientToken> {
         .prop_map(|(token, parameters_digest)| ClientToken { token: format!("t{token}"), parameters_digest })
 }
 
-fn register_instance(id: u128, home: &str, cpu_units: u32, memory_mib: u32, reserves: bool) -> Command {
+fn register_instance(
+    id: u128,
+    cluster: &str,
+    cpu_units: u32,
+    memory_mib: u32,
+    reserves_http_port: bool,
+) -> Command {
     let attribute =
         |name: &str, value: Option<&str>| Attribute { name: name.into(), value: value.map(Into::into) };
     let size = Resources { cpu_units: 64, memory_mib: 64 };
-    let group = Machine { size, zones: Vec::new() }.group(&cluster_name(home));
-    let ssh = Port { protocol: Protocol::Tcp, number: if reserves { 80 } else { 22 } };
-    let filters = reserves.then(|| attribute(capability::SECURITY_GROUPS, None));
+    let group = Machine { size, zones: Vec::new() }.group(&cluster_name(cluster));
+    let ssh = Port { protocol: Protocol::Tcp, number: if reserves_http_port { 80 } else { 22 } };
+    let filters = reserves_http_port.then(|| attribute(capability::SECURITY_GROUPS, None));
     let mut attributes = vec![
         attribute("ecs.capability.task-eni", None),
         attribute(barque_model::attribute::NETWORK_INTERFACES, Some("1")),
         attribute("barque.capability.gpu", None),
     ];
     attributes.extend(filters);
-    let provided = (id == PROVIDED).then(|| attribute(barque_model::attribute::INSTANCE_GROUP, Some(&group)));
-    attributes.extend(provided);
+    let fargate_group =
+        (id == FARGATE_INSTANCE).then(|| attribute(barque_model::attribute::INSTANCE_GROUP, Some(&group)));
+    attributes.extend(fargate_group);
     Command::RegisterInstance(RegisterInstance {
         id: InstanceId(id),
-        cluster: cluster_name(home),
+        cluster: cluster_name(cluster),
         name: format!("i-{id}"),
         registered: Resources { cpu_units, memory_mib },
         reserved_ports: vec![ssh],
         attributes,
-        // A machine may lose its GPU under its tasks.
-        devices: Vec::from_iter((!reserves).then(|| Device { kind: ResourceType::Gpu, id: "GPU-0".into() })),
+        // An instance may lose its GPU while tasks use it.
+        devices: Vec::from_iter(
+            (!reserves_http_port).then(|| Device { kind: ResourceType::Gpu, id: "GPU-0".into() }),
+        ),
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
     })
@@ -489,7 +511,7 @@ fn register_definition(family: &str, cpu_units: u32, memory_mib: u32, port: Opti
         memory_mib: Some(memory_mib),
         essential: true,
         port_mappings: port.map(mapping).into_iter().collect(),
-        resource_requirements: Vec::from_iter((family == TRAIN).then(|| ResourceRequirement {
+        resource_requirements: Vec::from_iter((family == GPU_FAMILY).then(|| ResourceRequirement {
             kind: ResourceType::Gpu,
             value: "0.5".into(),
             sharing: None,
@@ -497,7 +519,7 @@ fn register_definition(family: &str, cpu_units: u32, memory_mib: u32, port: Opti
         ..ContainerDefinition::default()
     };
     let mut spec = TaskDefinitionSpec::new(Family::new(family).unwrap(), vec![container]);
-    if family == APART {
+    if family == AWSVPC_FAMILY {
         spec.network_mode = NetworkMode::Awsvpc;
     }
     Command::RegisterTaskDefinition(RegisterTaskDefinition::new(spec, "test".into()))
@@ -537,11 +559,11 @@ fn definition(family: &str, revision: u32) -> TaskDefinitionId {
     TaskDefinitionId { family: Family::new(family).unwrap(), revision }
 }
 
-fn key(home: &str, service: &str) -> ServiceKey {
-    ServiceKey { cluster: cluster_name(home), name: ServiceName::new(service).unwrap() }
+fn key(cluster: &str, service: &str) -> ServiceKey {
+    ServiceKey { cluster: cluster_name(cluster), name: ServiceName::new(service).unwrap() }
 }
 
-/// Mostly the first cluster, rarely one that never was.
+/// Generates mostly the first cluster, and occasionally one that does not exist.
 fn any_cluster() -> impl Strategy<Value = ClusterName> {
     prop_oneof![5 => Just("blue"), 2 => Just("red"), 1 => Just("none"), 2 => Just("bare")]
         .prop_map(cluster_name)
@@ -551,13 +573,13 @@ fn any_instance() -> impl Strategy<Value = InstanceId> {
     (0..5_u128).prop_map(InstanceId)
 }
 
-/// Where a task mostly goes, so that starts and reports of it meet.
-fn usual_instance(task: TaskId) -> InstanceId {
+/// Returns a task's usual instance, so that its start and its reports agree.
+fn default_instance(task: TaskId) -> InstanceId {
     InstanceId(task.0 % 4)
 }
 
-fn home_of(instance: InstanceId) -> &'static str {
-    if instance.0 < 2 || instance.0 == PROVIDED { "blue" } else { "red" }
+fn cluster_of(instance: InstanceId) -> &'static str {
+    if instance.0 < 2 || instance.0 == FARGATE_INSTANCE { "blue" } else { "red" }
 }
 
 fn any_task() -> impl Strategy<Value = TaskId> {
@@ -566,7 +588,7 @@ fn any_task() -> impl Strategy<Value = TaskId> {
 
 fn any_definition() -> impl Strategy<Value = TaskDefinitionId> {
     (
-        prop_oneof![3 => Just("web"), 1 => Just("job"), 1 => Just(APART), 1 => Just(TRAIN)],
+        prop_oneof![3 => Just("web"), 1 => Just("job"), 1 => Just(AWSVPC_FAMILY), 1 => Just(GPU_FAMILY)],
         prop_oneof![6 => Just(1), 2 => Just(2), 1 => Just(3)],
     )
         .prop_map(|(family, revision)| definition(family, revision))
@@ -578,15 +600,15 @@ fn any_deployment() -> impl Strategy<Value = DeploymentId> {
 
 fn any_key() -> impl Strategy<Value = ServiceKey> {
     (prop_oneof![4 => Just("blue"), 1 => Just("red")], select(&SERVICES[..]))
-        .prop_map(|(home, name)| key(home, name))
+        .prop_map(|(cluster, name)| key(cluster, name))
 }
 
-fn any_tagged() -> impl Strategy<Value = Tagged> {
+fn any_tagged() -> impl Strategy<Value = TaggedResource> {
     prop_oneof![
-        any_cluster().prop_map(Tagged::Cluster),
-        (any_cluster(), any_instance()).prop_map(|(cluster, id)| Tagged::Instance(cluster, id)),
-        any_key().prop_map(Tagged::Service),
-        (any_cluster(), any_task()).prop_map(|(cluster, id)| Tagged::Task(cluster, id)),
-        any_definition().prop_map(Tagged::TaskDefinition),
+        any_cluster().prop_map(TaggedResource::Cluster),
+        (any_cluster(), any_instance()).prop_map(|(cluster, id)| TaggedResource::Instance(cluster, id)),
+        any_key().prop_map(TaggedResource::Service),
+        (any_cluster(), any_task()).prop_map(|(cluster, id)| TaggedResource::Task(cluster, id)),
+        any_definition().prop_map(TaggedResource::TaskDefinition),
     ]
 }

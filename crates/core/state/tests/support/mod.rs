@@ -1,6 +1,6 @@
-//! How tests of this crate print what happened.
+//! Formatting of outcomes and states for this crate's tests.
 
-#![allow(dead_code, unreachable_pub, reason = "each test program uses a part of this")]
+#![allow(dead_code, unreachable_pub, reason = "each test binary uses only part of this module")]
 
 pub mod arbitrary;
 
@@ -8,31 +8,36 @@ use barque_state::builder::Builder;
 use barque_state::{Applied, Command, Event, Output, State};
 use std::fmt::Write;
 
-/// Applies a command and prints its outcome and events, one a line.
-pub fn tell(world: &mut Builder, command: Command) -> String {
+/// Applies a command and formats its outcome and events, one per line.
+pub fn apply_and_show(world: &mut Builder, command: Command) -> String {
     show(&world.apply(command))
 }
 
-/// The outcome and the events of an entry.
+/// Formats the outcome and events of an entry.
 pub fn show(applied: &Applied) -> String {
     let mut text = match &applied.outcome {
         Ok(Output::Done) => "done\n".to_string(),
-        Ok(Output::Cluster(it)) => {
-            format!("cluster {} {}\n", it.name, if it.active { "ACTIVE" } else { "INACTIVE" })
+        Ok(Output::Cluster(value)) => {
+            format!("cluster {} {}\n", value.name, if value.active { "ACTIVE" } else { "INACTIVE" })
         }
-        Ok(Output::TaskDefinition(it)) => format!("definition {} {}\n", it.id, it.status),
-        Ok(Output::Instance(it)) => format!("instance {} {} v{}\n", it.id.0, it.status, it.version),
-        Ok(Output::Service(it)) => {
-            format!("service {} {} desired={} v{}\n", it.key, it.status, it.desired_count, it.version)
+        Ok(Output::TaskDefinition(value)) => format!("definition {} {}\n", value.id, value.status),
+        Ok(Output::Instance(value)) => {
+            format!("instance {} {} v{}\n", value.id.0, value.status, value.version)
         }
-        Ok(Output::Tasks { accepted, refused }) => {
+        Ok(Output::Service(value)) => {
+            format!(
+                "service {} {} desired={} v{}\n",
+                value.key, value.status, value.desired_count, value.version
+            )
+        }
+        Ok(Output::Tasks { accepted, rejected }) => {
             let mut text = String::new();
             for task in accepted {
                 let (last, desired) = (task.last_status, task.desired_status);
                 writeln!(text, "task {} {last}->{desired} v{}", task.id.0, task.version).unwrap();
             }
-            for (id, rejection) in refused {
-                writeln!(text, "refused {}: {rejection}", id.0).unwrap();
+            for (id, rejection) in rejected {
+                writeln!(text, "rejected {}: {rejection}", id.0).unwrap();
             }
             text
         }
@@ -45,7 +50,7 @@ pub fn show(applied: &Applied) -> String {
 }
 
 fn show_event(event: &Event) -> String {
-    let task = |name: &str, it: &barque_state::event::TaskRef| format!("{name} {}", it.task.0);
+    let task = |name: &str, value: &barque_state::event::TaskRef| format!("{name} {}", value.task.0);
     match event {
         Event::ClusterCreated(name) => format!("ClusterCreated {name}"),
         Event::ClusterUpdated(name) => format!("ClusterUpdated {name}"),
@@ -57,13 +62,13 @@ fn show_event(event: &Event) -> String {
         Event::InstanceRegistered(id) => format!("InstanceRegistered {}", id.0),
         Event::InstanceUpdated(id) => format!("InstanceUpdated {}", id.0),
         Event::InstanceDeregistered(id) => format!("InstanceDeregistered {}", id.0),
-        Event::TaskQueued(it) => task("TaskQueued", it),
-        Event::TaskStarted(it) => task("TaskStarted", it),
-        Event::TaskStopRequested(it) => task("TaskStopRequested", it),
-        Event::TaskCameToRun(it) => task("TaskCameToRun", it),
-        Event::TaskUpdated(it) => task("TaskUpdated", it),
-        Event::TaskStopped(it) => task("TaskStopped", it),
-        Event::TaskForgotten(it) => task("TaskForgotten", it),
+        Event::TaskQueued(value) => task("TaskQueued", value),
+        Event::TaskStarted(value) => task("TaskStarted", value),
+        Event::TaskStopRequested(value) => task("TaskStopRequested", value),
+        Event::TaskReachedRunning(value) => task("TaskCameToRun", value),
+        Event::TaskUpdated(value) => task("TaskUpdated", value),
+        Event::TaskStopped(value) => task("TaskStopped", value),
+        Event::TaskPurged(value) => task("TaskForgotten", value),
         Event::ServiceCreated(key) => format!("ServiceCreated {key}"),
         Event::ServiceUpdated(key) => format!("ServiceUpdated {key}"),
         Event::ServiceDeleted(key) => format!("ServiceDeleted {key}"),
@@ -78,40 +83,45 @@ fn show_event(event: &Event) -> String {
     }
 }
 
-/// Instances, tasks and services, one a line, with what tests look at.
+/// Formats the instances, tasks and services, one per line.
 pub fn render(state: &State) -> String {
     let mut text = String::new();
-    for it in state.instances() {
-        let usage = state.usage(it.id).cloned().unwrap_or_default();
+    for value in state.instances() {
+        let usage = state.usage(value.id).cloned().unwrap_or_default();
         let ports: Vec<String> = usage.ports.iter().map(ToString::to_string).collect();
         writeln!(
             text,
             "instance {} {} {} cpu={}/{} mem={}/{} ports=[{}] running={} pending={}",
-            it.id.0,
-            it.status,
-            if it.connected { "connected" } else { "away" },
+            value.id.0,
+            value.status,
+            if value.connected { "connected" } else { "disconnected" },
             usage.reserved.cpu_units,
-            it.registered.cpu_units,
+            value.registered.cpu_units,
             usage.reserved.memory_mib,
-            it.registered.memory_mib,
+            value.registered.memory_mib,
             ports.join(" "),
             usage.running_tasks,
             usage.pending_tasks,
         )
         .unwrap();
     }
-    for it in state.tasks() {
-        let place = it.instance.map_or("no instance".into(), |instance| instance.0.to_string());
-        write!(text, "task {} on {place} {}->{}", it.id.0, it.last_status, it.desired_status).unwrap();
-        if let Some(code) = it.stop_code {
-            write!(text, " {code} \"{}\"", it.stopped_reason).unwrap();
-        }
-        writeln!(text, " v{} g{}", it.version, it.generation).unwrap();
-    }
-    for it in state.services() {
-        writeln!(text, "service {} {} desired={} v{}", it.key, it.status, it.desired_count, it.version)
+    for value in state.tasks() {
+        let location = value.instance.map_or("no instance".into(), |instance| instance.0.to_string());
+        write!(text, "task {} on {location} {}->{}", value.id.0, value.last_status, value.desired_status)
             .unwrap();
-        for deployment in &it.deployments {
+        if let Some(code) = value.stop_code {
+            write!(text, " {code} \"{}\"", value.stopped_reason).unwrap();
+        }
+        writeln!(text, " v{} g{}", value.version, value.generation).unwrap();
+    }
+    for value in state.services() {
+        writeln!(
+            text,
+            "service {} {} desired={} v{}",
+            value.key, value.status, value.desired_count, value.version
+        )
+        .unwrap();
+        for deployment in &value.deployments {
             writeln!(
                 text,
                 "  {} {} desired={} failed={} {} {}",
@@ -124,7 +134,7 @@ pub fn render(state: &State) -> String {
             )
             .unwrap();
         }
-        for event in &it.events {
+        for event in &value.events {
             writeln!(text, "  event {}: {}", event.id, event.message).unwrap();
         }
     }

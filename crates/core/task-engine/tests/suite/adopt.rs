@@ -1,10 +1,10 @@
-//! After a restart of the agent, and after lost events.
+//! Recovery after an agent restart or lost events.
 
 use crate::fixture::check;
 use expect_test::expect;
 
 #[test]
-fn what_runs_is_found_and_not_started_again() {
+fn adopts_running_containers_without_restarting() {
     check(
         "app essential\n side",
         "@9 adopt app=running side=running\n step",
@@ -17,9 +17,9 @@ fn what_runs_is_found_and_not_started_again() {
     );
 }
 
-/// The disk of an agent may be older than its machine.
+/// An agent's checkpoint may be older than the host's state.
 #[test]
-fn what_runs_of_a_task_that_is_over_goes_at_once() {
+fn removes_running_container_of_stopped_task() {
     check(
         "app essential",
         "@9 adopt app=3\n clean\n removed\n adopt app=running\n step",
@@ -35,7 +35,7 @@ fn what_runs_of_a_task_that_is_over_goes_at_once() {
 }
 
 #[test]
-fn what_ended_meanwhile_is_reported_with_its_code() {
+fn reports_exit_code_from_downtime() {
     check(
         "app essential",
         "@9 adopt app=3",
@@ -47,7 +47,7 @@ fn what_ended_meanwhile_is_reported_with_its_code() {
 }
 
 #[test]
-fn what_was_being_created_is_continued() {
+fn resumes_interrupted_creation() {
     check(
         "app essential\n side",
         "@9 adopt app=created\n sandbox\n started app\n pulled img-side",
@@ -63,7 +63,7 @@ fn what_was_being_created_is_continued() {
 }
 
 #[test]
-fn a_machine_that_lost_its_containers_says_so() {
+fn reports_containers_lost_by_host() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n started app\n @90 adopt",
@@ -80,7 +80,7 @@ fn a_machine_that_lost_its_containers_says_so() {
 }
 
 #[test]
-fn a_stop_goes_on_after_a_restart() {
+fn resumes_stop_after_agent_restart() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n started app\n @100 stop\n @200 adopt app=running\n @30100 step",
@@ -99,7 +99,7 @@ fn a_stop_goes_on_after_a_restart() {
 }
 
 #[test]
-fn lost_events_are_made_good_by_the_list() {
+fn reconcile_recovers_lost_events() {
     check(
         "app essential\n side",
         "step\n sandbox\n pulled img-app\n pulled img-side\n created app\n created side\n started app\n started side

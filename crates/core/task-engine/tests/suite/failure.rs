@@ -1,10 +1,10 @@
-//! What goes wrong, in ECS's words.
+//! Failure handling and the resulting ECS reasons.
 
 use crate::fixture::{check, outcome};
 use expect_test::expect;
 
 #[test]
-fn an_image_that_cannot_be_pulled_fails_the_task() {
+fn failed_pull_fails_task() {
     check(
         "app essential",
         "step\n sandbox\n fail pull:img-app CannotPullContainerError: no such image",
@@ -18,7 +18,7 @@ fn an_image_that_cannot_be_pulled_fails_the_task() {
 }
 
 #[test]
-fn the_kernel_killing_for_memory_is_said() {
+fn reports_oom_kill() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n started app\n exit app 137 oom",
@@ -35,7 +35,7 @@ fn the_kernel_killing_for_memory_is_said() {
 }
 
 #[test]
-fn a_runtime_that_is_away_is_asked_again_for_a_bounded_time() {
+fn retries_unavailable_runtime_up_to_limit() {
     check(
         "app essential",
         "step\n fail sandbox transient InternalError: no daemon\n @600 step\n fail sandbox transient InternalError: no daemon
@@ -52,9 +52,9 @@ fn a_runtime_that_is_away_is_asked_again_for_a_bounded_time() {
     );
 }
 
-/// An Engine that was restarted, and took longer than a health check has tries.
+/// Models a Docker daemon restart that outlasts the health check's retries.
 #[test]
-fn a_runtime_that_is_away_says_nothing_of_health() {
+fn unavailable_runtime_does_not_affect_health() {
     check(
         "app essential health",
         "step\n sandbox\n pulled img-app\n created app\n started app\n @10000 step\n healthy app
@@ -79,18 +79,18 @@ fn a_runtime_that_is_away_says_nothing_of_health() {
     );
 }
 
-/// Its verdict may still come, a moment after it was given up.
+/// The result may still arrive just after the check has timed out.
 #[test]
-fn a_check_that_is_late_has_failed_whatever_it_says() {
+fn timed_out_health_check_counts_as_failure() {
     let late = |at: u64| format!("@{at} step\n @{} step\n @{} healthy app\n", at + 2000, at + 2500);
-    let story =
+    let scenario =
         format!("sandbox\n pulled img-app\n created app\n started app\n {}{}", late(20_000), late(30_000));
-    let (_, summary) = outcome("app essential health", &story);
+    let (_, summary) = outcome("app essential health", &scenario);
     assert_eq!(summary, "RUNNING UNHEALTHY\n  app RUNNING UNHEALTHY");
 }
 
 #[test]
-fn a_pull_that_hangs_is_reported() {
+fn hung_pull_times_out() {
     check(
         "app essential",
         "step\n sandbox\n @59999 step\n @60000 step",
@@ -105,7 +105,7 @@ fn a_pull_that_hangs_is_reported() {
 }
 
 #[test]
-fn a_start_that_hangs_is_reported_and_nothing_is_left_running() {
+fn hung_start_times_out_and_removes_container() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n @10000 step\n @10010 removed",
@@ -122,7 +122,7 @@ fn a_start_that_hangs_is_reported_and_nothing_is_left_running() {
 }
 
 #[test]
-fn a_start_that_succeeds_too_late_is_stopped_again() {
+fn late_start_is_stopped() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n @10000 step\n @10005 started app\n @10010 exit app 143",
@@ -140,7 +140,7 @@ fn a_start_that_succeeds_too_late_is_stopped_again() {
 }
 
 #[test]
-fn a_dependency_that_fails_fails_the_task() {
+fn failed_dependency_fails_task() {
     check(
         "init\n app essential after=init:SUCCESS",
         "step\n sandbox\n pulled img-init\n pulled img-app\n created init\n created app\n started init\n exit init 2",
@@ -160,7 +160,7 @@ fn a_dependency_that_fails_fails_the_task() {
 }
 
 #[test]
-fn a_dependency_that_takes_too_long_fails_the_task() {
+fn dependency_timeout_fails_task() {
     check(
         "init start=5\n app essential after=init:COMPLETE",
         "step\n sandbox\n pulled img-init\n pulled img-app\n created init\n created app\n started init\n @4999 step\n @5000 step",
@@ -181,7 +181,7 @@ fn a_dependency_that_takes_too_long_fails_the_task() {
 }
 
 #[test]
-fn an_exit_told_before_the_start_is_not_forgotten() {
+fn exit_reported_before_start_is_kept() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n exit app 1\n started app",

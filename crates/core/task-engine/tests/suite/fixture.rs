@@ -1,10 +1,13 @@
-//! Tasks and stories in a few lines of text.
+//! A text notation for tasks and scenarios.
 //!
-//! A container: `app image=a essential after=db:HEALTHY start=10 stop=5 health link=db volumes=db restart=60!0,7` (it must have
-//! run for 60 s, and ended with neither 0 nor 7). A line of a story: `@MS FACT`, where MS is
-//! when (carried on from the line before) and FACT is one of `step`, `sandbox`, `pulled IMAGE`, `created C`, `started C`,
-//! `signalled C N`, `exit C CODE [oom]`, `healthy C`, `unhealthy C`, `stop`, `clean`, `removed`,
-//! `fail ACTION [transient|timeout|gone] WORDS`, `adopt C=created|running|CODE ...` and `reconcile` likewise.
+//! A container is written `app image=a essential after=db:HEALTHY start=10 stop=5 health link=db volumes=db
+//! restart=60!0,7`, where the restart policy requires a run of 60 s and an exit code other than 0 or 7.
+//!
+//! A scenario line is `@MS FACT`. MS is the time, which carries over from the previous line if omitted. FACT
+//! is one of `step`, `sandbox`, `pulled IMAGE`, `created C`, `started C`, `signalled C N`,
+//! `exit C CODE [oom]`, `healthy C`, `unhealthy C`, `stop`, `clean`, `removed`, `fail ACTION
+//! [transient|timeout|gone] WORDS`, `adopt C=created|running|CODE ...` and `reconcile` with the same
+//! arguments.
 
 use barque_model::container_definition::{
     ContainerDependency, DependencyCondition, HealthCheck, RestartPolicy, VolumeFrom,
@@ -16,7 +19,7 @@ use barque_task_engine::{
 use expect_test::Expect;
 use std::fmt::Write as _;
 
-/// Settings with round numbers.
+/// Returns settings with round numbers.
 pub(crate) fn settings() -> Settings {
     Settings {
         stop_timeout_ms: 30_000,
@@ -26,11 +29,11 @@ pub(crate) fn settings() -> Settings {
         start_deadline_ms: 10_000,
         signal_deadline_ms: 5_000,
         remove_deadline_ms: 5_000,
-        tries_max: 3,
+        attempts_max: 3,
     }
 }
 
-/// Containers, one a line.
+/// Parses containers, one per line.
 pub(crate) fn containers(text: &str) -> Vec<ContainerDefinition> {
     text.lines().map(str::trim).filter(|line| !line.is_empty()).map(container).collect()
 }
@@ -38,33 +41,38 @@ pub(crate) fn containers(text: &str) -> Vec<ContainerDefinition> {
 fn container(line: &str) -> ContainerDefinition {
     let mut words = line.split_whitespace();
     let name = words.next().unwrap_or_default().to_owned();
-    let mut it = ContainerDefinition { image: format!("img-{name}"), name, ..ContainerDefinition::default() };
+    let mut definition =
+        ContainerDefinition { image: format!("img-{name}"), name, ..ContainerDefinition::default() };
     for word in words {
         match word.split_once('=').unwrap_or((word, "")) {
-            ("essential", _) => it.essential = true,
-            ("image", image) => it.image = image.to_owned(),
-            ("start", seconds) => it.start_timeout_s = seconds.parse().ok(),
-            ("stop", seconds) => it.stop_timeout_s = seconds.parse().ok(),
+            ("essential", _) => definition.essential = true,
+            ("image", image) => definition.image = image.to_owned(),
+            ("start", seconds) => definition.start_timeout_s = seconds.parse().ok(),
+            ("stop", seconds) => definition.stop_timeout_s = seconds.parse().ok(),
             ("restart", policy) => {
                 let (period, ignored) = policy.split_once('!').unwrap_or((policy, ""));
-                it.restart_policy = Some(RestartPolicy {
+                definition.restart_policy = Some(RestartPolicy {
                     enabled: true,
                     ignored_exit_codes: ignored.split(',').filter_map(|code| code.parse().ok()).collect(),
                     attempt_period_s: period.parse().ok(),
                 });
             }
-            ("link", other) => it.links.push(other.to_owned()),
+            ("link", other) => definition.links.push(other.to_owned()),
             ("volumes", other) => {
-                it.volumes_from.push(VolumeFrom { source_container: other.to_owned(), read_only: None });
+                definition
+                    .volumes_from
+                    .push(VolumeFrom { source_container: other.to_owned(), read_only: None });
             }
             ("after", dependency) => {
                 let (container, condition) = dependency.split_once(':').expect("NAME:CONDITION");
-                let condition = DependencyCondition::parse(condition).expect("a condition");
-                it.depends_on.push(ContainerDependency { container_name: container.to_owned(), condition });
+                let condition = DependencyCondition::parse(condition).expect("valid dependency condition");
+                definition
+                    .depends_on
+                    .push(ContainerDependency { container_name: container.to_owned(), condition });
             }
             ("health", _) => {
                 let command = vec!["CMD".into(), "ok".into()];
-                it.health_check = Some(HealthCheck {
+                definition.health_check = Some(HealthCheck {
                     command,
                     interval_s: 10,
                     timeout_s: 2,
@@ -75,47 +83,47 @@ fn container(line: &str) -> ContainerDefinition {
             (other, _) => panic!("unknown word {other}"),
         }
     }
-    it
+    definition
 }
 
-/// Tells a story to a task and compares what it does.
-pub(crate) fn check(task: &str, story: &str, expected: Expect) {
+/// Runs a scenario and compares the resulting steps.
+pub(crate) fn check(task: &str, scenario: &str, expected: Expect) {
     let mut run = TaskRun::new(TaskId(7), containers(task), settings());
     let mut now = Timestamp(0);
     let mut out = String::new();
-    for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
+    for line in scenario.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let mut fact = line;
         if let Some(rest) = line.strip_prefix('@') {
             let (ms, rest) = rest.split_once(' ').expect("@MS FACT");
             now = Timestamp(ms.parse().expect("milliseconds"));
             fact = rest;
         }
-        tell(&mut run, fact, now);
+        apply_line(&mut run, fact, now);
         let step = run.step(now);
-        let again = run.step(now);
-        assert!(again.actions.is_empty(), "a second step began {:?}", again.actions);
-        writeln!(out, "{line:<28} -> {}", shown(&run, &step)).expect("text");
+        let second_step = run.step(now);
+        assert!(second_step.actions.is_empty(), "a repeated step issued {:?}", second_step.actions);
+        writeln!(out, "{line:<28} -> {}", format_step(&run, &step)).expect("text");
     }
     out.push_str(&summary(&run));
     expected.assert_eq(&out);
 }
 
-/// Tells a story to a task; gives all actions that it began, and how it stands in the end.
-pub(crate) fn outcome(task: &str, story: &str) -> (Vec<String>, String) {
+/// Runs a scenario and returns all issued actions and a summary of the final state.
+pub(crate) fn outcome(task: &str, scenario: &str) -> (Vec<String>, String) {
     let mut run = TaskRun::new(TaskId(7), containers(task), settings());
     let (mut now, mut actions) = (Timestamp(0), Vec::new());
-    for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
+    for line in scenario.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let timed = line.strip_prefix('@').and_then(|rest| rest.split_once(' '));
         if let Some((ms, _)) = timed {
             now = Timestamp(ms.parse().expect("milliseconds"));
         }
-        tell(&mut run, timed.map_or(line, |(_, fact)| fact), now);
+        apply_line(&mut run, timed.map_or(line, |(_, fact)| fact), now);
         actions.extend(run.step(now).actions.iter().map(name_of));
     }
     (actions, summary(&run))
 }
 
-fn tell(run: &mut TaskRun, line: &str, now: Timestamp) {
+fn apply_line(run: &mut TaskRun, line: &str, now: Timestamp) {
     let words: Vec<&str> = line.split_whitespace().collect();
     let owned = |word: &str| word.to_owned();
     let fact = match words.as_slice() {
@@ -123,8 +131,8 @@ fn tell(run: &mut TaskRun, line: &str, now: Timestamp) {
         ["adopt", rest @ ..] => return run.adopt(&observed(rest), now),
         ["reconcile", rest @ ..] => return run.reconcile(&observed(rest), now),
         ["sandbox"] => Fact::SandboxCreated,
-        ["stop"] => Fact::StopWanted,
-        ["clean"] => Fact::CleanUpWanted,
+        ["stop"] => Fact::StopRequested,
+        ["clean"] => Fact::CleanUpRequested,
         ["removed"] => Fact::SandboxRemoved,
         ["pulled", image] => Fact::Pulled {
             image: owned(image),
@@ -136,19 +144,21 @@ fn tell(run: &mut TaskRun, line: &str, now: Timestamp) {
             let started = Started { runtime_id: format!("id-{c}"), at: now, ..Started::default() };
             Fact::Started { container: owned(c), started }
         }
-        ["signalled", c, n] => Fact::Signalled { container: owned(c), signal: n.parse().expect("a number") },
+        ["signalled", c, n] => {
+            Fact::Signalled { container: owned(c), signal: n.parse().expect("signal should be a number") }
+        }
         ["healthy", c] => Fact::HealthChecked { container: owned(c), is_healthy: true },
         ["unhealthy", c] => Fact::HealthChecked { container: owned(c), is_healthy: false },
         ["exit", c, code, oom @ ..] => {
-            let exit_code = code.parse().expect("a code");
+            let exit_code = code.parse().expect("exit code should be a number");
             Fact::Exited { container: owned(c), exit_code, oom_killed: !oom.is_empty(), at: now }
         }
         ["fail", action, rest @ ..] => {
             let kind = match rest.first() {
                 Some(&"transient") => FailureKind::Transient,
                 Some(&"timeout") => FailureKind::TimedOut,
-                Some(&"gone") => FailureKind::Gone,
-                Some(_) | None => FailureKind::Final,
+                Some(&"gone") => FailureKind::NotFound,
+                Some(_) | None => FailureKind::Permanent,
             };
             Fact::Failed { action: action_of(action), failure: Failure { kind, reason: rest.join(" ") } }
         }
@@ -158,13 +168,13 @@ fn tell(run: &mut TaskRun, line: &str, now: Timestamp) {
 }
 
 fn observed(words: &[&str]) -> Vec<Observed> {
-    let one = |word: &&str| {
+    let parse_container = |word: &&str| {
         let (container, state) = word.split_once('=').expect("C=STATE");
         let state = match state {
             "created" => ObservedState::Created,
             "running" => ObservedState::Running { started_at: Timestamp(1) },
             code => ObservedState::Exited {
-                exit_code: code.parse().expect("a code"),
+                exit_code: code.parse().expect("exit code should be a number"),
                 oom_killed: false,
                 at: Timestamp(2),
             },
@@ -177,12 +187,12 @@ fn observed(words: &[&str]) -> Vec<Observed> {
             state,
         }
     };
-    words.iter().map(one).collect()
+    words.iter().map(parse_container).collect()
 }
 
 fn action_of(text: &str) -> Action {
-    let (verb, of) = text.split_once(':').unwrap_or((text, ""));
-    let container = of.to_owned();
+    let (verb, target) = text.split_once(':').unwrap_or((text, ""));
+    let container = target.to_owned();
     match verb {
         "sandbox" => Action::CreateSandbox,
         "pull" => Action::Pull { image: container },
@@ -197,7 +207,7 @@ fn action_of(text: &str) -> Action {
     }
 }
 
-/// An action as [`action_of`] reads it.
+/// Formats an action in the notation that [`action_of`] parses.
 pub(crate) fn name_of(action: &Action) -> String {
     match action {
         Action::CreateSandbox => "sandbox".into(),
@@ -214,7 +224,7 @@ pub(crate) fn name_of(action: &Action) -> String {
     }
 }
 
-fn shown(run: &TaskRun, step: &Step) -> String {
+fn format_step(run: &TaskRun, step: &Step) -> String {
     let actions: Vec<String> = step.actions.iter().map(name_of).collect();
     let wake = step.wake_at.map(|at| format!(" wake {}", at.0)).unwrap_or_default();
     format!("{} [{}]{wake}", run.status(), actions.join(" "))

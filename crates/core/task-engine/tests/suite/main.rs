@@ -1,9 +1,9 @@
-//! What the engine does with a task, told in a few lines each; and what it never does.
+//! Scenario and property tests of the task engine.
 
 mod adopt;
 mod failure;
 mod fixture;
-mod life;
+mod lifecycle;
 mod properties;
 mod restart;
 mod stop;

@@ -1,4 +1,4 @@
-//! Restart policies: a container that ends is started again in place, and its task runs on.
+//! Restart policies: an exited container is restarted in place while its task keeps running.
 
 use crate::fixture::{containers, outcome, settings};
 use barque_model::{TaskId, Timestamp};
@@ -7,17 +7,18 @@ use barque_task_engine::{Action, Fact, Observed, ObservedState, Started, TaskRun
 const RUNS: &str = "RUNNING\n  app RUNNING";
 const ENDED: &str = "STOPPED EssentialContainerExited: Essential container in task exited\n  app STOPPED";
 
-/// What becomes of a container that was started after a second: how often it was started again, and how it stands.
-fn check(policy: &str, story: &str, restarts: usize, expected: &str) {
-    let up = "sandbox\n pulled img-app\n created app\n @1000 started app\n";
-    let (actions, summary) = outcome(&format!("app essential restart={policy}"), &format!("{up}{story}"));
+/// Runs a scenario on a container that started at one second, and checks its restart count and final state.
+fn check(policy: &str, scenario: &str, restarts: usize, expected: &str) {
+    let startup = "sandbox\n pulled img-app\n created app\n @1000 started app\n";
+    let (actions, summary) =
+        outcome(&format!("app essential restart={policy}"), &format!("{startup}{scenario}"));
     let summary = summary.replace(&format!(" restarted {restarts}"), "");
-    let begun = actions.iter().filter(|action| *action == "restart:app").count();
-    assert_eq!((begun, summary.as_str()), (restarts, expected), "{policy}: {story}: {actions:?}");
+    let issued = actions.iter().filter(|action| *action == "restart:app").count();
+    assert_eq!((issued, summary.as_str()), (restarts, expected), "{policy}: {scenario}: {actions:?}");
 }
 
 #[test]
-fn it_starts_again_if_it_ran_for_long_enough_each_time() {
+fn restarts_only_after_attempt_period() {
     let again = "@61000 exit app 1\n @61000 exit app 1\n @61500 started app\n";
     check("60", again, 1, RUNS);
     check("60", &format!("{again} @121500 exit app 0\n @122000 step\n started app"), 2, RUNS);
@@ -26,15 +27,15 @@ fn it_starts_again_if_it_ran_for_long_enough_each_time() {
 }
 
 #[test]
-fn the_masters_are_told_how_often() {
-    let story = "sandbox\n pulled img-app\n created app\n @1000 started app\n @61000 exit app 1\n started app\n \
+fn reports_restart_count() {
+    let scenario = "sandbox\n pulled img-app\n created app\n @1000 started app\n @61000 exit app 1\n started app\n \
                  @121000 exit app 1\n started app";
-    let (_, summary) = outcome("app essential restart=60", story);
+    let (_, summary) = outcome("app essential restart=60", scenario);
     assert_eq!(summary, format!("{RUNS} restarted 2"));
 }
 
 #[test]
-fn why_it_ended_is_said_of_its_last_end_alone() {
+fn reports_reason_of_last_exit_only() {
     check("60", "@61000 exit app 137 oom", 1, RUNS);
     let memory = "(OutOfMemoryError: Container killed due to memory usage)";
     check("60", "@61000 exit app 137 oom\n @61500 started app\n @61600 exit app 1", 1, &format!("{ENDED} 1"));
@@ -42,19 +43,19 @@ fn why_it_ended_is_said_of_its_last_end_alone() {
 }
 
 #[test]
-fn an_ignored_code_ends_it() {
+fn ignored_exit_code_prevents_restart() {
     check("60!0,3", "@70000 exit app 3", 0, &format!("{ENDED} 3"));
     check("60!0,3", "@70000 exit app 4", 1, RUNS);
 }
 
 #[test]
-fn without_a_period_it_must_have_run_for_five_minutes() {
+fn default_attempt_period_is_five_minutes() {
     check("", "@300999 exit app 1", 0, &format!("{ENDED} 1"));
     check("", "@301000 exit app 1", 1, RUNS);
 }
 
 #[test]
-fn a_task_that_is_stopped_starts_nothing_again() {
+fn stopping_task_does_not_restart() {
     let stopped = "STOPPED\n  app STOPPED 143";
     check("60", "@70000 stop\n signalled app 15\n exit app 143", 0, stopped);
     let meanwhile = "@70000 exit app 1\n stop\n started app\n signalled app 15\n @70100 exit app 143";
@@ -62,18 +63,18 @@ fn a_task_that_is_stopped_starts_nothing_again() {
 }
 
 #[test]
-fn what_cannot_be_started_again_has_ended_and_says_why() {
-    let story = "@70000 exit app 1\n fail restart:app CannotStartContainerError: no";
-    check("60", story, 1, &format!("{ENDED} 1 (CannotStartContainerError: no)"));
+fn failed_restart_stops_container_with_reason() {
+    let scenario = "@70000 exit app 1\n fail restart:app CannotStartContainerError: no";
+    check("60", scenario, 1, &format!("{ENDED} 1 (CannotStartContainerError: no)"));
 }
 
 #[test]
-fn an_agent_that_comes_back_goes_on_where_it_was() {
+fn restart_resumes_after_agent_restart() {
     check("60", "@70000 exit app 1\n adopt app=created\n started app", 2, &format!("{RUNS} restarted 1"));
     check("60", "@70000 exit app 1\n adopt app=running", 1, RUNS);
 }
 
-/// A task whose container has just been started, at the beginning of time.
+/// Returns a task whose container started at time zero.
 fn started() -> TaskRun {
     let mut run = TaskRun::new(TaskId(7), containers("app essential restart=60"), settings());
     let pulled =
@@ -99,7 +100,7 @@ fn exit(at: Timestamp) -> Fact {
     Fact::Exited { container: "app".into(), exit_code: 1, oom_killed: false, at }
 }
 
-/// What a runtime lists of the container once it has ended.
+/// Returns the runtime's listing of the container after it exited.
 fn ended(at: Timestamp) -> Observed {
     Observed {
         container: "app".into(),
@@ -110,7 +111,7 @@ fn ended(at: Timestamp) -> Observed {
     }
 }
 
-/// Steps until the container is started again; gives when.
+/// Steps until the container is restarted and returns that time.
 fn restarted_at(run: &mut TaskRun, ended_at: Timestamp) -> Timestamp {
     let mut now = ended_at;
     loop {
@@ -119,60 +120,62 @@ fn restarted_at(run: &mut TaskRun, ended_at: Timestamp) -> Timestamp {
             return now;
         }
         assert!(step.actions.is_empty(), "{:?}", step.actions);
-        now = step.wake_at.filter(|at| *at > now).expect("it asks to be woken");
+        now = step.wake_at.filter(|at| *at > now).expect("step should schedule a wake-up");
     }
 }
 
 #[test]
-fn pauses_grow_until_it_has_run_for_long() {
+fn backoff_grows_and_resets_after_long_run() {
     let (mut run, mut now) = (started(), Timestamp(0));
-    let mut pauses = Vec::new();
+    let mut backoffs = Vec::new();
     for ran_s in [60, 60, 60, 60, 60, 60, 60, 60, 60, 60, 600, 60] {
         let ended_at = now.plus_ms(ran_s * 1000);
         end(&mut run, ended_at);
         now = restarted_at(&mut run, ended_at);
-        pauses.push(now.since_ms(ended_at));
+        backoffs.push(now.since_ms(ended_at));
         start(&mut run, now);
     }
-    // Up to half of each is jitter.
+    // Up to half of each backoff is jitter.
     let full = [0, 500, 1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 0, 500];
-    let as_wanted = pauses.iter().zip(full).all(|(pause, full)| (full / 2..=full).contains(pause));
-    assert!(as_wanted, "{pauses:?}");
+    let is_within_jitter =
+        backoffs.iter().zip(full).all(|(backoff, full)| (full / 2..=full).contains(backoff));
+    assert!(is_within_jitter, "{backoffs:?}");
 }
 
 #[test]
-fn an_agent_that_was_killed_keeps_the_pause() {
+fn backoff_survives_agent_restart() {
     let mut run = started();
     end(&mut run, Timestamp(60_000));
     start(&mut run, Timestamp(60_000));
     let ended_at = Timestamp(120_000);
     end(&mut run, ended_at);
-    let mut again =
+    let mut resumed =
         TaskRun::resume(run.id(), containers("app essential restart=60"), settings(), run.progress().clone());
-    again.adopt(&[ended(ended_at)], ended_at);
-    let due = restarted_at(&mut again, ended_at);
+    resumed.adopt(&[ended(ended_at)], ended_at);
+    let due = restarted_at(&mut resumed, ended_at);
     assert!(due > ended_at);
     assert_eq!(due, restarted_at(&mut run, ended_at));
-    assert_eq!(again.progress().containers[0].restarts, 2);
+    assert_eq!(resumed.progress().containers[0].restarts, 2);
 }
 
 #[test]
-fn a_stop_in_the_pause_is_the_end() {
+fn stop_during_backoff_ends_task() {
     let twice = "@61000 exit app 1\n started app\n @121000 exit app 1\n stop";
     check("60", twice, 1, "STOPPED\n  app STOPPED 1 restarted 2");
 }
 
 #[test]
-fn a_clock_that_is_set_delays_no_restart_and_hides_no_end() {
+fn clock_change_neither_delays_restart_nor_hides_exit() {
     let mut run = started();
-    // The machine's clock was put an hour ahead, so the second end, after which there is a pause, seems to be far away.
+    // The host's clock was set an hour ahead, so the second exit, which is followed by a backoff, appears to
+    // be in the future.
     end(&mut run, Timestamp(60_000));
     start(&mut run, Timestamp(60_000));
     run.observe(exit(Timestamp(3_720_000)), Timestamp(120_000));
     let again = restarted_at(&mut run, Timestamp(120_000));
     assert!(again.0 <= 120_500, "{again:?}");
     start(&mut run, again);
-    // And back by a day: what events tell looks like an old end, and what is seen does not.
+    // Then the clock is set back: the exit event looks stale, but reconciliation still detects the exit.
     let now = again.plus_ms(60_000);
     run.observe(exit(Timestamp(0)), now);
     assert!(run.step(now).actions.is_empty());

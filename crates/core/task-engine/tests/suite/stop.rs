@@ -1,10 +1,10 @@
-//! Stopping: in reverse order, patient first, then not.
+//! Stopping: reverse dependency order, SIGTERM first and then SIGKILL.
 
 use crate::fixture::{check, outcome};
 use expect_test::expect;
 
 #[test]
-fn dependents_stop_before_what_they_depend_on() {
+fn dependents_stop_before_dependencies() {
     check(
         "db essential\n app essential after=db:START",
         "step\n sandbox\n pulled img-db\n pulled img-app\n created db\n created app\n started db\n started app
@@ -30,18 +30,18 @@ fn dependents_stop_before_what_they_depend_on() {
 }
 
 #[test]
-fn who_takes_the_volumes_or_the_name_of_another_stops_before_it() {
-    for tie in ["volumes", "link"] {
-        let story = "sandbox\n pulled img-db\n pulled img-app\n created db\n created app\n started db\n started app\n stop\n \
+fn volume_and_link_consumers_stop_first() {
+    for relation in ["volumes", "link"] {
+        let scenario = "sandbox\n pulled img-db\n pulled img-app\n created db\n created app\n started db\n started app\n stop\n \
                      exit app 143\n exit db 0";
-        let (actions, _) = outcome(&format!("db essential\n app essential {tie}=db"), story);
+        let (actions, _) = outcome(&format!("db essential\n app essential {relation}=db"), scenario);
         let stops: Vec<&String> = actions.iter().filter(|action| action.starts_with("term:")).collect();
-        assert_eq!(stops, ["term:app", "term:db"], "{tie}");
+        assert_eq!(stops, ["term:app", "term:db"], "{relation}");
     }
 }
 
 #[test]
-fn what_does_not_end_in_time_is_killed() {
+fn kills_container_after_stop_timeout() {
     check(
         "app essential stop=5",
         "step\n sandbox\n pulled img-app\n created app\n started app\n @100 stop\n @110 signalled app 15\n @5099 step
@@ -64,7 +64,7 @@ fn what_does_not_end_in_time_is_killed() {
 }
 
 #[test]
-fn what_cannot_be_killed_is_reported_and_never_stopped() {
+fn unkillable_container_is_reported_and_stays_stopping() {
     check(
         "app essential stop=1",
         "step\n sandbox\n pulled img-app\n created app\n started app\n @100 stop\n @101 signalled app 15\n @1100 step
@@ -89,7 +89,7 @@ fn what_cannot_be_killed_is_reported_and_never_stopped() {
 }
 
 #[test]
-fn a_task_that_was_never_begun_stops_at_once() {
+fn unstarted_task_stops_immediately() {
     check(
         "app essential",
         "stop\n clean\n removed",
@@ -103,7 +103,7 @@ fn a_task_that_was_never_begun_stops_at_once() {
 }
 
 #[test]
-fn a_stop_while_images_are_pulled_waits_for_nothing() {
+fn stop_does_not_wait_for_pull() {
     check(
         "app essential",
         "step\n sandbox\n @50 stop\n @60 pulled img-app",
@@ -118,7 +118,7 @@ fn a_stop_while_images_are_pulled_waits_for_nothing() {
 }
 
 #[test]
-fn a_stop_while_a_container_starts_waits_for_the_start() {
+fn stop_waits_for_start_in_flight() {
     check(
         "app essential",
         "step\n sandbox\n pulled img-app\n created app\n @50 stop\n @60 started app\n @70 exit app 143",

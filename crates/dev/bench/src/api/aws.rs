@@ -1,4 +1,4 @@
-//! Signed calls of the AWS endpoint.
+//! Signed calls to the AWS endpoint.
 
 use super::operation::Operation;
 use crate::peers::Access;
@@ -18,7 +18,8 @@ use std::time::SystemTime;
 
 const TARGET: &str = "AmazonEC2ContainerServiceV20141113";
 
-/// A client that says the same again and again. It signs once: signatures hold for minutes, and signing is not what is measured.
+/// A client that repeats one request. It signs only once, because signatures stay valid for minutes and
+/// signing is not being measured.
 pub(super) struct Client {
     http: HttpClient<HttpConnector, Full<Bytes>>,
     request: Request<Full<Bytes>>,
@@ -31,7 +32,7 @@ impl Client {
         operation: Operation,
         task: &str,
     ) -> anyhow::Result<Self> {
-        let address = access.aws.get(number % access.aws.len().max(1)).context("there is no master")?;
+        let address = access.aws.get(number % access.aws.len().max(1)).context("no master is available")?;
         let body = match operation {
             Operation::DescribeTasks => json!({ "tasks": [task] }),
             Operation::ListTasks => json!({ "serviceName": SERVICE }),
@@ -41,7 +42,7 @@ impl Client {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         let client = Self { http: HttpClient::builder(TokioExecutor::new()).build(connector), request };
-        // The connection is there before the first call that counts; and what is refused shows at once.
+        // Opens the connection before measuring starts, and surfaces a rejection early.
         if operation != Operation::RunTask {
             client.call().await?;
         }
@@ -49,13 +50,13 @@ impl Client {
     }
 
     pub(super) async fn call(&self) -> anyhow::Result<()> {
-        let answer = self.http.request(self.request.clone()).await?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await?.to_bytes();
+        let response = self.http.request(self.request.clone()).await?;
+        let status = response.status();
+        let body = response.into_body().collect().await?.to_bytes();
         if status == StatusCode::OK {
             return Ok(());
         }
-        Err(anyhow!("the AWS endpoint refused a call: {status}: {}", String::from_utf8_lossy(&body)))
+        Err(anyhow!("the AWS endpoint rejected a call: {status}: {}", String::from_utf8_lossy(&body)))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Calls of the native API.
+//! Calls to the native gRPC API.
 
 use super::operation::Operation;
 use crate::control::Control;
@@ -23,17 +23,17 @@ impl Client {
         let mut tasks = TasksClient::new(self.control.channel.clone());
         match self.operation {
             Operation::DescribeTasks => {
-                let wanted = GetTaskRequest { task: self.task.clone(), ..GetTaskRequest::default() };
-                tasks.get_task(wanted).await.map(drop)
+                let request = GetTaskRequest { task: self.task.clone(), ..GetTaskRequest::default() };
+                tasks.get_task(request).await.map(drop)
             }
             Operation::ListTasks => {
-                let wanted = ListTasksRequest { service: SERVICE.to_owned(), ..ListTasksRequest::default() };
-                tasks.list_tasks(wanted).await.map(drop)
+                let request = ListTasksRequest { service: SERVICE.to_owned(), ..ListTasksRequest::default() };
+                tasks.list_tasks(request).await.map(drop)
             }
             Operation::RunTask => {
-                let wanted =
+                let request =
                     RunTaskRequest { task_definition: FAMILY.to_owned(), ..RunTaskRequest::default() };
-                tasks.run_task(wanted).await.map(drop)
+                tasks.run_task(request).await.map(drop)
             }
         }
     }

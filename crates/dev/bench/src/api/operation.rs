@@ -1,7 +1,7 @@
 //! The API calls that the suite measures.
 
 use clap::ValueEnum;
-/// A call of ECS.
+/// An ECS operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Operation {
     DescribeTasks,

@@ -1,7 +1,7 @@
-//! What becomes of a fleet when something dies.
+//! Measures how a fleet recovers from failures.
 
-use super::{Fleet, LOST_AFTER, PATIENCE, PROCESSES};
-use crate::control::{Control, said, until};
+use super::{Fleet, HEARTBEAT_TIMEOUT, PROCESSES, WAIT};
+use crate::control::{Control, status_message, until};
 use crate::measure::Measure;
 use anyhow::Context;
 use std::collections::BTreeMap;
@@ -9,21 +9,21 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Lists of all tasks are long.
-const LOOK: Duration = Duration::from_millis(500);
+/// Poll interval. Long, because listing all tasks is expensive.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Fleet {
     /// Kills the leader in the middle of a rolling update.
     pub(super) async fn kill_leader(&mut self) -> anyhow::Result<Vec<Measure>> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let (control, total) = (&self.control, self.total());
-        // Of many services the first ones may be done before the last one begins.
-        let under_way = until("the update is under way", PATIENCE, async || {
+        // Polls concurrently, because with many services the first may finish before the last starts.
+        let in_progress = until("the update is in progress", WAIT, async || {
             let status = control.status().await?;
             Ok(status.running_task_count + status.pending_task_count > total + total / 10)
         });
-        tokio::try_join!(self.redeploy(), under_way)?;
-        let leader = self.masters.leader().await.context("there is no leader")?;
+        tokio::try_join!(self.redeploy(), in_progress)?;
+        let leader = self.masters.leader().await.context("no leader is elected")?;
         let mut others = self.masters.addresses();
         others.remove(leader);
         let others = Control::connect(&others).await?;
@@ -32,84 +32,84 @@ impl Fleet {
         self.control = others;
         let updated = async {
             self.until_steady().await?;
-            let took_s = begun.elapsed().as_secs_f64();
-            // A new leader listens for the whole silence before it calls anybody lost.
-            sleep((LOST_AFTER * 3 / 2).saturating_sub(killed.elapsed())).await;
-            anyhow::Ok(took_s)
+            let elapsed_s = started.elapsed().as_secs_f64();
+            // A new leader waits a full heartbeat timeout before it expires any instance.
+            sleep((HEARTBEAT_TIMEOUT * 3 / 2).saturating_sub(killed.elapsed())).await;
+            anyhow::Ok(elapsed_s)
         };
-        let (took_s, lost) = self.counting_lost(updated).await?;
-        let mut in_vain: BTreeMap<String, u32> = BTreeMap::new();
+        let (elapsed_s, lost) = self.counting_lost(updated).await?;
+        let mut wasted: BTreeMap<String, u32> = BTreeMap::new();
         for service in &self.services {
-            let view = self.control.service(&service.name).await.map_err(said)?;
+            let view = self.control.service(&service.name).await.map_err(status_message)?;
             let newest = view.service.and_then(|service| service.deployments.first().map(|first| first.id));
-            let stopped = self.control.tasks(&service.name, "STOPPED").await.map_err(said)?;
+            let stopped = self.control.tasks(&service.name, "STOPPED").await.map_err(status_message)?;
             let stopped = stopped.into_iter().filter_map(|view| view.task);
             for task in stopped.filter(|task| Some(task.deployment) == newest) {
-                *in_vain.entry(task.stopped_reason).or_default() += 1;
+                *wasted.entry(task.stopped_reason).or_default() += 1;
             }
         }
-        for (reason, count) in &in_vain {
-            eprintln!("{count} tasks were started in vain: {reason}");
+        for (reason, count) in &wasted {
+            eprintln!("{count} tasks were started unnecessarily: {reason}");
         }
         Ok(vec![
-            Measure::new("the same with the leader killed in its middle", took_s, "s"),
-            Measure::new("leader killed: instances called lost", f64::from(lost), "").aiming_at(0.0),
+            Measure::new("rolling update with the leader killed midway", elapsed_s, "s"),
+            Measure::new("leader killed: instances marked lost", f64::from(lost), "").with_target(0.0),
             Measure::new(
-                "leader killed: tasks started in vain",
-                f64::from(in_vain.values().sum::<u32>()),
+                "leader killed: tasks started unnecessarily",
+                f64::from(wasted.values().sum::<u32>()),
                 "",
             )
-            .aiming_at(0.0),
+            .with_target(0.0),
         ])
     }
 
-    /// What comes of `work`, and the most instances that were called lost at a time meanwhile.
+    /// Runs `work` and returns its result with the peak number of instances marked lost.
     pub(super) async fn counting_lost<T>(
         &self,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<(T, u32)> {
         let mut lost = 0;
-        let done = tokio::select! {
-            done = work => done?,
+        let output = tokio::select! {
+            output = work => output?,
             never = self.count_lost(&mut lost) => match never {},
         };
-        Ok((done, lost))
+        Ok((output, lost))
     }
 
-    /// Keeps the most instances that are called lost at a time: by the end of an update they are back.
-    async fn count_lost(&self, most: &mut u32) -> Infallible {
+    /// Tracks the peak number of disconnected instances, because they reconnect before an update finishes.
+    async fn count_lost(&self, peak: &mut u32) -> Infallible {
         loop {
             if let Ok(status) = self.control.status().await {
-                *most = self.count.saturating_sub(status.connected_instance_count).max(*most);
+                *peak = self.count.saturating_sub(status.connected_instance_count).max(*peak);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Kills a third of the instances, and waits until all tasks run on the others.
+    /// Kills a third of the instances and waits until all tasks are running on the rest.
     pub(super) async fn lose_a_third(&mut self) -> anyhow::Result<Measure> {
-        let begun = Instant::now();
-        let mut third = self.instances.pop().context("there are no instances")?;
+        let started = Instant::now();
+        let mut third = self.instances.pop().context("no instances are running")?;
         third.kill().await?;
-        let (control, left) = (&self.control, self.count - self.count / PROCESSES);
-        until("a third of the instances is missed", PATIENCE, async || {
-            Ok(control.status().await?.connected_instance_count == left)
+        let (control, remaining) = (&self.control, self.count - self.count / PROCESSES);
+        until("a third of the instances is marked lost", WAIT, async || {
+            Ok(control.status().await?.connected_instance_count == remaining)
         })
         .await?;
         for service in &self.services {
-            until("all tasks run on the instances that are left", (PATIENCE.0, LOOK), async || {
+            until("all tasks are running on the remaining instances", (WAIT.0, POLL_INTERVAL), async || {
                 let tasks = self.control.tasks(&service.name, "RUNNING").await?;
                 let runs = |status: &str| status == "RUNNING";
-                let there = tasks.iter().filter(|view| {
+                let running = tasks.iter().filter(|view| {
                     view.connected && view.task.as_ref().is_some_and(|task| runs(&task.last_status))
                 });
-                Ok(there.count() >= usize::try_from(service.tasks).unwrap_or(usize::MAX))
+                Ok(running.count() >= usize::try_from(service.tasks).unwrap_or(usize::MAX))
             })
             .await?;
         }
         Ok(Measure::new(
-            "a third of the instances lost: until all tasks run elsewhere",
-            begun.elapsed().as_secs_f64(),
+            "a third of the instances lost: time until all tasks are replaced",
+            started.elapsed().as_secs_f64(),
             "s",
         ))
     }

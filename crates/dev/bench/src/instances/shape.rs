@@ -1,11 +1,11 @@
-//! Which fleets are measured: one thing grows, and the others stay as they are.
+//! Fleet shapes to measure. One dimension is scaled at a time.
 
-use crate::options::{Growing, Wanted};
+use crate::options::{BenchOptions, Dimension};
 
-/// What ECS lets one service have.
-const TASKS_OF_SERVICE_MAX: u32 = 5_000;
+/// The ECS limit on tasks per service.
+const TASKS_PER_SERVICE_MAX: u32 = 5_000;
 
-/// How much of everything a fleet has.
+/// The size of a fleet in each dimension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shape {
     pub(super) instances: u32,
@@ -14,18 +14,18 @@ pub(super) struct Shape {
 }
 
 impl Shape {
-    /// How many tasks each service has.
+    /// Returns the task count of each service.
     pub(super) fn services(self) -> impl Iterator<Item = u32> {
         shares(self.tasks, self.services)
     }
 }
 
-/// Divides something. Of what is left over, the first ones have one more.
+/// Splits `total` into `count` near-equal parts. The first parts get the remainder.
 pub(super) fn shares(total: u32, count: u32) -> impl Iterator<Item = u32> {
     (0..count).map(move |number| total / count + u32::from(number < total % count))
 }
 
-impl Growing {
+impl Dimension {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Instances => "instances",
@@ -34,8 +34,8 @@ impl Growing {
         }
     }
 
-    pub(crate) fn sizes(self, wanted: &Wanted) -> Vec<u32> {
-        wanted.sizes(match (self, wanted.quick) {
+    pub(crate) fn sizes(self, options: &BenchOptions) -> Vec<u32> {
+        options.sizes(match (self, options.quick) {
             (Self::Instances, true) => &[300, 1_000],
             (Self::Instances, false) => &[1_000, 5_000, 10_000],
             (Self::Tasks, true) => &[10_000],
@@ -51,7 +51,7 @@ impl Growing {
             Self::Tasks => (5_000, size, 1),
             Self::Services => (1_000, 10_000, size),
         };
-        Shape { instances, tasks, services: services.max(tasks.div_ceil(TASKS_OF_SERVICE_MAX)) }
+        Shape { instances, tasks, services: services.max(tasks.div_ceil(TASKS_PER_SERVICE_MAX)) }
     }
 }
 
@@ -60,10 +60,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_tasks_are_in_services_that_ecs_allows() {
-        let services = |growing: Growing, size| growing.shape(size).services().collect::<Vec<_>>();
-        assert_eq!(services(Growing::Instances, 300), [600]);
-        assert_eq!(services(Growing::Tasks, 10_001), [3_334, 3_334, 3_333]);
-        assert_eq!(services(Growing::Services, 1), [5_000, 5_000]);
+    fn splits_tasks_within_service_limit() {
+        let services = |dimension: Dimension, size| dimension.shape(size).services().collect::<Vec<_>>();
+        assert_eq!(services(Dimension::Instances, 300), [600]);
+        assert_eq!(services(Dimension::Tasks, 10_001), [3_334, 3_334, 3_333]);
+        assert_eq!(services(Dimension::Services, 1), [5_000, 5_000]);
     }
 }

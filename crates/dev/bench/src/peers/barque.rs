@@ -1,7 +1,7 @@
-//! Three masters, as `barque dev` runs them.
+//! Three masters, run by `barque dev`.
 
 use super::call;
-use crate::control::PATIENCE;
+use crate::control::TIMEOUT;
 use crate::processes::signal;
 use anyhow::{Context, anyhow};
 use barque_proto::control::v1::{
@@ -19,12 +19,12 @@ use tokio::process::{Child, Command};
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// What carries the value.
+/// ARN of the cluster whose tag holds the benchmark's value.
 pub(crate) const CLUSTER: &str = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
 const PORTS_FROM: &str = "27100";
 
 pub(crate) struct Masters {
-    /// Its children end with it.
+    /// The `barque dev` process. Its children exit with it.
     dev: Child,
     program: PathBuf,
     data: TempDir,
@@ -39,9 +39,9 @@ struct DevFile {
     region: String,
 }
 
-/// What calls of the AWS endpoint need.
+/// Endpoints and credentials for the AWS API.
 pub(crate) struct Access {
-    /// Where each master takes them.
+    /// AWS endpoint of each master.
     pub(crate) aws: Vec<String>,
     pub(crate) access_key_id: String,
     pub(crate) secret_access_key: String,
@@ -67,9 +67,9 @@ impl Masters {
         Self::start_with(program, &["--agents", "0", "--runtime", "sim"]).await
     }
 
-    /// Starts `barque dev` with these arguments and waits until it is ready.
+    /// Starts `barque dev` with `arguments` and waits until it is ready.
     pub(crate) async fn start_with(program: Option<PathBuf>, arguments: &[&str]) -> anyhow::Result<Self> {
-        let program = program.map_or_else(beside_this, Ok)?;
+        let program = program.map_or_else(sibling_binary, Ok)?;
         let data = tempfile::tempdir()?;
         let mut command = Command::new(&program);
         command.arg("dev").args(arguments).args(["--ports-from", PORTS_FROM, "--data-dir"]);
@@ -81,18 +81,18 @@ impl Masters {
             .kill_on_drop(true);
         let dev = command.spawn().map_err(|error| anyhow!("{}: {error}", program.display()))?;
         let masters = Self { dev, program, data };
-        let begun = async {
+        let ready = async {
             while masters.file().is_none() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, begun)
+        tokio::time::timeout(TIMEOUT, ready)
             .await
-            .map_err(|_| anyhow!("`barque dev` does not get ready"))?;
+            .map_err(|_| anyhow!("`barque dev` did not become ready"))?;
         Ok(masters)
     }
 
-    /// Starts one process with so many simulated instances; it ends when it is dropped.
+    /// Starts a process with `count` simulated instances, which is killed on drop.
     pub(crate) fn simulate(&self, name: &str, count: u32) -> anyhow::Result<Child> {
         let addresses = self.addresses();
         let masters: Vec<_> = addresses.iter().map(|url| url.trim_start_matches("http://")).collect();
@@ -113,42 +113,42 @@ impl Masters {
         serde_json::from_slice(&std::fs::read(self.data.path().join("dev.json")).ok()?).ok()
     }
 
-    /// Ends it as Ctrl-C does, with all containers.
+    /// Stops the installation and its containers with `SIGINT`.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
-        signal(self.dev.id().context("it has ended by itself")?, Signal::SIGINT)?;
-        let ended = tokio::time::timeout(PATIENCE, self.dev.wait()).await;
-        ended.map_err(|_| anyhow!("it has not ended within {PATIENCE:?}"))??;
+        signal(self.dev.id().context("`barque dev` has already exited")?, Signal::SIGINT)?;
+        let exit = tokio::time::timeout(TIMEOUT, self.dev.wait()).await;
+        exit.map_err(|_| anyhow!("`barque dev` did not exit within {TIMEOUT:?}"))??;
         Ok(())
     }
 
-    /// Where its data lies.
+    /// Returns the installation's data directory.
     pub(crate) fn directory(&self) -> &Path {
         self.data.path()
     }
 
-    /// Where each master has its data.
+    /// Returns the data directory of each master.
     pub(crate) fn data_dirs(&self) -> Vec<PathBuf> {
         let masters = self.file().map(|file| file.masters).unwrap_or_default();
         masters.into_iter().map(|master| master.data_dir).collect()
     }
 
-    /// How large the program is.
-    pub(crate) fn program_bytes(&self) -> anyhow::Result<f64> {
+    /// Returns the size of the binary.
+    pub(crate) fn binary_bytes(&self) -> anyhow::Result<f64> {
         let metadata = std::fs::metadata(&self.program)?;
-        #[expect(clippy::cast_precision_loss, reason = "no program is so large")]
+        #[expect(clippy::cast_precision_loss, reason = "the binary is far smaller than 2^52 bytes")]
         Ok(metadata.len() as f64)
     }
 
-    /// The processes of the masters.
+    /// Returns the PIDs of the masters.
     pub(crate) fn processes(&self) -> Vec<u32> {
         let masters = self.file().map(|file| file.masters).unwrap_or_default();
         masters.iter().map(|master| master.pid.unsigned_abs()).collect()
     }
 
-    /// The process of the first agent.
+    /// Returns the PID of the first agent.
     pub(crate) fn agent(&self) -> anyhow::Result<u32> {
         let agents = self.file().map(|file| file.agents).unwrap_or_default();
-        agents.first().map(|agent| agent.pid).context("there is no agent")
+        agents.first().map(|agent| agent.pid).context("no agent is running")
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
@@ -161,7 +161,7 @@ impl Masters {
 
     pub(crate) fn access(&self) -> anyhow::Result<Access> {
         let DevFile { masters, access_key_id, secret_access_key, region, .. } =
-            self.file().context("there are no masters")?;
+            self.file().context("failed to read dev.json")?;
         let aws = masters.into_iter().map(|master| master.aws).collect();
         Ok(Access { aws, access_key_id, secret_access_key, region })
     }
@@ -171,30 +171,31 @@ impl Masters {
         for address in self.addresses() {
             let Ok(client) = super::Client::connect(super::Peer::Barque, &address).await else { continue };
             let path = "/barque.control.v1.Masters/GetStatus";
-            let asked = call::<_, GetStatusResponse>(&client.channel, path, GetStatusRequest::default());
-            let said = tokio::time::timeout(Duration::from_secs(1), asked).await;
-            if let Ok(Ok(status)) = said
-                && let Some(place) = masters.iter().position(|master| master.name == status.leader)
+            let request_future =
+                call::<_, GetStatusResponse>(&client.channel, path, GetStatusRequest::default());
+            let response = tokio::time::timeout(Duration::from_secs(1), request_future).await;
+            if let Ok(Ok(status)) = response
+                && let Some(index) = masters.iter().position(|master| master.name == status.leader)
             {
-                return Some(place);
+                return Some(index);
             }
         }
         None
     }
 
-    /// `barque dev` starts it again.
+    /// Kills a master, which `barque dev` then restarts.
     pub(crate) fn kill(&self, member: usize) -> anyhow::Result<()> {
-        signal(*self.processes().get(member).context("there is no such master")?, Signal::SIGKILL)
+        signal(*self.processes().get(member).context("no such master")?, Signal::SIGKILL)
     }
 }
 
-/// The `barque` that was built with this program.
-pub(crate) fn beside_this() -> anyhow::Result<PathBuf> {
-    let own = std::env::current_exe()?;
-    let program = own.with_file_name("barque");
-    let is_there = Path::exists(&program);
-    is_there.then_some(program).with_context(|| {
-        "there is no `barque` beside this program: cargo build --release --package barque".to_owned()
+/// Returns the `barque` binary next to the current executable.
+pub(crate) fn sibling_binary() -> anyhow::Result<PathBuf> {
+    let current = std::env::current_exe()?;
+    let program = current.with_file_name("barque");
+    let exists = Path::exists(&program);
+    exists.then_some(program).with_context(|| {
+        "no `barque` binary next to this one: run cargo build --release --package barque".to_owned()
     })
 }
 
@@ -204,7 +205,7 @@ pub(super) async fn write(channel: &Channel, value: String) -> Result<(), Status
     call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.Tags/ChangeTags", request).await.map(drop)
 }
 
-/// The least call there is: gRPC's own question whether a server is well.
+/// Makes the cheapest possible call, a gRPC health check.
 pub(super) async fn ping(channel: &Channel) -> Result<(), Status> {
     call(channel, "/grpc.health.v1.Health/Check", ()).await
 }

@@ -1,6 +1,6 @@
-//! Three members of etcd, as its documentation begins one: Debian's package `etcd-server`, version 3.
+//! A three-member etcd cluster with the documented default setup (Debian's `etcd-server`, version 3).
 //!
-//! Of its protocol only the few fields that are asked for are named here.
+//! Only the protocol fields that the benchmarks use are declared.
 
 use super::call;
 use anyhow::anyhow;
@@ -29,13 +29,13 @@ struct RangeRequest {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Nothing {}
+struct Empty {}
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct StatusResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<Header>,
-    /// Id of the leader.
+    /// Member ID of the leader.
     #[prost(uint64, tag = "4")]
     leader: u64,
 }
@@ -74,19 +74,19 @@ impl Members {
         let name = |number: u16| format!("member-{number}");
         let client = format!("http://127.0.0.1:{}", CLIENT_PORTS_FROM + number);
         let peer = |number: u16| format!("http://127.0.0.1:{}", PEER_PORTS_FROM + number);
-        let all: Vec<String> =
+        let initial_cluster: Vec<String> =
             (0..MEMBERS).map(|number| format!("{}={}", name(number), peer(number))).collect();
         let mut command = Command::new("etcd");
         command.arg("--data-dir").arg(self.data.path().join(name(number))).args(["--name", &name(number)]);
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer(number), "--initial-advertise-peer-urls", &peer(number)]);
-        command.args(["--initial-cluster", &all.join(","), "--log-level", "error"]);
+        command.args(["--initial-cluster", &initial_cluster.join(","), "--log-level", "error"]);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let child = command
             .spawn()
             .map_err(|error| anyhow!("etcd: {error} (on Debian: apt-get install etcd-server)"))?;
-        if let Some(place) = self.running.get_mut(member) {
-            *place = Some(child);
+        if let Some(slot) = self.running.get_mut(member) {
+            *slot = Some(child);
         }
         Ok(())
     }
@@ -100,15 +100,15 @@ impl Members {
     }
 
     pub(super) async fn leader(&self) -> Option<usize> {
-        for (place, address) in self.addresses().iter().enumerate() {
+        for (index, address) in self.addresses().iter().enumerate() {
             let Ok(client) = super::Client::connect(super::Peer::Etcd, address).await else { continue };
-            let asked =
-                call::<_, StatusResponse>(&client.channel, "/etcdserverpb.Maintenance/Status", Nothing {});
-            let said = tokio::time::timeout(Duration::from_secs(1), asked).await;
-            if let Ok(Ok(StatusResponse { header: Some(header), leader })) = said
+            let request_future =
+                call::<_, StatusResponse>(&client.channel, "/etcdserverpb.Maintenance/Status", Empty {});
+            let response = tokio::time::timeout(Duration::from_secs(1), request_future).await;
+            if let Ok(Ok(StatusResponse { header: Some(header), leader })) = response
                 && header.member_id == leader
             {
-                return Some(place);
+                return Some(index);
             }
         }
         None
@@ -122,11 +122,11 @@ impl Members {
 
 pub(super) async fn write(channel: &Channel, value: String) -> Result<(), Status> {
     let request = PutRequest { key: b"value".to_vec(), value: value.into_bytes() };
-    call::<_, Nothing>(channel, "/etcdserverpb.KV/Put", request).await.map(drop)
+    call::<_, Empty>(channel, "/etcdserverpb.KV/Put", request).await.map(drop)
 }
 
 pub(super) async fn read(channel: &Channel) -> Result<(), Status> {
-    call::<_, Nothing>(channel, "/etcdserverpb.KV/Range", RangeRequest { key: b"value".to_vec() })
+    call::<_, Empty>(channel, "/etcdserverpb.KV/Range", RangeRequest { key: b"value".to_vec() })
         .await
         .map(drop)
 }

@@ -1,6 +1,6 @@
-//! `runc` by itself, as an Engine uses it: a bundle that all containers have together.
+//! Runs `runc` directly, as Docker does, with one bundle shared by all containers.
 
-use crate::subprocess::said;
+use crate::subprocess::run_command;
 use anyhow::{Context, anyhow};
 use barque_runtime_docker::sleeper;
 use serde_json::{Value, json};
@@ -12,12 +12,12 @@ use tokio::process::Command;
 
 pub(super) struct Runc {
     bundle: PathBuf,
-    /// Where it keeps what it knows of containers.
+    /// State directory of `runc`.
     state: PathBuf,
 }
 
 impl Runc {
-    /// Makes the bundle from what `runc` proposes.
+    /// Creates the bundle from the default `runc spec`.
     pub(super) async fn prepare(directory: &Path, program: &[u8]) -> anyhow::Result<Self> {
         let (bundle, state) = (directory.join("bundle"), directory.join("runc"));
         let file = bundle.join("rootfs").join(sleeper::PATH.trim_start_matches('/'));
@@ -25,7 +25,7 @@ impl Runc {
             .and_then(|()| fs::write(&file, program))
             .and_then(|()| fs::set_permissions(&file, fs::Permissions::from_mode(0o755)));
         written?;
-        said("runc", &["spec", "--bundle", &bundle.display().to_string()]).await?;
+        run_command("runc", &["spec", "--bundle", &bundle.display().to_string()]).await?;
         let path = bundle.join("config.json");
         let text = fs::read(&path)?;
         let mut config: Value = serde_json::from_slice(&text)?;
@@ -40,7 +40,8 @@ impl Runc {
         let mut command = Command::new("runc");
         command.arg("--root").arg(&self.state).arg("--log").arg(&log);
         command.args(["run", "--detach", "--bundle"]).arg(&self.bundle).arg(name);
-        // The container has them too: who read them to their end would wait for its own.
+        // The container inherits these descriptors, so reading a pipe to its end would block until the
+        // container exits.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let status = command.status().await.context("cannot run runc")?;
         if status.success() {
@@ -50,6 +51,6 @@ impl Runc {
     }
 
     pub(super) async fn remove(&self, name: &str) -> anyhow::Result<()> {
-        said("runc", &["--root", &self.state.display().to_string(), "delete", "--force", name]).await
+        run_command("runc", &["--root", &self.state.display().to_string(), "delete", "--force", name]).await
     }
 }

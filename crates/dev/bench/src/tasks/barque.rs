@@ -1,12 +1,12 @@
-//! `barque dev` as it begins by itself, with one of the two runtimes.
+//! `barque dev` with default settings and one of the two runtimes.
 
-use crate::control::{Control, small};
-use crate::engine::{first_process, labelled};
-use crate::options::Wanted;
+use crate::control::{Control, small_container};
+use crate::engine::{init_pids, labelled};
+use crate::options::BenchOptions;
 use crate::peers::Masters;
 use crate::processes::{children, shims, signal};
 use crate::start::{IMAGE, prepare};
-use crate::subprocess::said;
+use crate::subprocess::run_command;
 use anyhow::Context;
 use barque_proto::control::v1::CreateServiceRequest;
 use barque_proto::types::v1::{ContainerDefinition, DeploymentConfiguration, LinuxParameters};
@@ -25,22 +25,26 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    pub(super) async fn start(wanted: &Wanted, runtime: &'static str, agents: u32) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        options: &BenchOptions,
+        runtime: &'static str,
+        agents: u32,
+    ) -> anyhow::Result<Self> {
         let arguments = ["--agents", &agents.to_string(), "--runtime", runtime];
-        let masters = Masters::start_with(wanted.program.clone(), &arguments).await?;
+        let masters = Masters::start_with(options.program.clone(), &arguments).await?;
         if runtime == "oci" {
             prepare(masters.directory())?;
         }
         let control = Control::connect(&masters.addresses()).await?;
-        // A first process that ends when it is told to.
+        // An init process, so that the container exits on `SIGTERM`.
         let linux = LinuxParameters { init_process_enabled: Some(true), ..LinuxParameters::default() };
-        let container = ContainerDefinition { linux_parameters: Some(linux), ..small(IMAGE) };
+        let container = ContainerDefinition { linux_parameters: Some(linux), ..small_container(IMAGE) };
         control.register(FAMILY, "host", container).await?;
         Ok(Self { masters, agents, control, runtime })
     }
 
     pub(super) async fn create(&self, name: &str, count: u32) -> anyhow::Result<()> {
-        // One after the other, as Swarm does it.
+        // Replace one task at a time, as Swarm does.
         let deployment = DeploymentConfiguration {
             minimum_healthy_percent: Some(90),
             maximum_percent: Some(100),
@@ -63,10 +67,10 @@ impl Installation {
     }
 
     pub(super) async fn kill_one(&self, name: &str) -> anyhow::Result<Instant> {
-        let running = self.running(name).await.map_err(crate::control::said)?;
-        let task = running.first().context("no task runs")?;
+        let running = self.running(name).await.map_err(crate::control::status_message)?;
+        let task = running.first().context("no task is running")?;
         let pids = if self.runtime == "oci" {
-            // The first process of a container is its shim's child.
+            // A container's init process is a child of its shim.
             let shims = shims(self.masters.directory()).into_iter();
             // A shim's standard error is a log file in its task directory.
             let is_of_task = |pid: &u32| {
@@ -75,26 +79,28 @@ impl Installation {
             };
             shims.map(|(pid, _)| pid).filter(is_of_task).flat_map(children).collect()
         } else {
-            first_process(task).await?
+            init_pids(task).await?
         };
-        let begun = Instant::now();
+        let killed_at = Instant::now();
         pids.into_iter().try_for_each(|pid| signal(pid, Signal::SIGKILL))?;
-        Ok(begun)
+        Ok(killed_at)
     }
 
-    /// Ends it with its containers. Those of an Engine stay, for who wants to know why they ended: nobody does here.
+    /// Stops the installation and removes its Docker containers, which the agent would otherwise keep for
+    /// debugging.
     pub(super) async fn stop(self) -> anyhow::Result<()> {
         let owners = self.masters.directory().join("agents");
         self.masters.stop().await?;
         if self.runtime != "docker" {
             return Ok(());
         }
-        let mut ended = Vec::new();
+        let mut exited = Vec::new();
         for agent in 1..=self.agents {
-            ended.extend(labelled("dev.barque.owner", &format!("{}/agent-{agent}", owners.display())).await?);
+            exited
+                .extend(labelled("dev.barque.owner", &format!("{}/agent-{agent}", owners.display())).await?);
         }
         let mut arguments = vec!["rm", "--force"];
-        arguments.extend(ended.iter().map(String::as_str));
-        if ended.is_empty() { Ok(()) } else { said("docker", &arguments).await }
+        arguments.extend(exited.iter().map(String::as_str));
+        if exited.is_empty() { Ok(()) } else { run_command("docker", &arguments).await }
     }
 }

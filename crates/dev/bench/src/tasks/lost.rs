@@ -1,9 +1,10 @@
-//! One of three machines is gone: how long until its tasks run on the others. Both wait for its silence as long as they usually do.
+//! Measures the time to replace the tasks of one lost host out of three. Both systems use their default
+//! heartbeat timeout.
 
 use super::{Installation, Orchestrator, Swarm};
-use crate::control::said;
+use crate::control::status_message;
 use crate::engine::{docker, local};
-use crate::options::Wanted;
+use crate::options::BenchOptions;
 use crate::processes::signal;
 use crate::start::IMAGE;
 use crate::swarm::Members;
@@ -11,11 +12,11 @@ use nix::sys::signal::Signal;
 use tokio::time::Instant;
 
 const SERVICE: &str = "lost";
-/// Two on each machine.
+/// Two per host.
 const TASKS: u32 = 6;
 
-/// In seconds. The machine is not that of the leader.
-pub(super) async fn of_swarm() -> anyhow::Result<f64> {
+/// Returns Swarm's recovery time in seconds. The lost host is not the leader.
+pub(super) async fn measure_swarm() -> anyhow::Result<f64> {
     let mut members = Members::start_all().await?;
     let file = tempfile::NamedTempFile::new()?;
     let (image, sockets) = (file.path().display().to_string(), members.sockets());
@@ -24,30 +25,31 @@ pub(super) async fn of_swarm() -> anyhow::Result<f64> {
         docker(socket, &["load", "--input", &image]).await?;
     }
     let leader = members.leader().await?;
-    let swarm = Orchestrator::Swarm(Swarm::at(sockets[leader].clone()));
-    until_elsewhere(&swarm, members.kill((leader + 1) % sockets.len())).await
+    let swarm = Orchestrator::Swarm(Swarm::existing(sockets[leader].clone()));
+    time_to_recover(&swarm, members.kill((leader + 1) % sockets.len())).await
 }
 
-/// In seconds. The agent is frozen, so that it can clear its containers away afterwards: masters go by nothing but its silence.
-pub(super) async fn of_barque(wanted: &Wanted, runtime: &'static str) -> anyhow::Result<f64> {
-    let installation = Installation::start(wanted, runtime, 3).await?;
+/// Returns Barque's recovery time in seconds. The agent is suspended rather than killed, so that it can clean
+/// up afterwards; the masters see only missing heartbeats either way.
+pub(super) async fn measure_barque(options: &BenchOptions, runtime: &'static str) -> anyhow::Result<f64> {
+    let installation = Installation::start(options, runtime, 3).await?;
     let agent = installation.masters.agent()?;
     let barque = Orchestrator::Barque(Box::new(installation));
-    let took_s = until_elsewhere(&barque, async { signal(agent, Signal::SIGSTOP) }).await;
+    let elapsed_s = time_to_recover(&barque, async { signal(agent, Signal::SIGSTOP) }).await;
     signal(agent, Signal::SIGCONT)?;
     barque.stop().await?;
-    took_s
+    elapsed_s
 }
 
-async fn until_elsewhere(
+async fn time_to_recover(
     orchestrator: &Orchestrator,
     loss: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<f64> {
     orchestrator.create(SERVICE, TASKS).await?;
     orchestrator.until(SERVICE, TASKS, |_| true).await?;
-    let before = orchestrator.running(SERVICE).await.map_err(said)?;
-    let begun = Instant::now();
+    let before = orchestrator.running(SERVICE).await.map_err(status_message)?;
+    let started = Instant::now();
     loss.await?;
-    orchestrator.until(SERVICE, TASKS, |now| *now != before).await?;
-    Ok(begun.elapsed().as_secs_f64())
+    orchestrator.until(SERVICE, TASKS, |current| *current != before).await?;
+    Ok(started.elapsed().as_secs_f64())
 }

@@ -1,5 +1,5 @@
-//! Docker Swarm on one machine, as its documentation begins one, with nothing that would slow it down: no delay before a restart, no
-//! wait for a registry.
+//! A single-node Docker Swarm with the documented setup, tuned for speed: no restart delay and no registry
+//! lookup.
 
 use crate::engine::{self, docker};
 use crate::processes::signal;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use tokio::time::Instant;
 
-/// What a Swarm leaves behind.
+/// Network that remains after leaving a Swarm.
 const BRIDGE: &str = "docker_gwbridge";
 
 pub(super) struct Swarm {
@@ -47,8 +47,8 @@ impl Swarm {
         Ok(Self { socket, had_bridge })
     }
 
-    /// The one that the Engine at this socket manages already.
-    pub(super) const fn at(socket: PathBuf) -> Self {
+    /// Uses the existing Swarm of the daemon at `socket`.
+    pub(super) const fn existing(socket: PathBuf) -> Self {
         Self { socket, had_bridge: true }
     }
 
@@ -65,7 +65,7 @@ impl Swarm {
         docker(&self.socket, &arguments).await
     }
 
-    /// Those that run and should.
+    /// Returns the tasks whose actual and desired state is running.
     pub(super) async fn tasks(&self, name: &str) -> anyhow::Result<Vec<Task>> {
         let filters =
             format!("%7B%22service%22%3A%5B%22{name}%22%5D%2C%22desired-state%22%3A%5B%22running%22%5D%7D");
@@ -78,12 +78,12 @@ impl Swarm {
     pub(super) async fn kill_one(&self, name: &str) -> anyhow::Result<Instant> {
         let tasks = self.tasks(name).await?;
         let pids = tasks.into_iter().filter_map(|task| Some(task.status.container_status?.pid));
-        let pid = pids.into_iter().find(|pid| *pid > 1).context("no task runs")?;
-        let begun = Instant::now();
-        signal(pid, Signal::SIGKILL).map(|()| begun)
+        let pid = pids.into_iter().find(|pid| *pid > 1).context("no task is running")?;
+        let killed_at = Instant::now();
+        signal(pid, Signal::SIGKILL).map(|()| killed_at)
     }
 
-    /// Ends it with its services.
+    /// Leaves the Swarm, which removes its services.
     pub(super) async fn stop(self) -> anyhow::Result<()> {
         docker(&self.socket, &["swarm", "leave", "--force"]).await?;
         if !self.had_bridge {

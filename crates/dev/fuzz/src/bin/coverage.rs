@@ -1,5 +1,5 @@
-//! A target under libFuzzer, which keeps inputs that reach new code. `BARQUE_FUZZ_TARGET` names the target; `cargo xtask fuzz` builds
-//! this and starts it.
+//! Runs the target named by `BARQUE_FUZZ_TARGET` under libFuzzer, which keeps inputs that reach new code.
+//! `cargo xtask fuzz` builds and starts this binary.
 #![no_main]
 
 use barque_fuzz::{Target, find, mutate};
@@ -10,13 +10,13 @@ use std::sync::LazyLock;
 
 static TARGET: LazyLock<&Target> = LazyLock::new(|| {
     let name = std::env::var("BARQUE_FUZZ_TARGET").unwrap_or_default();
-    find(&name).unwrap_or_else(|| panic!("BARQUE_FUZZ_TARGET is {name:?}, which is no target"))
+    find(&name).unwrap_or_else(|| panic!("BARQUE_FUZZ_TARGET is {name:?}, which is not a target"))
 });
 
 fuzz_target!(|data: &[u8]| (TARGET.run)(data));
 
 fuzz_mutator!(|data: &mut [u8], size: usize, size_max: usize, seed: u32| {
-    // Its own changes follow what comparisons it has seen, ours the form of the input.
+    // Alternate between libFuzzer's comparison-guided mutations and Barque's format-aware ones.
     if seed.is_multiple_of(2) {
         return fuzzer_mutate(data, size, size_max);
     }

@@ -1,46 +1,46 @@
-//! JSON, value by value.
+//! Mutates JSON, one value at a time.
 
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
-pub(super) fn mutate(random: &mut StdRng, own: &[u8], other: &[u8]) -> Vec<u8> {
-    let Ok(mut document) = serde_json::from_slice::<Value>(own) else {
-        return super::bytes(random, own, other);
+pub(super) fn mutate(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
+    let Ok(mut document) = serde_json::from_slice::<Value>(base) else {
+        return super::bytes(rng, base, other);
     };
     let mut other = serde_json::from_slice::<Value>(other).unwrap_or_default();
-    let from = random.random_range(0..count(&other));
-    let foreign = nth(&mut other, &mut from.clone()).map(std::mem::take).unwrap_or_default();
-    let mut at = random.random_range(0..count(&document));
-    if let Some(value) = nth(&mut document, &mut at) {
-        change(random, value, foreign);
+    let from = rng.random_range(0..count(&other));
+    let donor = nth(&mut other, &mut from.clone()).map(std::mem::take).unwrap_or_default();
+    let mut position = rng.random_range(0..count(&document));
+    if let Some(value) = nth(&mut document, &mut position) {
+        change(rng, value, donor);
     }
     document.to_string().into_bytes()
 }
 
-fn change(random: &mut StdRng, value: &mut Value, foreign: Value) {
-    match (random.random_range(0..5), &mut *value) {
+fn change(rng: &mut StdRng, value: &mut Value, donor: Value) {
+    match (rng.random_range(0..5), &mut *value) {
         (0, Value::Object(members)) if !members.is_empty() => {
-            let name = members.keys().nth(random.random_range(0..members.len())).cloned();
+            let name = members.keys().nth(rng.random_range(0..members.len())).cloned();
             name.and_then(|name| members.remove(&name));
         }
         (0 | 1, Value::Array(elements)) if !elements.is_empty() => {
-            let again = elements[random.random_range(0..elements.len())].clone();
-            elements.extend(std::iter::repeat_n(again, random.random_range(1..30)));
+            let duplicate = elements[rng.random_range(0..elements.len())].clone();
+            elements.extend(std::iter::repeat_n(duplicate, rng.random_range(1..30)));
         }
         (1, Value::Object(members)) => {
-            members.insert("name".to_owned(), foreign);
+            members.insert("name".to_owned(), donor);
         }
         (2, Value::String(text)) => {
-            *text = String::from_utf8_lossy(&super::text::mutate(random, text.as_bytes(), b"")).into_owned();
+            *text = String::from_utf8_lossy(&super::text::mutate(rng, text.as_bytes(), b"")).into_owned();
         }
-        (3, _) => *value = foreign,
-        _ => *value = hostile(random),
+        (3, _) => *value = donor,
+        _ => *value = edge_value(rng),
     }
 }
 
-fn hostile(random: &mut StdRng) -> Value {
-    match random.random_range(0..14) {
+fn edge_value(rng: &mut StdRng) -> Value {
+    match rng.random_range(0..14) {
         0 => Value::Null,
         1 => json!(true),
         2 => json!(0),
@@ -58,7 +58,7 @@ fn hostile(random: &mut StdRng) -> Value {
     }
 }
 
-/// How many values there are, the document itself included.
+/// Counts the values in a document, including the root.
 fn count(value: &Value) -> usize {
     1 + match value {
         Value::Array(elements) => elements.iter().map(count).sum(),
@@ -67,15 +67,15 @@ fn count(value: &Value) -> usize {
     }
 }
 
-/// The value at a place, in the order of the text.
-fn nth<'a>(value: &'a mut Value, place: &mut usize) -> Option<&'a mut Value> {
-    if *place == 0 {
+/// Returns the value at `position` in document order.
+fn nth<'a>(value: &'a mut Value, position: &mut usize) -> Option<&'a mut Value> {
+    if *position == 0 {
         return Some(value);
     }
-    *place -= 1;
+    *position -= 1;
     match value {
-        Value::Array(elements) => elements.iter_mut().find_map(|element| nth(element, place)),
-        Value::Object(members) => members.values_mut().find_map(|member| nth(member, place)),
+        Value::Array(elements) => elements.iter_mut().find_map(|element| nth(element, position)),
+        Value::Object(members) => members.values_mut().find_map(|member| nth(member, position)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     }
 }

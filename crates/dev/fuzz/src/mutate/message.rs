@@ -1,22 +1,22 @@
-//! Protobuf messages, field by field, without knowing what they mean.
+//! Mutates protobuf messages one field at a time, without a schema.
 
 use prost::encoding::{decode_varint, encode_varint};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-/// What stands behind a field's number.
+/// The value of a field, by wire type.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Content {
     Number(u64),
     Fixed64([u8; 8]),
     Fixed32([u8; 4]),
-    /// A text, bytes or a message.
+    /// A string, bytes or a nested message.
     Bytes(Vec<u8>),
 }
 
 pub(super) type Message = Vec<(u64, Content)>;
 
-/// The fields of a message; `None` if it is none.
+/// Parses the fields of a message, or returns `None` if it is malformed.
 pub(super) fn read(mut bytes: &[u8]) -> Option<Message> {
     let mut message = Vec::new();
     while !bytes.is_empty() {
@@ -69,90 +69,90 @@ fn write(message: &Message) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn mutate(random: &mut StdRng, own: &[u8], other: &[u8]) -> Vec<u8> {
-    let Some(mut message) = read(own) else { return super::bytes(random, own, other) };
+pub(super) fn mutate(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
+    let Some(mut message) = read(base) else { return super::bytes(rng, base, other) };
     let other = read(other).unwrap_or_default();
-    change(random, &mut message, &other);
+    change(rng, &mut message, &other);
     write(&message)
 }
 
-fn change(random: &mut StdRng, message: &mut Message, other: &Message) {
-    let foreign = (!other.is_empty()).then(|| other[random.random_range(0..other.len())].clone());
+fn change(rng: &mut StdRng, message: &mut Message, other: &Message) {
+    let donor = (!other.is_empty()).then(|| other[rng.random_range(0..other.len())].clone());
     if message.is_empty() {
-        message.extend(foreign);
+        message.extend(donor);
         return;
     }
-    let at = random.random_range(0..message.len());
-    // Most of a message is inside of its messages.
-    if let Content::Bytes(bytes) = &mut message[at].1
-        && random.random_ratio(3, 4)
+    let index = rng.random_range(0..message.len());
+    // Most of the data is in nested messages, so usually descend.
+    if let Content::Bytes(bytes) = &mut message[index].1
+        && rng.random_ratio(3, 4)
         && let Some(mut inner) = read(bytes).filter(|inner| !inner.is_empty())
     {
-        let inside = foreign
+        let nested_donor = donor
             .and_then(|(_, content)| if let Content::Bytes(bytes) = content { read(&bytes) } else { None });
-        change(random, &mut inner, &inside.unwrap_or_default());
+        change(rng, &mut inner, &nested_donor.unwrap_or_default());
         *bytes = write(&inner);
         return;
     }
-    match random.random_range(0..6) {
-        0 => drop(message.remove(at)),
+    match rng.random_range(0..6) {
+        0 => drop(message.remove(index)),
         1 => {
-            let again = message[at].clone();
-            message.insert(at, again);
+            let duplicate = message[index].clone();
+            message.insert(index, duplicate);
         }
-        2 => message[at].0 = message[at].0.wrapping_add(1).max(1) & 0x1fff,
-        3 => message.extend(foreign),
-        _ => spoil(random, &mut message[at].1),
+        2 => message[index].0 = message[index].0.wrapping_add(1).max(1) & 0x1fff,
+        3 => message.extend(donor),
+        _ => mutate_value(rng, &mut message[index].1),
     }
 }
 
-fn spoil(random: &mut StdRng, content: &mut Content) {
+fn mutate_value(rng: &mut StdRng, content: &mut Content) {
     const NUMBERS: [u64; 10] =
         [0, 1, 2, 255, 65_535, 65_536, u32::MAX as u64, 1 << 32, i64::MAX as u64, u64::MAX];
     match content {
-        Content::Number(value) if random.random() => *value = value.wrapping_add(1),
-        Content::Number(value) => *value = NUMBERS[random.random_range(0..NUMBERS.len())],
-        Content::Fixed64(value) => *value = NUMBERS[random.random_range(0..NUMBERS.len())].to_le_bytes(),
-        Content::Fixed32(value) => *value = random.random::<u32>().to_le_bytes(),
-        Content::Bytes(value) => match random.random_range(0..4) {
+        Content::Number(value) if rng.random() => *value = value.wrapping_add(1),
+        Content::Number(value) => *value = NUMBERS[rng.random_range(0..NUMBERS.len())],
+        Content::Fixed64(value) => *value = NUMBERS[rng.random_range(0..NUMBERS.len())].to_le_bytes(),
+        Content::Fixed32(value) => *value = rng.random::<u32>().to_le_bytes(),
+        Content::Bytes(value) => match rng.random_range(0..4) {
             0 => value.clear(),
-            1 => *value = super::text::mutate(random, value, b""),
-            2 => *value = super::bytes(random, value, b"x"),
-            _ => *value = b"x".repeat(random.random_range(1..400)),
+            1 => *value = super::text::mutate(rng, value, b""),
+            2 => *value = super::bytes(rng, value, b"x"),
+            _ => *value = b"x".repeat(rng.random_range(1..400)),
         },
     }
 }
 
-/// Messages after each other, each with its length before it: some are changed, some left out, some come twice.
-pub(super) fn mutate_sequence(random: &mut StdRng, own: &[u8], other: &[u8]) -> Vec<u8> {
-    let (mut messages, others) = (sequence(own), sequence(other));
+/// Mutates a sequence of length-prefixed messages by changing, dropping, duplicating or reordering them.
+pub(super) fn mutate_sequence(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
+    let (mut messages, others) = (sequence(base), sequence(other));
     if messages.is_empty() {
         return other.to_vec();
     }
-    let at = random.random_range(0..messages.len());
-    let foreign = (!others.is_empty()).then(|| others[random.random_range(0..others.len())]);
+    let index = rng.random_range(0..messages.len());
+    let donor = (!others.is_empty()).then(|| others[rng.random_range(0..others.len())]);
     let mut changed = None;
-    match random.random_range(0..8) {
-        0 => drop(messages.remove(at)),
-        1 => messages.insert(at, messages[at]),
+    match rng.random_range(0..8) {
+        0 => drop(messages.remove(index)),
+        1 => messages.insert(index, messages[index]),
         2 => {
-            let with = random.random_range(0..messages.len());
-            messages.swap(at, with);
+            let swap_index = rng.random_range(0..messages.len());
+            messages.swap(index, swap_index);
         }
-        3 => messages.extend(foreign),
-        4 => messages.truncate(at),
-        _ => changed = Some(mutate(random, messages[at], foreign.unwrap_or_default())),
+        3 => messages.extend(donor),
+        4 => messages.truncate(index),
+        _ => changed = Some(mutate(rng, messages[index], donor.unwrap_or_default())),
     }
     let mut bytes = Vec::new();
-    for (place, message) in messages.into_iter().enumerate() {
-        let message = changed.as_deref().filter(|_| place == at).unwrap_or(message);
+    for (position, message) in messages.into_iter().enumerate() {
+        let message = changed.as_deref().filter(|_| position == index).unwrap_or(message);
         encode_varint(message.len() as u64, &mut bytes);
         bytes.extend_from_slice(message);
     }
     bytes
 }
 
-/// The messages of a sequence, up to the first one that is not whole.
+/// Splits a sequence into its messages, stopping at the first truncated one.
 pub(crate) fn sequence(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut messages = Vec::new();
     while let Ok(length) = decode_varint(&mut bytes) {

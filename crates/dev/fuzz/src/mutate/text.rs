@@ -1,10 +1,10 @@
-//! Texts, word by word.
+//! Mutates text, one token at a time.
 
 use rand::Rng;
 use rand::rngs::StdRng;
 
-/// What readers of texts look for, and what they rather would not find.
-const WORDS: &[&str] = &[
+/// Dictionary of keywords and troublesome tokens.
+const DICTIONARY: &[&str] = &[
     "and",
     "or",
     "not",
@@ -71,35 +71,35 @@ const WORDS: &[&str] = &[
     "Signature=",
 ];
 
-pub(super) fn mutate(random: &mut StdRng, own: &[u8], other: &[u8]) -> Vec<u8> {
-    let (own, other) = (String::from_utf8_lossy(own), String::from_utf8_lossy(other));
-    let (mut words, others) = (words(&own), words(&other));
+pub(super) fn mutate(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
+    let (base, other) = (String::from_utf8_lossy(base), String::from_utf8_lossy(other));
+    let (mut words, others) = (words(&base), words(&other));
     let word = match others.len() {
-        0 => WORDS[random.random_range(0..WORDS.len())],
-        count if random.random() => others[random.random_range(0..count)],
-        _ => WORDS[random.random_range(0..WORDS.len())],
+        0 => DICTIONARY[rng.random_range(0..DICTIONARY.len())],
+        count if rng.random() => others[rng.random_range(0..count)],
+        _ => DICTIONARY[rng.random_range(0..DICTIONARY.len())],
     };
-    let at = random.random_range(0..=words.len());
-    if at == words.len() || random.random_ratio(1, 3) {
-        words.insert(at, word);
+    let index = rng.random_range(0..=words.len());
+    if index == words.len() || rng.random_ratio(1, 3) {
+        words.insert(index, word);
     } else {
-        match random.random_range(0..4) {
-            0 => words[at] = word,
-            1 => drop(words.remove(at)),
+        match rng.random_range(0..4) {
+            0 => words[index] = word,
+            1 => drop(words.remove(index)),
             2 => {
-                let first = random.random_range(0..words.len());
-                words.swap(first, at);
+                let first = rng.random_range(0..words.len());
+                words.swap(first, index);
             }
             _ => {
-                let times = random.random_range(2..80);
-                words.splice(at..at, std::iter::repeat_n(words[at], times).collect::<Vec<_>>());
+                let times = rng.random_range(2..80);
+                words.splice(index..index, std::iter::repeat_n(words[index], times).collect::<Vec<_>>());
             }
         }
     }
     words.concat().into_bytes()
 }
 
-/// Letters and digits stand together, everything else alone.
+/// Splits text into alphanumeric runs and single other characters.
 fn words(text: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut rest = text;

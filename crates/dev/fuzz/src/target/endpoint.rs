@@ -1,17 +1,17 @@
-//! What containers and people on a machine ask its agent over HTTP.
+//! Target for the agent's HTTP endpoints: task metadata, credentials and introspection.
 
 use super::master::Master;
-use super::request::ask;
+use super::request::send;
 use axum::Router;
 use barque_agent::RoleCredentials;
-use barque_agent::simulation::ClosedDoors;
+use barque_agent::simulation::OfflineRouters;
 use barque_model::{Task, TaskDefinition, TaskId};
 use barque_runtime_sim::{SimConfig, SimRuntime};
 use std::sync::{Arc, LazyLock};
 use tokio::runtime::Runtime;
 
-/// One task has a network of its own, the other one that of the machine.
-const SETTING: [(&str, &str); 5] = [
+/// Setup calls for two tasks, one with its own network namespace and one on the host network.
+const SETUP_CALLS: [(&str, &str); 5] = [
     (
         "RegisterContainerInstance",
         r#"{"totalResources": [{"name": "CPU", "type": "INTEGER", "integerValue": 4096},
@@ -38,78 +38,93 @@ struct Agent {
     runtime: Runtime,
     own: TaskId,
     host: TaskId,
-    /// What stands in inputs for ids, which are drawn at each start.
-    words: Vec<(&'static str, String)>,
-    /// Whoever comes here must hear nothing of the other task.
-    of_own: Router,
-    of_machine: Router,
-    of_people: Router,
+    /// Placeholders that inputs use for IDs, which are generated at each start.
+    placeholders: Vec<(&'static str, String)>,
+    /// Router for the isolated task's container, which must reveal nothing about the other task.
+    container_router: Router,
+    host_router: Router,
+    introspection_router: Router,
 }
 
 impl Agent {
-    /// Its tasks are those that a master makes of ECS's own words.
+    /// Creates the tasks by sending ECS requests to a real master.
     fn start() -> Self {
         let master = Master::start();
-        for (operation, input) in SETTING {
+        for (operation, input) in SETUP_CALLS {
             let (status, body) = master.call_aws(operation, input.as_bytes());
             assert!(status == 200 && !body.contains("reason"), "{operation}: {body}");
         }
         let tasks = master.operations.replica().with_state(|state| {
             let tasks = state.tasks().map(|task| {
-                let definition = state.task_definition(&task.definition).expect("a task has its definition");
+                let definition =
+                    state.task_definition(&task.definition).expect("the task definition should exist");
                 (Task::clone(task), TaskDefinition::clone(definition))
             });
             tasks.collect::<Vec<_>>()
         });
-        let of = |family: &str| {
+        let task_id_of = |family: &str| {
             let found = tasks.iter().find(|(task, _)| task.definition.family.to_string() == family);
-            found.expect("it was started").0.id
+            found.expect("the task should have been started").0.id
         };
-        let (own, host) = (of("own"), of("host"));
+        let (own, host) = (task_id_of("own"), task_id_of("host"));
         let credentials = RoleCredentials {
             access_key_id: "AKIAIOSFODNN7EXAMPLE".into(),
             secret_access_key: "secret".into(),
             session_token: String::new(),
         };
-        let machine = Arc::new(SimRuntime::new(SimConfig::default()));
-        let doors = ClosedDoors::new(machine, tasks, credentials);
-        let words = vec![
-            ("{web}", doors.path_id(own, "web")),
-            ("{side}", doors.path_id(own, "side")),
-            ("{host}", doors.path_id(host, "web")),
+        let sim_runtime = Arc::new(SimRuntime::new(SimConfig::default()));
+        let routers = OfflineRouters::new(sim_runtime, tasks, credentials);
+        let placeholders = vec![
+            ("{web}", routers.path_id(own, "web")),
+            ("{side}", routers.path_id(own, "side")),
+            ("{host}", routers.path_id(host, "web")),
             ("{task}", own.to_string()),
         ];
-        let (of_own, of_machine) = (doors.of_container(own, "web"), doors.of_machine());
-        let of_people = doors.of_people();
-        let agent = Self { runtime: master.runtime, own, host, words, of_own, of_machine, of_people };
-        // Otherwise everything would be refused, and nothing tried.
+        let (container_router, host_router) = (routers.container_router(own, "web"), routers.host_router());
+        let introspection_router = routers.introspection_router();
+        let agent = Self {
+            runtime: master.runtime,
+            own,
+            host,
+            placeholders,
+            container_router,
+            host_router,
+            introspection_router,
+        };
+        // Verify the setup, or every request would be rejected and nothing tested.
         for path in ["/v4/{web}/task", "/v2/credentials/{web}"] {
-            let told = agent.ask(&agent.of_own, &format!("GET {path}"), b"");
-            assert!(matches!(told, Some((200, _))), "{path}: {told:?}");
+            let response = agent.request(&agent.container_router, &format!("GET {path}"), b"");
+            assert!(matches!(response, Some((200, _))), "{path}: {response:?}");
         }
         agent
     }
 
-    /// Asks for somebody who knows the ids.
-    fn ask(&self, router: &Router, head: &str, body: &[u8]) -> Option<(u16, String)> {
-        let head = self.words.iter().fold(head.to_owned(), |head, (word, id)| head.replace(word, id));
-        ask(&self.runtime, router, &head, body)
+    /// Sends a request after replacing the ID placeholders.
+    fn request(&self, router: &Router, head: &str, body: &[u8]) -> Option<(u16, String)> {
+        let head = self
+            .placeholders
+            .iter()
+            .fold(head.to_owned(), |head, (placeholder, id)| head.replace(placeholder, id));
+        send(&self.runtime, router, &head, body)
     }
 }
 
-/// Whoever asks is told what is his, or why not. What is wrong is never the agent, unless he asks for a master: there is none.
+/// Checks that responses never reveal another task, and that the only server errors are those caused by the
+/// absent master.
 pub fn endpoint(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
     let agent = &*AGENT;
-    for (router, others) in
-        [(&agent.of_own, Some(agent.host)), (&agent.of_machine, Some(agent.own)), (&agent.of_people, None)]
-    {
-        let Some((status, answer)) = agent.ask(router, head, body.as_bytes()) else { return };
-        assert!(status < 500 || [503, 504].contains(&status), "{status} {answer}");
-        // An answer may repeat what the question said.
-        let is_news = |id: String| answer.contains(&id) && !text.contains(&id);
-        let is_told = others.is_some_and(|other| is_news(other.to_string()));
-        assert!(!is_told, "somebody hears of a task that is not his: {answer}");
+    for (router, others) in [
+        (&agent.container_router, Some(agent.host)),
+        (&agent.host_router, Some(agent.own)),
+        (&agent.introspection_router, None),
+    ] {
+        let Some((status, response_body)) = agent.request(router, head, body.as_bytes()) else { return };
+        assert!(status < 500 || [503, 504].contains(&status), "{status} {response_body}");
+        // A response may echo an ID from the request.
+        let reveals = |id: String| response_body.contains(&id) && !text.contains(&id);
+        let is_leaked = others.is_some_and(|other| reveals(other.to_string()));
+        assert!(!is_leaked, "the response reveals another task: {response_body}");
     }
 }

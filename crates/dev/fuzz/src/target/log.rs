@@ -1,4 +1,4 @@
-//! What masters keep and send each other of the state.
+//! Targets for the encoding of log entries and snapshots, and for the state machine.
 
 use crate::mutate::sequence;
 use barque_codec::{
@@ -6,7 +6,7 @@ use barque_codec::{
 };
 use barque_state::{Command, Entry, State, StateParts};
 
-/// An entry that is understood is the same when it was written again.
+/// Checks that a decodable entry round-trips.
 pub fn entry(data: &[u8]) {
     let Ok(entry) = decode_entry(1, data) else { return };
     let _ = level_of(&entry.command);
@@ -20,31 +20,31 @@ pub fn entry(data: &[u8]) {
     assert_eq!(decode_entry(1, &written), Ok(entry));
 }
 
-/// Whatever is in the log: two masters make the same of it, the state is sound, and a snapshot of it is the whole of it.
+/// Checks for any log that two replicas agree, the state's invariants hold and its snapshot round-trips.
 pub fn state(data: &[u8]) {
     let entries = (1..).zip(sequence(data)).map_while(|(index, bytes)| decode_entry(index, bytes).ok());
-    // Masters halt at a level that they do not know.
+    // Masters halt at an unsupported feature level.
     let is_known = |entry: &Entry| !matches!(entry.command, Command::RaiseFeatureLevel(to) if !supports(to));
     let entries: Vec<Entry> = entries.take_while(is_known).collect();
-    let (mut one, mut other) = (State::default(), State::default());
+    let (mut first, mut second) = (State::default(), State::default());
     for entry in &entries {
-        assert_eq!(one.apply(entry), other.apply(entry));
+        assert_eq!(first.apply(entry), second.apply(entry));
     }
-    assert_eq!(one.digest(), other.digest());
-    assert_eq!(one.check(), Vec::<String>::new(), "the state is not sound");
-    let parts = one.to_parts();
-    assert_eq!(decode_snapshot(&mut written(&parts).as_slice()).expect("a snapshot can be read"), parts);
+    assert_eq!(first.digest(), second.digest());
+    assert_eq!(first.check(), Vec::<String>::new(), "state invariants are violated");
+    let parts = first.to_parts();
+    assert_eq!(decode_snapshot(&mut encoded(&parts).as_slice()).expect("the snapshot should decode"), parts);
 }
 
-fn written(parts: &StateParts) -> Vec<u8> {
+fn encoded(parts: &StateParts) -> Vec<u8> {
     let mut bytes = Vec::new();
-    encode_snapshot(parts, &mut bytes).expect("memory takes all");
+    encode_snapshot(parts, &mut bytes).expect("writing to memory should not fail");
     bytes
 }
 
-/// What is understood of a snapshot is the same when it was written again, and a state can be made of it.
+/// Checks that a decodable snapshot round-trips and that restoring it does not panic.
 pub fn snapshot(data: &[u8]) {
     let Ok(parts) = decode_snapshot(&mut &*data) else { return };
-    assert_eq!(decode_snapshot(&mut written(&parts).as_slice()).expect("it can be read"), parts);
+    assert_eq!(decode_snapshot(&mut encoded(&parts).as_slice()).expect("the snapshot should decode"), parts);
     let _ = State::from_parts(parts);
 }

@@ -1,10 +1,10 @@
-//! A whole master, without its sockets: what callers send goes all the way that it goes in reality, down to the disk.
+//! Targets that drive a complete master, down to the disk, bypassing only its sockets.
 //!
-//! The master is one for all inputs of a process, so what one of them has made is there for the next.
+//! All inputs of a process share one master, so each sees the state that earlier ones created.
 
-use super::request::ask;
-use crate::corpus::found_folder;
-use crate::mutate::named;
+use super::request::send;
+use crate::corpus::artifact_dir;
+use crate::mutate::split_name;
 use async_trait::async_trait;
 use barque_consensus::{ConsensusConfig, Node};
 use barque_control::NodeIdentity;
@@ -14,7 +14,7 @@ use barque_model::{InstanceId, Scope};
 use barque_operations::Operations;
 use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
 use barque_streams::{AgentStream, NotConnected, Streams};
 use chaos_tests::wire::Wire;
@@ -31,10 +31,10 @@ use tower::ServiceExt;
 const KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
 const HOST: &str = "127.0.0.1:7030";
-/// Enough for what is answered at all. Some calls last until their caller goes.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// What there is for callers to speak of.
-const SETTING: [(&str, &str); 4] = [
+/// Timeout of a call. Some streaming calls never end on their own.
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// Setup calls that create resources for inputs to refer to.
+const SETUP_CALLS: [(&str, &str); 4] = [
     ("CreateCluster", "{}"),
     (
         "RegisterContainerInstance",
@@ -49,9 +49,8 @@ const SETTING: [(&str, &str); 4] = [
 ];
 
 static MASTER: LazyLock<Master> = LazyLock::new(Master::start);
-static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(DESCRIPTORS).expect("the descriptors were made when this was built")
-});
+static POOL: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the built-in descriptors should decode"));
 
 pub(super) struct Master {
     pub(super) runtime: Runtime,
@@ -66,32 +65,34 @@ struct NoAgents;
 
 #[async_trait]
 impl Streams for NoAgents {
-    async fn open(&self, instance: InstanceId, _want: Want) -> Result<AgentStream, NotConnected> {
+    async fn open(&self, instance: InstanceId, _want: StreamRequest) -> Result<AgentStream, NotConnected> {
         Err(NotConnected(instance))
     }
 }
 
 impl Master {
     pub(super) fn start() -> Self {
-        let runtime = Runtime::new().expect("threads can be made");
-        // Nobody drops what is static: its directory is left for `cargo clean`.
-        let left = found_folder();
-        std::fs::create_dir_all(&left).expect("a directory can be made");
-        let data =
-            tempfile::Builder::new().prefix("master-").tempdir_in(left).expect("a directory can be made");
-        let (operations, aws) = runtime.block_on(Self::found(&data));
+        let runtime = Runtime::new().expect("the runtime should start");
+        // Statics are never dropped, so the directory is left for `cargo clean`.
+        let parent_dir = artifact_dir();
+        std::fs::create_dir_all(&parent_dir).expect("the artifact directory should be created");
+        let data = tempfile::Builder::new()
+            .prefix("master-")
+            .tempdir_in(parent_dir)
+            .expect("a temporary directory should be created");
+        let (operations, aws) = runtime.block_on(Self::bootstrap(&data));
         let node = NodeIdentity { cluster_id: "fuzz".into(), version: "0".into() };
         let grpc = barque_control::routes(operations.clone(), node).into_axum_router();
-        let wire = Wire::of(HOST, KEY, SECRET, "us-east-1");
+        let wire = Wire::from_parts(HOST, KEY, SECRET, "us-east-1");
         let master = Self { runtime, operations, aws: aws.router(), grpc, wire, _data: data };
-        for (operation, input) in SETTING {
+        for (operation, input) in SETUP_CALLS {
             let (status, body) = master.call_aws(operation, input.as_bytes());
             assert_eq!(status, 200, "{operation}: {body}");
         }
         master
     }
 
-    async fn found(data: &TempDir) -> (Operations, Gateway) {
+    async fn bootstrap(data: &TempDir) -> (Operations, Gateway) {
         let node = Node {
             name: "master-1".into(),
             zone: "us-east-1a".into(),
@@ -100,78 +101,80 @@ impl Master {
             ..Node::default()
         };
         let consensus = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "fuzz".into());
-        let replica =
-            Replica::start(ReplicaConfig::new(consensus)).await.expect("an empty directory is opened");
-        replica.consensus().initialize([(1, node)].into()).await.expect("nobody was here before");
-        replica.ready(Consistency::Linearizable).await.expect("the only master leads");
+        let replica = Replica::start(ReplicaConfig::new(consensus))
+            .await
+            .expect("the replica should start in an empty directory");
+        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster should initialize");
+        replica.ready(Consistency::Linearizable).await.expect("the only master should become leader");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
-        let sealer = Sealer::of_secret(SECRET.as_bytes()).expect("any secret will do");
+        let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
         let operations = Operations::new(replica, scope, Arc::new(NoAgents))
             .with_sealer(sealer)
             .with_rate_limits(RateLimits { users: 0, administrators: 0 });
-        let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret has the right length");
+        let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
         let gateway = Gateway::new(operations.clone(), Arc::new(key), Limits::default());
         (operations, gateway)
     }
 
     pub(super) fn call_aws(&self, operation: &str, body: &[u8]) -> (u16, String) {
         let head = self.wire.head(operation, body, "");
-        ask(&self.runtime, &self.aws, &head, body).expect("it is a request")
+        send(&self.runtime, &self.aws, &head, body).expect("the request should be well-formed")
     }
 
-    /// The gRPC code of the answer to one message, if it comes soon.
+    /// Sends one message and returns the gRPC status code, or `None` on timeout.
     fn call_grpc(&self, path: &str, message: &[u8]) -> Option<String> {
         let length = u32::try_from(message.len()).ok()?.to_be_bytes();
         let body = [[0].as_slice(), &length, message].concat();
         let request = Request::post(path).header("content-type", "application/grpc");
         let mut request = request.body(Body::new(Full::from(body))).ok()?;
         request.extensions_mut().insert(Peer { address: None, caller: Caller::Unchecked });
-        let answered = async {
-            let response: Response<_> = self.grpc.clone().oneshot(request).await.expect("a router answers");
+        let status_code = async {
+            let response: Response<_> =
+                self.grpc.clone().oneshot(request).await.expect("routers are infallible");
             let code = response.headers().get("grpc-status").cloned();
-            // What a call that was begun ends with stands after its messages.
+            // Once a response has started, its status is in the trailers.
             let body = if code.is_none() { response.into_body().collect().await.ok() } else { None };
             let trailers = body.and_then(|body| body.trailers().cloned());
             code.or_else(|| trailers?.get("grpc-status").cloned())
         };
-        let answered = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, answered).await });
-        answered.ok()?.and_then(|code| code.to_str().map(ToOwned::to_owned).ok())
+        let status_code = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, status_code).await });
+        status_code.ok()?.and_then(|code| code.to_str().map(ToOwned::to_owned).ok())
     }
 }
 
-/// Each operation answers, or says in ECS's words why not. It is never the master's fault.
+/// Checks that every operation succeeds or returns an ECS client error with a message.
 pub fn aws(data: &[u8]) {
-    let (operation, body) = named(data);
+    let (operation, body) = split_name(data);
     let Ok(operation) = std::str::from_utf8(operation) else { return };
     if !operation.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return;
     }
-    let (status, answer) = MASTER.call_aws(operation, body);
-    assert!([200, 400, 413].contains(&status), "{status} {answer}");
-    let document: serde_json::Value = serde_json::from_str(&answer).expect("answers are JSON");
+    let (status, response_body) = MASTER.call_aws(operation, body);
+    assert!([200, 400, 413].contains(&status), "{status} {response_body}");
+    let document: serde_json::Value = serde_json::from_str(&response_body).expect("responses should be JSON");
     assert!(
         status == 200 || document["message"].as_str().is_some_and(|message| !message.is_empty()),
-        "{answer}"
+        "{response_body}"
     );
 }
 
-/// The lines are headers. Whoever did not sign gets nothing.
+/// Uses the input lines as headers and checks that the unsigned request is rejected.
 pub fn signature(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let head = format!("POST / HTTP/1.1\n{text}");
-    let Some((status, answer)) = ask(&MASTER.runtime, &MASTER.aws, &head, b"{}") else { return };
-    assert!([400, 403].contains(&status), "{status} {answer}");
+    let Some((status, response_body)) = send(&MASTER.runtime, &MASTER.aws, &head, b"{}") else { return };
+    assert!([400, 403].contains(&status), "{status} {response_body}");
 }
 
-/// Each call ends with a code that is not the master's fault.
+/// Checks that no call fails with a server-side status code.
 pub fn grpc(data: &[u8]) {
-    let (name, message) = named(data);
+    let (name, message) = split_name(data);
     let Ok((service, call)) =
         std::str::from_utf8(name).map(|name| name.split_once('/').unwrap_or((name, "")))
     else {
         return;
     };
-    // What they are about is other masters, and there are none.
+    // These calls concern other masters, and there are none.
     if service == "Masters" && call != "GetStatus" {
         return;
     }
@@ -182,8 +185,8 @@ pub fn grpc(data: &[u8]) {
     };
     let path = format!("/{}/{call}", method.parent_service().full_name());
     let code = MASTER.call_grpc(&path, message);
-    // tonic's own answer to what cannot be decoded is INTERNAL.
+    // tonic reports undecodable messages as INTERNAL.
     let is_message = DynamicMessage::decode(method.input(), message).is_ok();
-    let faults: &[&str] = if is_message { &["2", "13", "15"] } else { &["2", "15"] };
-    assert!(!code.as_deref().is_some_and(|code| faults.contains(&code)), "{path} ended with {code:?}");
+    let server_errors: &[&str] = if is_message { &["2", "13", "15"] } else { &["2", "15"] };
+    assert!(!code.as_deref().is_some_and(|code| server_errors.contains(&code)), "{path} ended with {code:?}");
 }

@@ -1,4 +1,4 @@
-//! Requests as text: method and path in the first line, then headers.
+//! Sends HTTP requests written as text: method and path on the first line, then headers.
 
 use axum::Router;
 use http::Request;
@@ -6,8 +6,8 @@ use http_body_util::BodyExt;
 use tokio::runtime::Runtime;
 use tower::ServiceExt;
 
-/// Status and body of the answer to a request. None if it is no request.
-pub(super) fn ask(runtime: &Runtime, router: &Router, head: &str, body: &[u8]) -> Option<(u16, String)> {
+/// Returns the response status and body, or `None` if the request is malformed.
+pub(super) fn send(runtime: &Runtime, router: &Router, head: &str, body: &[u8]) -> Option<(u16, String)> {
     let mut lines = head.lines();
     let mut first = lines.next()?.split(' ');
     let mut request = Request::builder().method(first.next()?).uri(first.next()?);
@@ -16,9 +16,9 @@ pub(super) fn ask(runtime: &Runtime, router: &Router, head: &str, body: &[u8]) -
     }
     let request = request.body(axum::body::Body::from(body.to_vec())).ok()?;
     runtime.block_on(async {
-        let response = router.clone().oneshot(request).await.expect("a router answers");
+        let response = router.clone().oneshot(request).await.expect("routers are infallible");
         let (status, body) = (response.status().as_u16(), response.into_body().collect().await);
-        let body = body.expect("the body is in memory").to_bytes();
-        Some((status, String::from_utf8(body.to_vec()).expect("answers are texts")))
+        let body = body.expect("the body should be in memory").to_bytes();
+        Some((status, String::from_utf8(body.to_vec()).expect("responses should be UTF-8")))
     })
 }

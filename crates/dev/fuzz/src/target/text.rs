@@ -1,21 +1,21 @@
-//! What people write: expressions, names, policies.
+//! Targets for user-written text: expressions, names and policies.
 
 use barque_model::network::{AddressRange, SubnetId};
 use barque_model::security_group::{AddressBlock, Peer};
 use barque_model::{
     Attribute, CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, PlacementStrategy,
-    PolicyName, Scope, SecurityGroupId, ServiceName, Tagged, TaskId, UserName,
+    PolicyName, Scope, SecurityGroupId, ServiceName, TaggedResource, TaskId, UserName,
 };
-use barque_policy::{Document, Facts, Principal, Rights};
+use barque_policy::{Document, Permissions, Principal, RequestContext};
 use barque_query::{Subject, parse, parse_canonical};
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-/// An instance that has a little of everything.
-struct Machine;
+/// An instance with a value for every query field.
+struct SampleInstance;
 
-impl Subject for Machine {
+impl Subject for SampleInstance {
     fn agent_connected(&self) -> bool {
         true
     }
@@ -45,52 +45,52 @@ impl Subject for Machine {
     }
 }
 
-/// What was parsed has an answer, and is the same when it was printed and parsed again.
+/// Checks that a parsed expression can be evaluated and round-trips through printing.
 pub fn query(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     match parse(text) {
         Ok(expression) => {
-            let _ = expression.matches(&Machine);
+            let _ = expression.matches(&SampleInstance);
             assert_eq!(parse_canonical(&expression.to_string()), Ok(expression));
         }
         Err(error) => {
-            assert!(text.get(error.span()).is_some(), "an error points out of the text");
+            assert!(text.get(error.span()).is_some(), "the error span is outside the text");
             let _ = error.render(text);
         }
     }
 }
 
-/// What was read is the same when it was printed and read again.
-fn reads_again<T: FromStr + Display + PartialEq + Debug>(text: &str) {
+/// Asserts that a parsed value round-trips through printing.
+fn assert_round_trip<T: FromStr + Display + PartialEq + Debug>(text: &str) {
     if let Ok(value) = text.parse::<T>() {
         assert_eq!(value.to_string().parse::<T>().ok(), Some(value), "from {text:?}");
     }
 }
 
-/// Names as they come in requests.
+/// Parses the input as each kind of name and ARN that requests contain.
 pub fn names(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    reads_again::<ClusterName>(text);
-    reads_again::<ServiceName>(text);
-    reads_again::<Family>(text);
-    reads_again::<CapacityProviderName>(text);
-    reads_again::<UserName>(text);
-    reads_again::<PolicyName>(text);
-    reads_again::<TaskId>(text);
-    reads_again::<InstanceId>(text);
-    reads_again::<DeploymentId>(text);
-    reads_again::<Tagged>(text);
-    reads_again::<SubnetId>(text);
-    reads_again::<SecurityGroupId>(text);
-    reads_again::<AddressRange>(text);
-    reads_again::<AddressBlock>(text);
-    reads_again::<Peer>(text);
+    assert_round_trip::<ClusterName>(text);
+    assert_round_trip::<ServiceName>(text);
+    assert_round_trip::<Family>(text);
+    assert_round_trip::<CapacityProviderName>(text);
+    assert_round_trip::<UserName>(text);
+    assert_round_trip::<PolicyName>(text);
+    assert_round_trip::<TaskId>(text);
+    assert_round_trip::<InstanceId>(text);
+    assert_round_trip::<DeploymentId>(text);
+    assert_round_trip::<TaggedResource>(text);
+    assert_round_trip::<SubnetId>(text);
+    assert_round_trip::<SecurityGroupId>(text);
+    assert_round_trip::<AddressRange>(text);
+    assert_round_trip::<AddressBlock>(text);
+    assert_round_trip::<Peer>(text);
     let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
     if let Ok(cluster) = scope.parse_cluster(Some(text)) {
         assert_eq!(scope.parse_cluster(Some(&scope.cluster(&cluster))), Ok(cluster.clone()));
         let _ = scope.parse_service(&cluster, text);
     }
-    let _ = (scope.parse_task_definition(text), scope.parse_part("service-deployment", text));
+    let _ = (scope.parse_task_definition(text), scope.parse_service_child("service-deployment", text));
     if let Ok(tagged) = scope.parse_tagged(text) {
         assert_eq!(scope.parse_tagged(&scope.tagged(&tagged)), Ok(tagged));
     }
@@ -102,7 +102,7 @@ pub fn names(data: &[u8]) {
     }
 }
 
-/// A document that was accepted can be judged.
+/// Checks that an accepted policy document can be evaluated.
 pub fn policy(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Ok(document) = Document::parse(text) else { return };
@@ -113,8 +113,8 @@ pub fn policy(data: &[u8]) {
         id: "AIDAANN".into(),
         tags: BTreeMap::from([("team".to_owned(), "a*b".to_owned())]),
     };
-    let rights = Rights::new(&principal, &[document]).expect("what was accepted can be honoured");
+    let permissions = Permissions::new(&principal, &[document]).expect("an accepted policy should be usable");
     let cluster = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
-    let _ = rights.decide("ecs:RunTask", Some(cluster), &Facts::new());
-    let _ = rights.decide("ecs:ListClusters", None, &Facts::new());
+    let _ = permissions.decide("ecs:RunTask", Some(cluster), &RequestContext::new());
+    let _ = permissions.decide("ecs:ListClusters", None, &RequestContext::new());
 }

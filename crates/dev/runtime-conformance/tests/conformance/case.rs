@@ -1,64 +1,67 @@
-//! One promise of the contract, and who has to keep it.
+//! Conformance cases, and the runtimes that each applies to.
 
 use futures::future::BoxFuture;
 
 use crate::backend::Kind;
-use crate::bench::Bench;
 use crate::docker_registry;
+use crate::fixture::Fixture;
 
 /// A case of the suite.
 pub(crate) struct Case {
-    /// The promise, in plain words.
+    /// A description of the expected behaviour.
     pub(crate) name: &'static str,
-    /// What the runtime must really have.
+    /// What the case requires of the runtime.
     pub(crate) needs: Needs,
-    /// Fails by panicking.
-    pub(crate) run: fn(Bench) -> BoxFuture<'static, ()>,
+    /// The test body, which fails by panicking.
+    pub(crate) run: fn(Fixture) -> BoxFuture<'static, ()>,
 }
 
-/// What cannot be promised without root, and why.
+/// Cases that do not apply to rootless mode, with the reason.
 const NOT_ROOTLESS: &[(&str, &str)] = &[(
-    "beyond its memory a container is killed, and the reason is told",
-    "memory is bounded by control groups, which are root's",
+    "exceeding the memory limit is reported as an OOM kill",
+    "memory limits need cgroups, which require root",
 )];
 
-/// What a case looks at.
+/// The requirement of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Needs {
-    /// The life of containers: every runtime.
+    /// Only the container lifecycle, which every runtime supports.
     Life,
-    /// Processes, files and networks: not a simulated machine.
+    /// Real processes, files and networks, which excludes the simulated runtime.
     Process,
-    /// A registry that people run.
+    /// A real registry.
     Registry,
-    /// The same, asked by the runtime itself and not by an Engine, which has a configuration of its own for it.
+    /// A real registry accessed by Barque's own client rather than by a Docker Engine, which has its own
+    /// registry configuration.
     OwnRegistry,
 }
 
 impl Case {
-    /// Why a runtime need not keep this promise.
+    /// Returns the reason to skip this case for a runtime, if any.
     pub(crate) fn skip(&self, kind: Kind) -> Option<&'static str> {
         let needs_registry = matches!(self.needs, Needs::Registry | Needs::OwnRegistry);
         match kind {
-            Kind::Sim if needs_registry => Some("a simulated machine asks no registry"),
+            Kind::Sim if needs_registry => Some("the simulated runtime does not use registries"),
             Kind::Docker if self.needs == Needs::OwnRegistry => {
-                Some("how an Engine reaches registries is its own affair")
+                Some("the Docker Engine has its own registry configuration")
             }
-            _ if needs_registry => docker_registry::absence(),
+            _ if needs_registry => docker_registry::skip_reason(),
             Kind::Sim if self.needs == Needs::Process => Some("a simulated container has no process"),
-            Kind::Rootless => NOT_ROOTLESS.iter().find(|(name, _)| *name == self.name).map(|(_, why)| *why),
+            Kind::Rootless => {
+                NOT_ROOTLESS.iter().find(|(name, _)| *name == self.name).map(|(_, reason)| *reason)
+            }
             Kind::Sim | Kind::Docker | Kind::Oci => None,
         }
     }
 }
 
-/// A table of cases: `"promise" => needs, function;`.
+/// Defines a table of cases: `"description" => needs, function;`.
 macro_rules! cases {
     ($($name:literal => $needs:ident, $run:ident;)*) => {
         pub(crate) const CASES: &[$crate::case::Case] = &[$($crate::case::Case {
             name: $name,
             needs: $crate::case::Needs::$needs,
-            run: |bench| Box::pin($run(bench)),
+            run: |fixture| Box::pin($run(fixture)),
         },)*];
     };
 }

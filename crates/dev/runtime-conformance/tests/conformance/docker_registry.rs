@@ -1,8 +1,8 @@
-//! A registry that people run: Debian's `docker-registry`, with one image.
+//! A real registry (Debian's `docker-registry`) that serves one image.
 
 mod image;
+mod proxy;
 mod tokens;
-mod way;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -12,59 +12,60 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
 pub(crate) use image::LAYER_BYTES;
+pub(crate) use proxy::Proxy;
 use tokens::TokenServer;
-pub(crate) use way::Way;
 
-use crate::bench::PATIENCE;
+use crate::fixture::TIMEOUT;
 
-/// What is installed where there is one.
+/// Name of the registry executable.
 const PROGRAM: &str = "docker-registry";
-/// Who may pull.
+/// The user that may pull.
 pub(crate) const USER: &str = "ann";
-/// Its letters show whether base64 is written as its reader expects it.
+/// The characters are chosen so that standard and URL-safe base64 differ.
 pub(crate) const PASSWORD: &str = "what?~>?~>?~>";
-/// The password as the registry knows it.
+/// The `htpasswd` entry for the user and password.
 const HTPASSWD: &str = "ann:$2b$04$nw6sdXoDFwMXUHzy5RJ5JOpGzbBYPrBl8WtJvwIduOJrNR3K7drES\n";
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Whom it lets in, and how it is spoken to.
+/// The registry's authentication and transport mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
-    /// Everybody.
+pub(crate) enum RegistryMode {
+    /// Anonymous access over plain HTTP.
     Open,
-    /// Who shows a password.
+    /// Basic authentication.
     Basic,
-    /// Who brings a token, which a server gives for a password.
+    /// Bearer tokens, which a token server issues for a password.
     Token,
-    /// Everybody, with TLS.
+    /// Anonymous access over TLS.
     Tls,
 }
 
-/// Answers on this machine until it is dropped.
+/// A registry on this host that runs until it is dropped.
 pub(crate) struct DockerRegistry {
     pub(crate) address: String,
-    /// The certificate that it shows, in DER: its own authority.
+    /// The registry's self-signed certificate, in DER.
     pub(crate) certificate: Vec<u8>,
     _process: Child,
     _tokens: Option<TokenServer>,
     _files: tempfile::TempDir,
 }
 
-/// Why there can be none here, unless `BARQUE_REQUIRE` names `registry`: then its absence fails the cases.
-pub(crate) fn absence() -> Option<&'static str> {
+/// Returns the reason to skip registry cases, if any. If `BARQUE_REQUIRE` includes `registry`, they are never
+/// skipped and fail instead.
+pub(crate) fn skip_reason() -> Option<&'static str> {
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
     let paths = std::env::var_os("PATH").unwrap_or_default();
-    let is_here = std::env::split_paths(&paths).any(|directory| directory.join(PROGRAM).is_file());
-    let is_required = required.split(',').any(|need| need.trim() == "registry");
-    (!is_here && !is_required).then_some("docker-registry is not installed")
+    let is_installed = std::env::split_paths(&paths).any(|directory| directory.join(PROGRAM).is_file());
+    let is_required = required.split(',').any(|requirement| requirement.trim() == "registry");
+    (!is_installed && !is_required).then_some("docker-registry is not installed")
 }
 
 impl DockerRegistry {
-    pub(crate) async fn start(manner: Manner) -> Self {
-        let files = tempfile::tempdir().expect("a directory");
+    pub(crate) async fn start(mode: RegistryMode) -> Self {
+        let files = tempfile::tempdir().expect("create a directory");
         let (mut open, address) = serve(files.path(), "", "").await;
         image::push(&address).await;
-        open.kill().await.expect("end it");
+        open.kill().await.expect("stop the registry");
 
         let name = |name: &str| files.path().join(name).display().to_string();
         let identity = tokens::Identity::new("registry.test");
@@ -73,15 +74,15 @@ impl DockerRegistry {
         std::fs::write(name("htpasswd"), HTPASSWD).expect("write");
         let certificate = identity.der.clone();
         let (mut auth, mut tls, mut tokens) = (String::new(), String::new(), None);
-        match manner {
-            Manner::Open => {}
-            Manner::Basic => {
+        match mode {
+            RegistryMode::Open => {}
+            RegistryMode::Basic => {
                 auth = format!("auth: {{htpasswd: {{realm: here, path: {}}}}}", name("htpasswd"))
             }
-            Manner::Tls => {
+            RegistryMode::Tls => {
                 tls = format!(", tls: {{certificate: {}, key: {}}}", name("cert.pem"), name("key.pem"))
             }
-            Manner::Token => {
+            RegistryMode::Token => {
                 let server = TokenServer::start(identity).await;
                 auth = format!(
                     "auth: {{token: {{realm: 'http://{}/token', service: here, issuer: tokens, rootcertbundle: {}}}}}",
@@ -95,21 +96,21 @@ impl DockerRegistry {
         Self { address, certificate, _process: process, _tokens: tokens, _files: files }
     }
 
-    /// Lets the name of its image stand for another one. Only where everybody is let in.
+    /// Moves the image's tag to a new image. Requires anonymous access.
     pub(crate) async fn replace_image(&self) {
         image::push(&self.address).await;
     }
 
-    /// The name of its image.
+    /// Returns the image reference.
     pub(crate) fn image(&self) -> String {
         image::name(&self.address)
     }
 }
 
-/// Starts the program on a free port; answers when it listens.
+/// Starts the registry on a free port and waits until it is listening.
 async fn serve(files: &Path, auth: &str, tls: &str) -> (Child, String) {
-    let free = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = free.local_addr().expect("an address").to_string();
+    let free = TcpListener::bind("127.0.0.1:0").await.expect("bind a port");
+    let address = free.local_addr().expect("get the local address").to_string();
     drop(free);
     let configuration = format!(
         "version: 0.1\nlog: {{level: error, accesslog: {{disabled: true}}}}\nstorage: {{filesystem: {{rootdirectory: {}}}}}\n\
@@ -121,13 +122,13 @@ async fn serve(files: &Path, auth: &str, tls: &str) -> (Child, String) {
     let mut command = Command::new(PROGRAM);
     command.arg("serve").arg(&path).stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let mut process = command.spawn().unwrap_or_else(|error| panic!("{PROGRAM}: {error}"));
-    let listens = async {
+    let listening = async {
         while TcpStream::connect(&address).await.is_err() {
-            assert!(process.try_wait().expect("its state").is_none(), "{PROGRAM} ended");
+            assert!(process.try_wait().expect("get the process status").is_none(), "{PROGRAM} exited");
             // polls: whether it accepts connections.
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(PATIENCE, listens).await.expect("it listens");
+    tokio::time::timeout(TIMEOUT, listening).await.expect("the registry starts listening");
     (process, address)
 }

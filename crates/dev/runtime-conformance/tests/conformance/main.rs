@@ -1,15 +1,17 @@
-//! One suite for every container runtime: what [`Runtime`](barque_runtime::Runtime) promises, tried.
+//! The conformance suite, which checks the [`Runtime`](barque_runtime::Runtime) contract against every
+//! runtime.
 //!
-//! `cargo test -p barque-runtime --test conformance [-- PART]...` runs the cases whose `runtime/case` contains every
-//! PART. It ends with one line per runtime: `N passed, N failed, N skipped`; every skip says why. A runtime that
-//! cannot be tried on this machine is skipped as a whole, unless `BARQUE_REQUIRE` names what it needs (`root`,
-//! `rootless`, `docker`, `cc`, `registry`; a comma list): then its absence is a failure.
+//! `cargo test -p barque-runtime --test conformance [-- FILTER]...` runs the cases whose `runtime/case` name
+//! contains every FILTER. It prints one summary line per runtime (`N passed, N failed, N skipped`) and the
+//! reason for every skip. A runtime that is unavailable on this host is skipped entirely, unless its
+//! requirement is listed in the comma-separated `BARQUE_REQUIRE` (`root`, `rootless`, `docker`, `cc`,
+//! `registry`), in which case it fails.
 
 mod backend;
-mod bench;
 mod case;
 mod cases;
 mod docker_registry;
+mod fixture;
 mod registry;
 
 use std::process::ExitCode;
@@ -20,14 +22,14 @@ use barque_runtime::TaskKey;
 use futures::StreamExt;
 use tokio_util::task::AbortOnDropHandle;
 
-use backend::{Absent, Backend, Kind};
-use bench::Bench;
+use backend::{Backend, Kind, Unavailable};
 use case::Case;
+use fixture::Fixture;
 
-/// Cases under way at once: containers wait more than they compute.
-const CASES_AT_ONCE: usize = 4;
-/// The longest that a case may take; a case that waits in vain says so itself before that.
-const CASE_MAX: Duration = Duration::from_secs(120);
+/// Number of concurrent cases. Containers mostly wait rather than compute.
+const CASE_CONCURRENCY: usize = 4;
+/// Timeout for a case. The waits inside a case time out earlier, with a better message.
+const CASE_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
     if let Some(code) = backend::run_as_shim() {
@@ -40,13 +42,13 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    let parts: Vec<String> = arguments.into_iter().filter(|argument| !argument.starts_with('-')).collect();
+    let filters: Vec<String> = arguments.into_iter().filter(|argument| !argument.starts_with('-')).collect();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("start tokio");
-    if runtime.block_on(run(&parts)) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if runtime.block_on(run(&filters)) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// How one case went.
-enum Verdict {
+/// The outcome of one case.
+enum Outcome {
     Passed,
     Failed(String),
     Skipped(&'static str),
@@ -59,33 +61,33 @@ struct Tally {
     skipped: usize,
 }
 
-async fn run(parts: &[String]) -> bool {
+async fn run(filters: &[String]) -> bool {
     let mut summaries = Vec::new();
-    let mut good = true;
+    let mut all_passed = true;
     for kind in Kind::ALL {
-        let wanted: Vec<&Case> = cases::all().filter(|case| is_wanted(kind, case, parts)).collect();
-        if wanted.is_empty() || (backend::rootless::is_started() && kind != Kind::Rootless) {
+        let selected: Vec<&Case> = cases::all().filter(|case| is_selected(kind, case, filters)).collect();
+        if selected.is_empty() || (backend::rootless::is_subprocess() && kind != Kind::Rootless) {
             continue;
         }
-        if kind == Kind::Rootless && !backend::rootless::is_here() {
+        if kind == Kind::Rootless && !backend::rootless::is_unprivileged() {
             let name = kind.name();
-            let summary = backend::rootless::as_user(parts, name).unwrap_or_else(|absent| {
-                println!("{name}: FAILED: {}", absent.reason);
-                format!("{name}: 0 passed, {} failed, 0 skipped", wanted.len())
+            let summary = backend::rootless::run_unprivileged(filters, name).unwrap_or_else(|unavailable| {
+                println!("{name}: FAILED: {}", unavailable.reason);
+                format!("{name}: 0 passed, {} failed, 0 skipped", selected.len())
             });
-            good &= summary.contains(" 0 failed,");
+            all_passed &= summary.contains(" 0 failed,");
             summaries.push(summary);
             continue;
         }
         let tally = match backend::prepare(kind).await {
             Ok(backend) => {
-                let tally = try_all(kind, &backend, &wanted).await;
-                backend.clear().await;
+                let tally = run_cases(kind, &backend, &selected).await;
+                backend.clean_up().await;
                 tally
             }
-            Err(absent) => without(kind, &absent, wanted.len()),
+            Err(unavailable) => tally_unavailable(kind, &unavailable, selected.len()),
         };
-        good &= tally.failed == 0;
+        all_passed &= tally.failed == 0;
         summaries.push(format!(
             "{}: {} passed, {} failed, {} skipped",
             kind.name(),
@@ -98,48 +100,48 @@ async fn run(parts: &[String]) -> bool {
     for summary in summaries {
         println!("{summary}");
     }
-    good
+    all_passed
 }
 
-fn is_wanted(kind: Kind, case: &Case, parts: &[String]) -> bool {
+fn is_selected(kind: Kind, case: &Case, filters: &[String]) -> bool {
     let full_name = format!("{}/{}", kind.name(), case.name);
-    parts.iter().all(|part| full_name.contains(part.as_str()))
+    filters.iter().all(|filter| full_name.contains(filter.as_str()))
 }
 
-fn without(kind: Kind, absent: &Absent, cases: usize) -> Tally {
+fn tally_unavailable(kind: Kind, unavailable: &Unavailable, cases: usize) -> Tally {
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    if required.split(',').any(|need| need.trim() == absent.need) {
-        println!("{}: FAILED: {} is required: {}", kind.name(), absent.need, absent.reason);
+    if required.split(',').any(|requirement| requirement.trim() == unavailable.requirement) {
+        println!("{}: FAILED: {} is required: {}", kind.name(), unavailable.requirement, unavailable.reason);
         Tally { failed: cases, ..Tally::default() }
     } else {
-        println!("{}: skipped: {}", kind.name(), absent.reason);
+        println!("{}: skipped: {}", kind.name(), unavailable.reason);
         Tally { skipped: cases, ..Tally::default() }
     }
 }
 
-async fn try_all(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]) -> Tally {
+async fn run_cases(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]) -> Tally {
     let mut tally = Tally::default();
-    let verdicts = futures::stream::iter(cases.iter().enumerate()).map(|(number, case)| async move {
+    let outcomes = futures::stream::iter(cases.iter().enumerate()).map(|(number, case)| async move {
         let started = Instant::now();
-        let verdict = match case.skip(kind) {
-            Some(reason) => Verdict::Skipped(reason),
-            None => try_one(backend, case, number).await,
+        let outcome = match case.skip(kind) {
+            Some(reason) => Outcome::Skipped(reason),
+            None => run_case(backend, case, number).await,
         };
-        (case, verdict, started.elapsed())
+        (case, outcome, started.elapsed())
     });
-    let mut verdicts = std::pin::pin!(verdicts.buffered(CASES_AT_ONCE));
-    while let Some((case, verdict, took)) = verdicts.next().await {
+    let mut outcomes = std::pin::pin!(outcomes.buffered(CASE_CONCURRENCY));
+    while let Some((case, outcome, elapsed)) = outcomes.next().await {
         let name = format!("{}/{}", kind.name(), case.name);
-        match verdict {
-            Verdict::Passed => {
+        match outcome {
+            Outcome::Passed => {
                 tally.passed += 1;
-                println!("ok       {name} ({:.2} s)", took.as_secs_f64());
+                println!("ok       {name} ({:.2} s)", elapsed.as_secs_f64());
             }
-            Verdict::Failed(why) => {
+            Outcome::Failed(message) => {
                 tally.failed += 1;
-                println!("FAILED   {name}: {why}");
+                println!("FAILED   {name}: {message}");
             }
-            Verdict::Skipped(reason) => {
+            Outcome::Skipped(reason) => {
                 tally.skipped += 1;
                 println!("skipped  {name}: {reason}");
             }
@@ -148,30 +150,29 @@ async fn try_all(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]
     tally
 }
 
-/// Runs a case on a machine and a task of its own, and cleans up whatever it left.
-async fn try_one(backend: &Arc<dyn Backend>, case: &Case, number: usize) -> Verdict {
-    let (machine, task) =
-        (format!("m{number}"), TaskKey(format!("{:016x}{number:016x}", std::process::id())));
-    // The bench holds the only handle: a case that opens the runtime again has really dropped the one before.
-    let bench = match Bench::open(backend, &machine, &task).await {
-        Ok(bench) => bench,
-        Err(why) => return Verdict::Failed(why),
+/// Runs a case with its own host and task, and cleans up afterwards.
+async fn run_case(backend: &Arc<dyn Backend>, case: &Case, number: usize) -> Outcome {
+    let (host, task) = (format!("m{number}"), TaskKey(format!("{:016x}{number:016x}", std::process::id())));
+    // The fixture holds the only handle, so reopening the runtime really drops the previous one.
+    let fixture = match Fixture::open(backend, &host, &task).await {
+        Ok(fixture) => fixture,
+        Err(message) => return Outcome::Failed(message),
     };
     let run = case.run;
-    let tried = tokio::time::timeout(CASE_MAX, AbortOnDropHandle::new(tokio::spawn(run(bench)))).await;
-    match (tried, clean_up(backend, &machine, &task).await) {
-        (Err(_), _) => Verdict::Failed(format!("not done after {CASE_MAX:?}")),
-        (Ok(Err(panic)), _) => Verdict::Failed(said(panic)),
-        (Ok(Ok(())), Err(why)) => Verdict::Failed(format!("cannot be cleaned up: {why}")),
-        (Ok(Ok(())), Ok(())) => Verdict::Passed,
+    let result = tokio::time::timeout(CASE_TIMEOUT, AbortOnDropHandle::new(tokio::spawn(run(fixture)))).await;
+    match (result, clean_up(backend, &host, &task).await) {
+        (Err(_), _) => Outcome::Failed(format!("timed out after {CASE_TIMEOUT:?}")),
+        (Ok(Err(panic)), _) => Outcome::Failed(panic_message(panic)),
+        (Ok(Ok(())), Err(message)) => Outcome::Failed(format!("failed to clean up: {message}")),
+        (Ok(Ok(())), Ok(())) => Outcome::Passed,
     }
 }
 
-async fn clean_up(backend: &Arc<dyn Backend>, machine: &str, task: &TaskKey) -> Result<(), String> {
-    backend.open(machine).await?.remove_sandbox(task).await.map_err(|error| error.to_string())
+async fn clean_up(backend: &Arc<dyn Backend>, host: &str, task: &TaskKey) -> Result<(), String> {
+    backend.open(host).await?.remove_sandbox(task).await.map_err(|error| error.to_string())
 }
 
-fn said(error: tokio::task::JoinError) -> String {
+fn panic_message(error: tokio::task::JoinError) -> String {
     let Ok(panic) = error.try_into_panic() else { return "cancelled".to_owned() };
     let text = panic.downcast_ref::<String>().cloned();
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! A registry with one image, of one small file.
+//! A minimal registry that serves one image with one small file.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 const MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
 
-/// Answers on this machine until it is dropped.
+/// A registry on this host that runs until it is dropped.
 pub(crate) struct Registry {
     address: String,
     _server: AbortOnDropHandle<()>,
@@ -21,19 +21,19 @@ pub(crate) struct Registry {
 impl Registry {
     pub(crate) async fn start() -> Self {
         let files = Arc::new(files());
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a port");
+        let address = listener.local_addr().expect("get the local address").to_string();
         let server = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let files = Arc::clone(&files);
-                connections.spawn(async move { answer(stream, &files).await });
+                connections.spawn(async move { respond(stream, &files).await });
             }
         });
         Self { address, _server: AbortOnDropHandle::new(server) }
     }
 
-    /// The name of its image.
+    /// Returns the image reference.
     pub(crate) fn image(&self) -> String {
         format!("{}/team/small:1", self.address)
     }
@@ -50,11 +50,11 @@ fn files() -> BTreeMap<String, Vec<u8>> {
     header.set_mode(0o755);
     header.set_uid(rustix::process::getuid().as_raw().into());
     header.set_gid(rustix::process::getgid().as_raw().into());
-    layer.append_data(&mut header, "hello", &b"world"[..]).expect("in memory");
-    let layer = layer.into_inner().expect("in memory");
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed.write_all(&layer).expect("in memory");
-    let packed = packed.finish().expect("in memory");
+    layer.append_data(&mut header, "hello", &b"world"[..]).expect("writing to memory succeeds");
+    let layer = layer.into_inner().expect("writing to memory succeeds");
+    let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    compressed.write_all(&layer).expect("writing to memory succeeds");
+    let compressed = compressed.finish().expect("writing to memory succeeds");
     let config = serde_json::json!({
         "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" }, "os": "linux",
         "config": { "Cmd": ["/hello"] },
@@ -66,20 +66,20 @@ fn files() -> BTreeMap<String, Vec<u8>> {
         "config": { "mediaType": "application/vnd.docker.container.image.v1+json",
             "digest": digest(&config), "size": config.len() },
         "layers": [{ "mediaType": "application/vnd.docker.image.rootfs.diff.tar.gzip",
-            "digest": digest(&packed), "size": packed.len() }],
+            "digest": digest(&compressed), "size": compressed.len() }],
     });
     let manifest = manifest.to_string().into_bytes();
-    let of = |kind: &str, name: &str| format!("/v2/team/small/{kind}/{name}");
+    let path = |kind: &str, name: &str| format!("/v2/team/small/{kind}/{name}");
     BTreeMap::from([
         ("/v2/".to_owned(), b"{}".to_vec()),
-        (of("manifests", "1"), manifest.clone()),
-        (of("manifests", &digest(&manifest)), manifest),
-        (of("blobs", &digest(&config)), config),
-        (of("blobs", &digest(&packed)), packed),
+        (path("manifests", "1"), manifest.clone()),
+        (path("manifests", &digest(&manifest)), manifest),
+        (path("blobs", &digest(&config)), config),
+        (path("blobs", &digest(&compressed)), compressed),
     ])
 }
 
-async fn answer(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
+async fn respond(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
     let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut buffer).await {
@@ -100,6 +100,6 @@ async fn answer(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
          Docker-Content-Digest: {digest}\r\nConnection: close\r\n\r\n"
     );
     let body = if request.starts_with("HEAD") { &[] } else { body };
-    // Who hangs up has what he wanted.
+    // The client may have disconnected.
     let _ = stream.write_all(&[head.as_bytes(), body].concat()).await;
 }

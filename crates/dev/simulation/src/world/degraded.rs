@@ -1,7 +1,7 @@
 //! Sustained network faults, and the liveness that must hold while they last.
 //!
-//! Ordinary worlds mix these faults with all others and check liveness only after everything is repaired. Every fifth world
-//! instead runs drills: one fault at a time, with no other, so that the cluster has no excuse for refusing writes.
+//! Ordinary runs mix these faults with all others and check liveness only after the repair. Every fifth seed
+//! instead runs drills: one isolated fault at a time, during which the cluster must keep accepting writes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,21 +13,22 @@ use crate::fault::LATENCY_MAX;
 use crate::network::{self, name};
 use crate::system;
 
-/// Time without a fault before each drill.
-const CALM: Duration = Duration::from_secs(4);
-/// Time that the cluster has to adapt to a fault, in default timing. It doubles with `Timing::Wan`.
+/// Fault-free time before each drill.
+const QUIET_PERIOD: Duration = Duration::from_secs(4);
+/// Time that the cluster has to adapt to a fault with the default timing. Doubled for `Timing::Wan`.
 const SETTLE: Duration = Duration::from_secs(5);
-/// The end of that time, in which users do not write. Acknowledged entries renew the lease too, and would hide failing heartbeats.
+/// Final part of that time, in which users do not write. Acknowledged entries also renew the leader lease and
+/// would mask failing heartbeats.
 const IDLE: Duration = Duration::from_secs(3);
-/// Time in which writes must then succeed.
+/// Window in which writes must then succeed.
 const WINDOW: Duration = Duration::from_secs(5);
 /// The longest supported round trip between an agent and a master.
 const AGENT_ROUND_TRIP_MS: u64 = 600;
 
-/// From one machine to another.
+/// A directed link between two machines.
 type Link = (u64, u64);
 
-/// A fault that lasts.
+/// A sustained network fault.
 #[derive(Debug, Clone)]
 pub(crate) enum Degradation {
     /// Every message on these links is delayed, in both directions.
@@ -37,20 +38,20 @@ pub(crate) enum Degradation {
     OneWayConnections { links: Vec<Link>, resets: bool },
 }
 
-/// What happened on one master while a drill was being evaluated.
+/// What was observed on one master during a drill's window.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Service {
+pub(crate) struct Availability {
     pub(crate) has_written: bool,
     pub(crate) was_unready: bool,
 }
 
-/// Returns the timing of the masters if the world of this seed runs drills.
+/// Returns the masters' timing if this seed runs drills.
 pub(super) fn drill_timing(seed: u64) -> Option<Timing> {
     seed.is_multiple_of(5).then_some(if seed.is_multiple_of(15) { Timing::Wan } else { Timing::default() })
 }
 
 impl World {
-    /// Applies a sustained fault to one or all links of a machine, among other incidents.
+    /// Applies a sustained fault to one or all links of a machine, alongside other incidents.
     pub(crate) fn degrade_at_random(&mut self, machine: u64, is_latency: bool, outage_ms: u64) {
         let others =
             self.random.shuffle(self.machines().into_iter().filter(|other| *other != machine).collect());
@@ -64,11 +65,11 @@ impl World {
             Degradation::OneWayConnections { links, resets: self.random.chance(500) }
         };
         self.degrade(&fault);
-        self.after(outage_ms, Event::Restore(fault));
+        self.schedule(outage_ms, Event::Restore(fault));
     }
 
     fn degrade(&mut self, fault: &Degradation) {
-        self.tell(format_args!("{fault:?}"));
+        self.trace(format_args!("{fault:?}"));
         match fault {
             Degradation::Latency { links, round_trip_ms } => {
                 for (from, to) in links {
@@ -97,17 +98,17 @@ impl World {
     }
 
     /// Gives each message on a link a random delay between zero and `latency_max`.
-    pub(super) fn set_jitter(&self, one: u64, other: u64, latency_max: Duration) {
-        self.sim.set_link_latency(name(one), name(other), Duration::ZERO);
-        self.sim.set_link_max_message_latency(name(one), name(other), latency_max);
+    pub(super) fn set_jitter(&self, first: u64, second: u64, latency_max: Duration) {
+        self.sim.set_link_latency(name(first), name(second), Duration::ZERO);
+        self.sim.set_link_max_message_latency(name(first), name(second), latency_max);
     }
 
-    /// Runs drills until `span` is over, and at least one.
+    /// Runs drills until `span` has elapsed, and at least one.
     pub(super) fn run_drills(&mut self, span: Duration) {
-        system::rare().end();
+        system::buggify().end();
         for number in self.seed / 5.. {
-            self.run_for(CALM);
-            let (fault, excused) = self.drill(number);
+            self.run_for(QUIET_PERIOD);
+            let (fault, tolerated) = self.drill(number);
             self.count("network drill");
             self.degrade(&fault);
             self.run_for(if self.timing == Timing::Wan { 2 * SETTLE } else { SETTLE } - IDLE);
@@ -117,8 +118,8 @@ impl World {
             self.oracle.take_service();
             let connections = self.agent_connections();
             self.run_for(WINDOW);
-            self.check_service(&fault, excused);
-            if excused == 0 && self.agent_connections() != connections {
+            self.check_availability(&fault, tolerated);
+            if tolerated == 0 && self.agent_connections() != connections {
                 self.oracle
                     .violate("agents keep their sessions at a supported round trip", format!("{fault:?}"));
             }
@@ -129,7 +130,7 @@ impl World {
         }
     }
 
-    /// Returns the fault of a drill, and how many masters it may keep from serving.
+    /// Returns the fault of a drill, and how many masters it may make unavailable.
     fn drill(&mut self, number: u64) -> (Degradation, usize) {
         let leader = self.oracle.leader();
         let masters: Vec<u64> = self.masters.keys().copied().collect();
@@ -142,7 +143,7 @@ impl World {
                 .collect()
         };
         let supported_ms = u64::try_from(self.timing.round_trip_max().as_millis()).unwrap_or(u64::MAX);
-        // Delivery is rounded up to the next step of the world.
+        // Delivery is rounded up to the next simulation step.
         let supported =
             |links, round_trip_ms: u64| Degradation::Latency { links, round_trip_ms: round_trip_ms - 10 };
         let excessive_ms = supported_ms + (20 << self.random.below(9));
@@ -169,26 +170,27 @@ impl World {
         }
     }
 
-    fn check_service(&self, fault: &Degradation, excused: usize) {
-        let service = self.oracle.take_service();
-        let of = |id: &u64| service.get(id).copied().unwrap_or_default();
-        let idle: BTreeSet<u64> = self.masters.keys().copied().filter(|id| !of(id).has_written).collect();
-        if idle.len() > excused {
+    fn check_availability(&self, fault: &Degradation, tolerated: usize) {
+        let availability = self.oracle.take_service();
+        let availability_of = |id: &u64| availability.get(id).copied().unwrap_or_default();
+        let idle: BTreeSet<u64> =
+            self.masters.keys().copied().filter(|id| !availability_of(id).has_written).collect();
+        if idle.len() > tolerated {
             let found = format!("masters {idle:?} acknowledged no write under {fault:?}");
             self.oracle.violate("writes succeed during a sustained network fault", found);
         }
-        if let Some(id) = idle.iter().find(|id| !of(id).was_unready) {
+        if let Some(id) = idle.iter().find(|id| !availability_of(id).was_unready) {
             let found = format!("master {id} was ready and acknowledged no write under {fault:?}");
             self.oracle.violate("a master that cannot serve reports itself unready", found);
         }
-        let unready = self.masters.keys().filter(|id| of(id).was_unready).count();
-        if unready > excused {
+        let unready = self.masters.keys().filter(|id| availability_of(id).was_unready).count();
+        if unready > tolerated {
             let found = format!("{unready} masters were unready under {fault:?}");
             self.oracle.violate("a master that can serve reports itself ready", found);
         }
     }
 
-    /// How many connections each agent has opened: every new session takes one.
+    /// Returns how many connections each agent has opened. Every new session opens one.
     fn agent_connections(&self) -> Vec<u64> {
         self.instances.keys().map(|id| network::connections_opened_by(*id)).collect()
     }

@@ -1,4 +1,5 @@
-//! A master restarts on an empty disk, or on an old copy of its disk. One master at a time, until it has caught up and votes again.
+//! Restarts a master on an empty disk or on an old copy of its disk. Only one master is affected at a time,
+//! until it has caught up and votes again.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,9 +11,9 @@ use barque_model::Family;
 use super::{Event, World};
 use crate::snapshots::files;
 
-/// How long some masters fall behind before another loses its disk.
+/// How long some masters lag before another loses its disk.
 const LAG_MS: u64 = 2000;
-/// How long the masters that are up to date then stay off: enough for the rest to elect a leader, if they can.
+/// How long the up-to-date masters then stay off. Long enough for the rest to elect a leader, if they can.
 const POWER_OFF_MS: u64 = 5000;
 /// How long a master stays off for a rollback.
 const ROLLBACK_MS: u64 = 4000;
@@ -21,19 +22,19 @@ const ROLLBACK_MS: u64 = 4000;
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     fault: Option<Fault>,
-    /// The master and the directory id that the copy was made of.
+    /// The master and directory ID from which the copy was made.
     copy: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
 enum Fault {
     LossPlanned,
-    /// The master is off, and gets the copy as soon as that cannot lose a write.
+    /// The master is off, and is rolled back as soon as that cannot lose a write.
     RollbackPlanned {
         master: u64,
         requested: BTreeMap<Family, u32>,
     },
-    /// The master has to apply this index and have a vote.
+    /// The master must apply this index and become a voter again.
     Recovering {
         master: u64,
         index: u64,
@@ -51,12 +52,13 @@ impl Disks {
 }
 
 impl World {
-    /// Whether every master votes, so that the cluster can spare one disk.
+    /// Returns whether every master is a voter, so that the cluster can tolerate losing one disk.
     pub(crate) fn can_replace_disk(&self) -> bool {
         self.can_change_masters() && self.masters.keys().all(|id| self.oracle.voting_directory(*id).is_some())
     }
 
-    /// Half of the time, arranges the worst case: the master and those that are behind are a majority, and all others are off.
+    /// Plans a disk loss. Half of the time it arranges the worst case: the master and the lagging masters
+    /// form a majority while all others are off.
     pub(crate) fn plan_disk_loss(&mut self, master: u64) {
         self.disks.fault = Some(Fault::LossPlanned);
         if self.random.chance(500) {
@@ -65,9 +67,9 @@ impl World {
         let mut behind: Vec<u64> = self.masters.keys().copied().filter(|id| *id != master).collect();
         let up_to_date = behind.split_off(behind.len() / 2);
         for id in behind {
-            self.cut_off(id, LAG_MS);
+            self.isolate(id, LAG_MS);
         }
-        self.after(LAG_MS - 100, Event::LoseDisk(master, up_to_date));
+        self.schedule(LAG_MS - 100, Event::LoseDisk(master, up_to_date));
     }
 
     pub(super) fn lose_disk(&mut self, master: u64, others: &[u64]) {
@@ -76,20 +78,21 @@ impl World {
         }
         let outage_ms = 50 << self.random.below(5);
         self.lose_power(master, outage_ms);
-        // A process that was killed earlier has left writes that the disk still tracks.
+        // An earlier killed process may have left writes that the disk still tracks.
         let flushed = self.masters[&master].disk.switch_off(&mut self.random);
         self.check(flushed.map(drop));
         self.replace_disk(master, None);
     }
 
-    /// Copies the disk of a master, or restores the copy that was made before.
-    pub(crate) fn plan_rollback(&mut self, any: u64) {
-        // A copy with an id that has since been replaced is refused outright, which is no rollback.
+    /// Copies a master's disk, or plans to restore an earlier copy.
+    pub(crate) fn plan_rollback(&mut self, candidate: u64) {
+        // A copy whose directory ID has since been replaced is rejected outright, so it would not test a
+        // rollback.
         let is_usable = |(master, id): &(u64, u64)| {
             self.masters.contains_key(master) && self.oracle.voting_directory(*master) == Some(*id)
         };
         let copied = self.disks.copy.filter(is_usable).map(|(master, _)| master);
-        let master = copied.unwrap_or(any);
+        let master = copied.unwrap_or(candidate);
         if !self.running.contains(&master) {
             return;
         }
@@ -111,7 +114,7 @@ impl World {
             Some(Fault::RollbackPlanned { master, requested }) if self.is_redundant(*master, requested) => {
                 let master = *master;
                 self.disks.copy = None;
-                self.count("master got an older disk");
+                self.count("master restored from an older disk");
                 self.replace_disk(master, Some(self.copy_dir()));
             }
             Some(Fault::Recovering { master, index })
@@ -124,26 +127,28 @@ impl World {
         }
     }
 
-    /// Whether all other masters have applied a write that was requested after this one stopped, and so everything that it helped to
-    /// commit. A rollback before that can lose writes without any master being able to notice: see `deploy/README.md`.
+    /// Returns whether all other masters have applied a write requested after this one stopped, and therefore
+    /// everything that it helped to commit. An earlier rollback can lose writes undetectably; see
+    /// `deploy/README.md`.
     fn is_redundant(&self, master: u64, requested: &BTreeMap<Family, u32>) -> bool {
         let is_later = |(family, revision): &(Family, u32)| {
             requested.get(family).is_some_and(|before| revision > before)
         };
         let newest = self.oracle.newest_index();
-        self.oracle.known().iter().any(is_later)
+        self.oracle.acknowledged_revisions().iter().any(is_later)
             && self.masters.keys().all(|id| *id == master || self.oracle.has_applied(*id, newest))
     }
 
     fn replace_disk(&mut self, master: u64, copy: Option<PathBuf>) {
-        self.tell(format_args!(
+        self.trace(format_args!(
             "the disk of master {master} is {}",
             if copy.is_some() { "rolled back" } else { "empty" }
         ));
         self.oracle.disk_replaced(master, copy.is_some());
         self.disks.fault = Some(Fault::Recovering { master, index: self.oracle.newest_index() });
         let raft = self.masters[&master].dir.join("raft");
-        // Kept rather than deleted: `snapshots` knows files by inode, and the order of inode reuse is not the simulation's to decide.
+        // Moved rather than deleted, because `snapshots` tracks files by inode and inode reuse is not
+        // deterministic.
         self.scheduled += 1;
         let moved = fs::rename(&raft, self.dir.join(format!("lost-{}", self.scheduled)));
         self.check(moved.and_then(|()| copy.map_or(Ok(()), |copy| fs::rename(copy, &raft))));
@@ -155,12 +160,12 @@ impl World {
 
     fn check(&self, result: io::Result<()>) {
         if let Err(error) = result {
-            self.oracle.violate("the simulation works", error.to_string());
+            self.oracle.violate("the simulator itself does not fail", error.to_string());
         }
     }
 }
 
-/// Copies a Raft directory and syncs the copy, so that a later power loss leaves it whole.
+/// Copies a Raft directory and syncs the copy, so that it survives a later power loss.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if to.exists() {
         fs::remove_dir_all(to)?;

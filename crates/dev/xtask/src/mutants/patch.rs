@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hunk_applies_at_any_offset_but_only_if_it_matches_exactly_once() {
+    fn hunk_must_match_exactly_once() {
         assert_eq!(apply("two\none\ntwo\nend\n").unwrap(), "two\none\nthree\nend\n");
         assert!(matches!(apply("one\ntwofold\n"), Err(PatchError::Mismatch { matches: 0, .. })));
         assert!(matches!(apply("one\ntwo\none\ntwo\n"), Err(PatchError::Mismatch { matches: 2, .. })));

@@ -1,11 +1,12 @@
-//! The files in `deploy/` speak of options that exist.
+//! Checks that the files in `deploy/` use only options that exist.
 
 use super::source_file::SourceFile;
 use super::words::has_word;
 use crate::Finding;
 
-/// Each `--option` of a unit and each key of an example configuration is a word in the sources of the binary, which
-/// names its options and keys by fields. Silent while the binary has no more than its `main.rs`.
+/// Checks that each `--option` in a systemd unit and each key in an example configuration appears as a word
+/// in the binary's sources, where options and keys are field names. Reports nothing if `main.rs` is the
+/// binary's only source file.
 #[must_use]
 pub fn check(files: &[SourceFile]) -> Vec<Finding> {
     let sources: Vec<&SourceFile> =
@@ -17,9 +18,9 @@ pub fn check(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| file.path.starts_with("deploy/")) {
         for (number, line) in file.lines() {
-            for word in words_of(&file.path, line).into_iter().filter(|word| !exists(word)) {
+            for word in option_names(&file.path, line).into_iter().filter(|word| !exists(word)) {
                 let message =
-                    format!("`{word}` is nothing that crates/barque reads: name what it reads, or remove it");
+                    format!("`{word}` is not an option or key of crates/barque: correct or remove it");
                 findings.push(Finding::new(&file.path, number, message));
             }
         }
@@ -27,8 +28,8 @@ pub fn check(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// The options or keys in a line, as the names of fields.
-fn words_of(path: &str, line: &str) -> Vec<String> {
+/// Returns the options or keys in a line, converted to field names.
+fn option_names(path: &str, line: &str) -> Vec<String> {
     if path.ends_with(".toml") && !line.starts_with('#') {
         let name = line.split_once('=').map_or(line, |(key, _)| key);
         let name = name.trim_matches(['[', ']', ' ']);

@@ -1,4 +1,4 @@
-//! Which files there are, and which there may be.
+//! Lists the repository's files and checks its layout.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,14 +7,18 @@ use std::process::Command;
 use super::source_file::SourceFile;
 use crate::Finding;
 
-/// What stands at the top of the repository, besides dotfiles.
+/// Required top-level entries. Apart from dotfiles, no others are allowed.
 const TOP_LEVEL: [&str; 8] =
     ["Cargo.lock", "Cargo.toml", "LICENSE", "README.md", "chaos-tests", "crates", "deploy", "proto"];
 
-/// Folders that no rule looks into where git is not there to say so.
-const NOT_OURS: [&str; 4] = ["target", ".git", ".venv", "__pycache__"];
+/// Directories to skip when git is unavailable.
+const IGNORED_DIRS: [&str; 4] = ["target", ".git", ".venv", "__pycache__"];
 
-/// Every file of the repository. Those that are no text have an empty one.
+/// Reads every file in the repository. Files that are not UTF-8 get an empty text.
+///
+/// # Errors
+///
+/// Returns an error if a directory or file cannot be read.
 pub fn read_all(root: &Path) -> std::io::Result<Vec<SourceFile>> {
     let read = |path: String| {
         let bytes = std::fs::read(root.join(&path))?;
@@ -28,7 +32,8 @@ pub(crate) fn list(root: &Path) -> std::io::Result<Vec<String>> {
     listed_by_git(root).map_or_else(|| walk(root), Ok)
 }
 
-/// What git knows, and what it would add; `None` where there is no git or no repository.
+/// Lists tracked files and untracked files that are not ignored. Returns `None` if git or the repository is
+/// unavailable.
 fn listed_by_git(root: &Path) -> Option<Vec<String>> {
     let arguments = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
     let output = Command::new("git").args(arguments).current_dir(root).output().ok()?;
@@ -43,15 +48,15 @@ fn listed_by_git(root: &Path) -> Option<Vec<String>> {
 
 /// Lists the files below `root` without consulting git.
 pub(crate) fn walk(root: &Path) -> std::io::Result<Vec<String>> {
-    let (mut paths, mut folders) = (Vec::new(), vec![String::new()]);
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(root.join(&folder))? {
+    let (mut paths, mut pending_dirs) = (Vec::new(), vec![String::new()]);
+    while let Some(dir) = pending_dirs.pop() {
+        for entry in std::fs::read_dir(root.join(&dir))? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
+            let path = if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") };
             let kind = entry.file_type()?;
-            if kind.is_dir() && !NOT_OURS.contains(&name.as_str()) {
-                folders.push(path);
+            if kind.is_dir() && !IGNORED_DIRS.contains(&name.as_str()) {
+                pending_dirs.push(path);
             } else if kind.is_file() {
                 paths.push(path);
             }
@@ -61,57 +66,59 @@ pub(crate) fn walk(root: &Path) -> std::io::Result<Vec<String>> {
     Ok(paths)
 }
 
-/// Paths that mean something on this machine alone: where the repository lies and whose home it is.
+/// Returns the paths specific to this host: the repository root and the home directory.
 #[must_use]
 pub fn machine_paths(root: &Path) -> Vec<String> {
     let home = std::env::var("HOME").unwrap_or_default();
-    // A path of one part, as `/src`, is too likely a path inside a container; a home is one even so.
+    // Ignore a single-component root such as `/src`, which is too likely to match a container path. The home
+    // directory is included even if it has one component.
     let root = root.to_string_lossy().into_owned();
     let root = if root.matches('/').count() > 1 { root } else { String::new() };
     [root, home].into_iter().filter(|path| path.len() > 1).collect()
 }
 
-/// The top level is exactly what the design says.
+/// Reports missing and unexpected top-level entries.
 #[must_use]
 pub fn check_top_level(paths: &[&str]) -> Vec<Finding> {
     let present: BTreeSet<&str> = paths.iter().filter_map(|path| path.split('/').next()).collect();
     let stray =
         present.iter().filter(|name| !name.starts_with('.') && !TOP_LEVEL.contains(name)).map(|name| {
-            Finding::new(name, 0, "does not belong at the top: move it into crates, deploy or chaos-tests")
+            Finding::new(
+                name,
+                0,
+                "is not allowed at the top level: move it into crates, deploy or chaos-tests",
+            )
         });
     let missing = TOP_LEVEL
         .iter()
         .filter(|name| !present.contains(*name))
-        .map(|name| Finding::new(name, 0, "is missing at the top of the repository"));
+        .map(|name| Finding::new(name, 0, "is missing from the top level of the repository"));
     stray.chain(missing).collect()
 }
 
-/// Every Rust file below a `src` is a module of its crate; others are never compiled and rot.
+/// Reports Rust files below a `src` directory that no `mod` declaration includes, and that are therefore
+/// never compiled.
 #[must_use]
 pub fn check_reachable(files: &[SourceFile]) -> Vec<Finding> {
     let text_of = |path: &str| files.iter().find(|file| file.path == path).map(|file| file.text.as_str());
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| file.is_rust()) {
-        let Some((folder, name)) = file.path.rsplit_once('/') else { continue };
-        let is_root = matches!(name, "lib.rs" | "main.rs") || folder.ends_with("/src/bin");
-        if is_root || !format!("{folder}/").contains("/src/") {
+        let Some((dir, name)) = file.path.rsplit_once('/') else { continue };
+        let is_root = matches!(name, "lib.rs" | "main.rs") || dir.ends_with("/src/bin");
+        if is_root || !format!("{dir}/").contains("/src/") {
             continue;
         }
-        // The module `a/mod.rs` is declared beside the folder `a`, `a/b.rs` in `a/mod.rs` or `a.rs`.
-        let (folder, stem) = match name {
-            "mod.rs" => folder.rsplit_once('/').unwrap_or_default(),
-            _ => (folder, name.trim_end_matches(".rs")),
+        // `a/mod.rs` is declared in the parent module of `a`; `a/b.rs` is declared in `a/mod.rs` or `a.rs`.
+        let (dir, stem) = match name {
+            "mod.rs" => dir.rsplit_once('/').unwrap_or_default(),
+            _ => (dir, name.trim_end_matches(".rs")),
         };
-        let parents = [
-            format!("{folder}/lib.rs"),
-            format!("{folder}/main.rs"),
-            format!("{folder}/mod.rs"),
-            format!("{folder}.rs"),
-        ];
+        let parents =
+            [format!("{dir}/lib.rs"), format!("{dir}/main.rs"), format!("{dir}/mod.rs"), format!("{dir}.rs")];
         let declaration = format!("mod {stem};");
         if !parents.iter().filter_map(|parent| text_of(parent)).any(|text| text.contains(&declaration)) {
             let message =
-                format!("is compiled by nobody: add `mod {stem};` to its parent, or delete the file");
+                format!("is never compiled: add `mod {stem};` to its parent module, or delete the file");
             findings.push(Finding::new(&file.path, 0, message));
         }
     }

@@ -1,9 +1,9 @@
-//! Dependencies are declared once, in the workspace's manifest, each with the reason for it.
+//! Checks that dependencies are declared only in the workspace manifest, each with a reason.
 
 use super::source_file::SourceFile;
 use crate::Finding;
 
-/// The lines of a manifest with the section they stand in.
+/// Returns the line number, section and text of each line of a manifest, except section headers.
 fn sections(file: &SourceFile) -> Vec<(usize, &str, &str)> {
     let mut section = "";
     let mut lines = Vec::new();
@@ -18,8 +18,8 @@ fn sections(file: &SourceFile) -> Vec<(usize, &str, &str)> {
     lines
 }
 
-/// In `[workspace.dependencies]` each foreign crate stands below a comment: its own or that of its group. A group ends at
-/// an empty line.
+/// Checks that each third-party crate in `[workspace.dependencies]` is preceded by a comment for it or its
+/// group. A blank line ends a group.
 #[must_use]
 pub fn check_reasons(file: &SourceFile) -> Vec<Finding> {
     if file.path != "Cargo.toml" {
@@ -39,7 +39,7 @@ pub fn check_reasons(file: &SourceFile) -> Vec<Finding> {
             findings.push(Finding::new(
                 &file.path,
                 number,
-                "has no reason: say in a comment above it why it is used",
+                "dependency has no reason: add a comment above it that explains why it is used",
             ));
         }
     }
@@ -55,7 +55,7 @@ fn is_dependencies(section: &str) -> bool {
     section.ends_with("dependencies")
 }
 
-/// A crate takes its dependencies from the workspace.
+/// Checks that a crate inherits its dependencies from the workspace.
 #[must_use]
 pub fn check_inheritance(file: &SourceFile) -> Vec<Finding> {
     if !is_member(file) {
@@ -67,13 +67,15 @@ pub fn check_inheritance(file: &SourceFile) -> Vec<Finding> {
         .filter(|(_, section, line)| is_dependencies(section) && is_declaration(line))
         .filter(|(_, _, line)| !line.replace(' ', "").contains("workspace=true"))
         .map(|(number, _, _)| {
-            let message = "has a version of its own: declare it in the workspace's Cargo.toml and write `.workspace = true`";
+            let message = "dependency is not inherited: declare it in the workspace's Cargo.toml and write \
+             `.workspace = true`";
             Finding::new(&file.path, number, message)
         })
         .collect()
 }
 
-/// A crate does not choose features of foreign crates: what is built would depend on which crate is built.
+/// Checks that a crate selects no features of third-party crates, which would make their build depend on the
+/// selected package.
 #[must_use]
 pub fn check_features(file: &SourceFile) -> Vec<Finding> {
     if !is_member(file) {
@@ -84,7 +86,11 @@ pub fn check_features(file: &SourceFile) -> Vec<Finding> {
         .filter(|(_, section, line)| is_dependencies(section) && line.contains("features"))
         .filter(|(_, _, line)| !line.starts_with("barque-"))
         .map(|(number, _, _)| {
-            Finding::new(&file.path, number, "chooses features: choose them in the workspace's Cargo.toml")
+            Finding::new(
+                &file.path,
+                number,
+                "dependency selects features: select them in the workspace's Cargo.toml",
+            )
         })
         .collect()
 }

@@ -1,21 +1,21 @@
-//! How large files are. A small file has one subject; a large one has lost count.
+//! Limits the length of source files and reports size statistics.
 
 use std::fmt::{self, Display, Formatter};
 
 use super::source_file::SourceFile;
 use crate::Finding;
 
-/// The most lines of a file that are not tests.
+/// Maximum number of non-test lines in a file.
 pub const LINES_MAX: usize = 700;
 
-/// Whether every line of the file is a test.
+/// Returns whether the file contains only test code.
 #[must_use]
 pub fn is_test_file(path: &str) -> bool {
     path.contains("/tests/") || path.ends_with("/tests.rs")
 }
 
-/// For each line whether it belongs to a test module: from `#[cfg(test)]` above `mod x {` to the closing brace, which
-/// rustfmt puts at the same indentation.
+/// Returns, for each line, whether it belongs to a test module. A test module extends from the `#[cfg(test)]`
+/// above `mod x {` to the closing brace, which rustfmt puts at the same indentation.
 #[must_use]
 pub fn test_lines(file: &SourceFile) -> Vec<bool> {
     let lines: Vec<&str> = file.text.lines().collect();
@@ -28,7 +28,7 @@ pub fn test_lines(file: &SourceFile) -> Vec<bool> {
                 end = None;
             }
         } else if line.trim() == "#[cfg(test)]" {
-            // Further attributes may stand between.
+            // Other attributes may precede the `mod` line.
             let module = lines.iter().skip(position + 1).find(|next| !next.trim_start().starts_with('#'));
             if module.is_some_and(|module| module.trim_start().starts_with("mod ") && module.ends_with('{')) {
                 let indentation = line.len() - line.trim_start().len();
@@ -40,13 +40,13 @@ pub fn test_lines(file: &SourceFile) -> Vec<bool> {
     marks
 }
 
-/// The lines that are not tests.
+/// Returns the number of non-test lines.
 #[must_use]
 pub fn production_lines(file: &SourceFile) -> usize {
     test_lines(file).iter().filter(|is_test| !**is_test).count()
 }
 
-/// Not more than [`LINES_MAX`] lines, unless a program wrote them.
+/// Checks that a handwritten Rust file has at most [`LINES_MAX`] non-test lines.
 #[must_use]
 pub fn check(file: &SourceFile) -> Vec<Finding> {
     let lines = if file.is_rust() && !file.is_generated() { production_lines(file) } else { 0 };
@@ -54,26 +54,26 @@ pub fn check(file: &SourceFile) -> Vec<Finding> {
         return Vec::new();
     }
     let message = format!(
-        "{lines} lines without tests, at most {LINES_MAX}: split it by subject into a folder of modules"
+        "{lines} non-test lines exceed the limit of {LINES_MAX}: split the file into modules by subject"
     );
     vec![Finding::new(&file.path, 0, message)]
 }
 
-/// Figures about the Rust files that people wrote, tests excluded.
+/// Size statistics of the handwritten Rust files, excluding tests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sizes {
-    /// How many files.
+    /// Number of files.
     pub files: usize,
-    /// All their lines.
+    /// Total number of lines.
     pub lines: usize,
-    /// The lines of the file in the middle.
+    /// Median number of lines per file.
     pub median: usize,
-    /// The three largest, the largest first.
+    /// Line counts and paths of the three largest files, in descending order.
     pub largest: Vec<(usize, String)>,
 }
 
 impl Sizes {
-    /// Measures them.
+    /// Computes the statistics of `files`.
     #[must_use]
     pub fn of(files: &[SourceFile]) -> Self {
         let is_counted =

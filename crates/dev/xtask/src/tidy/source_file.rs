@@ -1,34 +1,34 @@
 //! A repository file as the rules read it.
 
-/// A file of the repository.
+/// A file in the repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceFile {
-    /// From the workspace's root, with `/`.
+    /// Path relative to the workspace root, with `/` separators.
     pub path: String,
-    /// All of it.
+    /// File contents.
     pub text: String,
 }
 
 impl SourceFile {
-    /// A file with a text.
+    /// Creates a file from its path and contents.
     #[must_use]
     pub fn new(path: &str, text: &str) -> Self {
         Self { path: path.into(), text: text.into() }
     }
 
-    /// Whether it is Rust.
+    /// Returns whether this is a Rust source file.
     #[must_use]
     pub fn is_rust(&self) -> bool {
         self.path.ends_with(".rs")
     }
 
-    /// Whether a program wrote it. Such a file says so near its top.
+    /// Returns whether the file has a generated-file marker in its first ten lines.
     #[must_use]
     pub fn is_generated(&self) -> bool {
         self.text.lines().take(10).any(|line| line.contains("@generated"))
     }
 
-    /// The lines with their numbers, from 1.
+    /// Returns the lines with their 1-based numbers.
     pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.text.lines())
     }

@@ -1,25 +1,26 @@
-//! Words and characters that do not belong into a file or its name.
+//! Checks for forbidden words and characters in file contents and names.
 
 use super::source_file::SourceFile;
 use crate::Finding;
 
-/// Marks of unfinished work. Written in two halves, so that this file does not break its own rule.
-const UNFINISHED: [&str; 3] = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];
+/// Markers of unfinished work. Each is split in two so that this file passes the check.
+const UNFINISHED_MARKERS: [&str; 3] = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];
 
-/// Names that say nothing, so that everything ends up there.
-const EMPTY_NAMES: [&str; 8] =
+/// Generic module names that tend to accumulate unrelated code.
+const GENERIC_NAMES: [&str; 8] =
     ["util", "utils", "helper", "helpers", "common", "manager", "managers", "misc"];
 
-/// Files that people read and write line by line. Service models and other data are not.
-fn is_prose_or_code(path: &str) -> bool {
+/// Returns whether the file is handwritten code or documentation, as opposed to data such as service models.
+pub(super) fn is_prose_or_code(path: &str) -> bool {
     let extensions = [".rs", ".toml", ".md", ".proto", ".sh", ".py", ".service", ".yml", ".yaml", ".ci/run"];
     extensions.iter().any(|extension| path.ends_with(extension))
 }
 
-/// Whether `word` stands in `text` by itself.
+/// Returns whether `text` contains `word` as a whole word.
 pub(super) fn has_word(text: &str, word: &str) -> bool {
-    let is_part =
-        |character: Option<char>| character.is_some_and(|each| each.is_alphanumeric() || each == '_');
+    let is_part = |character: Option<char>| {
+        character.is_some_and(|character| character.is_alphanumeric() || character == '_')
+    };
     text.match_indices(word).any(|(position, _)| {
         let before = text.get(..position).and_then(|before| before.chars().next_back());
         let after = text.get(position + word.len()..).and_then(|after| after.chars().next());
@@ -27,21 +28,22 @@ pub(super) fn has_word(text: &str, word: &str) -> bool {
     })
 }
 
-/// Nothing says that it is unfinished.
+/// Reports markers of unfinished work.
 #[must_use]
 pub fn check_unfinished(file: &SourceFile) -> Vec<Finding> {
     if !is_prose_or_code(&file.path) {
         return Vec::new();
     }
-    let message = |mark| format!("{mark}: finish it, or file an issue and say here what holds today");
+    let message =
+        |mark| format!("{mark}: finish the work, or file an issue and document the current behaviour here");
     file.lines()
-        .flat_map(|(number, line)| UNFINISHED.iter().map(move |mark| (number, line, *mark)))
+        .flat_map(|(number, line)| UNFINISHED_MARKERS.iter().map(move |mark| (number, line, *mark)))
         .filter(|(_, line, mark)| has_word(line, mark))
         .map(|(number, _, mark)| Finding::new(&file.path, number, message(mark)))
         .collect()
 }
 
-/// No line ends in a space or a tab.
+/// Reports lines that end in a space or a tab.
 #[must_use]
 pub fn check_trailing_space(file: &SourceFile) -> Vec<Finding> {
     if !is_prose_or_code(&file.path) {
@@ -49,18 +51,20 @@ pub fn check_trailing_space(file: &SourceFile) -> Vec<Finding> {
     }
     file.lines()
         .filter(|(_, line)| line.ends_with([' ', '\t']))
-        .map(|(number, _)| Finding::new(&file.path, number, "ends in a space: remove it (`cargo xtask fix`)"))
+        .map(|(number, _)| {
+            Finding::new(&file.path, number, "trailing whitespace: remove it (`cargo xtask fix`)")
+        })
         .collect()
 }
 
-/// Files and modules are named after what they hold.
+/// Reports files, directories and modules with generic names.
 #[must_use]
 pub fn check_name(file: &SourceFile) -> Vec<Finding> {
-    let message = |name: &str| format!("`{name}` says nothing: name it after the noun it holds");
+    let message = |name: &str| format!("`{name}` is too generic: name the module after its contents");
     let mut findings = Vec::new();
     for part in file.path.split('/') {
         let stem = part.split('.').next().unwrap_or_default();
-        if EMPTY_NAMES.contains(&stem) {
+        if GENERIC_NAMES.contains(&stem) {
             findings.push(Finding::new(&file.path, 0, message(stem)));
         }
     }
@@ -70,14 +74,15 @@ pub fn check_name(file: &SourceFile) -> Vec<Finding> {
     for (number, line) in file.lines() {
         let declaration = line.trim().trim_start_matches("pub ").trim_start_matches("pub(crate) ");
         let name = declaration.strip_prefix("mod ").map(|rest| rest.trim_end_matches([' ', '{', ';']));
-        if let Some(name) = name.filter(|name| EMPTY_NAMES.contains(name)) {
+        if let Some(name) = name.filter(|name| GENERIC_NAMES.contains(name)) {
             findings.push(Finding::new(&file.path, number, message(name)));
         }
     }
     findings
 }
 
-/// An exception to a lint says why, and disappears when it is no longer needed: `expect` does both.
+/// Reports `allow` attributes without a reason. `expect` is preferred because it warns once the exception is
+/// no longer needed.
 #[must_use]
 pub fn check_allow(file: &SourceFile) -> Vec<Finding> {
     if !file.is_rust() || file.is_generated() {
@@ -86,7 +91,7 @@ pub fn check_allow(file: &SourceFile) -> Vec<Finding> {
     let lines: Vec<&str> = file.text.lines().collect();
     let is_allow =
         |line: &str| ["#[allow(", "#![allow("].iter().any(|start| line.trim_start().starts_with(start));
-    // rustfmt may have broken the attribute over some lines.
+    // rustfmt may have wrapped the attribute over several lines.
     let has_reason = |position: usize| {
         let attribute = lines.iter().skip(position);
         let end = attribute.clone().position(|line| line.contains(']')).unwrap_or_default();
@@ -95,13 +100,13 @@ pub fn check_allow(file: &SourceFile) -> Vec<Finding> {
     file.lines()
         .filter(|(number, line)| is_allow(line) && !has_reason(number - 1))
         .map(|(number, _)| {
-            let message = "allows a lint without a reason: write `#[expect(LINT, reason = \"..\")]`";
+            let message = "lint allowed without a reason: write `#[expect(LINT, reason = \"..\")]`";
             Finding::new(&file.path, number, message)
         })
         .collect()
 }
 
-/// No file names a place that exists on the author's machine alone.
+/// Reports paths that exist only on the author's host.
 #[must_use]
 pub fn check_machine_paths(files: &[SourceFile], machine_paths: &[String]) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -109,7 +114,8 @@ pub fn check_machine_paths(files: &[SourceFile], machine_paths: &[String]) -> Ve
         for (number, line) in file.lines() {
             for path in machine_paths.iter().filter(|path| has_path(line, path)) {
                 let message = format!(
-                    "names `{path}`, a path of this machine: take it from an argument, or from a temporary directory"
+                    "`{path}` is specific to this host: take the path from an argument or use a \
+                     temporary directory"
                 );
                 findings.push(Finding::new(&file.path, number, message));
             }
@@ -118,7 +124,8 @@ pub fn check_machine_paths(files: &[SourceFile], machine_paths: &[String]) -> Ve
     findings
 }
 
-/// Whether `path` stands in `line` as a path or the front of one, and not as the middle of another.
+/// Returns whether `line` contains a path that starts with the directory `path`. Matches in the middle of
+/// another path are ignored.
 fn has_path(line: &str, path: &str) -> bool {
     let is_part = |character: char| character.is_alphanumeric() || "_-.}/".contains(character);
     line.match_indices(path).any(|(position, _)| {

@@ -1,4 +1,4 @@
-//! The checks of this repository, and that it keeps them.
+//! Tests the repository checks and verifies that the repository passes them.
 
 mod features;
 mod proto;

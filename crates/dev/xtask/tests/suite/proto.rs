@@ -1,4 +1,4 @@
-//! The protocol is what was frozen, and every part of it is explained.
+//! Checks that the protocol matches its lock file and is fully documented.
 
 use prost_types::FileDescriptorProto;
 use xtask::proto::{LOCK_PATH, check_comments, compare, compile, dump};
@@ -8,7 +8,7 @@ fn files() -> Vec<FileDescriptorProto> {
 }
 
 #[test]
-fn the_protocol_is_as_it_was_frozen() {
+fn protocol_matches_lock_file() {
     let locked = std::fs::read_to_string(xtask::root().join(LOCK_PATH)).unwrap_or_default();
     let changes = compare(&locked, &dump(&files()));
     let text: Vec<String> = changes.iter().map(ToString::to_string).collect();
@@ -16,8 +16,8 @@ fn the_protocol_is_as_it_was_frozen() {
 }
 
 #[test]
-fn everything_in_the_protocol_has_a_comment() {
+fn protocol_is_fully_documented() {
     let findings: Vec<String> =
-        files().iter().flat_map(check_comments).map(|each| each.to_string()).collect();
+        files().iter().flat_map(check_comments).map(|finding| finding.to_string()).collect();
     assert!(findings.is_empty(), "\n{}", findings.join("\n"));
 }

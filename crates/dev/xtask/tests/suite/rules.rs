@@ -1,33 +1,33 @@
-//! Each rule with a text that breaks it and one that keeps it: a rule that cannot fail is a defect.
+//! Tests each rule with passing and failing input, to show that every rule can fail.
 
 use expect_test::{Expect, expect};
 use std::time::{Duration, Instant};
 use xtask::layers::{self, Crate, Import};
-use xtask::tidy::{RULES, SourceFile, check_files, deploy, errors, files, size, tests_named, words};
+use xtask::tidy::{RULES, SourceFile, check_files, deploy, errors, files, size, test_references, words};
 use xtask::{Finding, panics, readme, steps};
 
-fn table(findings: &[Finding]) -> String {
+fn format_findings(findings: &[Finding]) -> String {
     findings.iter().map(|finding| format!("{finding}\n")).collect()
 }
 
-/// What the rules about one file say about a text in it.
+/// Checks the findings of the per-file rules for a file at `path` containing `text`.
 fn check(path: &str, text: &str, expected: Expect) {
     let file = SourceFile::new(path, text);
     let findings: Vec<Finding> = RULES.iter().flat_map(|(_, rule)| rule(&file)).collect();
-    expected.assert_eq(&table(&findings));
+    expected.assert_eq(&format_findings(&findings));
 }
 
 const GOOD_ROOT: &str = "//! A thing.\n//!\n//! # Invariants\n//! # Not here\n#![no_std]\n";
 
 #[test]
-fn a_good_file_is_left_alone() {
+fn accepts_valid_files() {
     check("crates/core/model/src/lib.rs", GOOD_ROOT, expect![""]);
     check("crates/core/model/src/task.rs", "//! Tasks.\n", expect![""]);
     check("crates/barque/src/main.rs", "//! The binary.\n", expect![""]);
 }
 
 #[test]
-fn a_file_has_a_bounded_number_of_lines() {
+fn limits_file_length() {
     let long = "fn f() {}\n".repeat(size::LINES_MAX + 1);
     let path = "crates/instance/agent/src/x.rs";
     check(
@@ -81,7 +81,7 @@ fn string_errors_are_rejected_outside_tests() {
 }
 
 #[test]
-fn a_crate_explains_itself() {
+fn requires_crate_documentation() {
     check(
         "crates/instance/agent/src/lib.rs",
         "use core::fmt;\n//! # Not here\n",
@@ -100,7 +100,7 @@ fn a_crate_explains_itself() {
 }
 
 #[test]
-fn nothing_is_left_unfinished() {
+fn reports_unfinished_work_markers() {
     for mark in [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")] {
         let file = SourceFile::new("crates/instance/agent/src/x.rs", &format!("// {mark}: later\n"));
         assert_eq!(words::check_unfinished(&file).len(), 1, "{mark}");
@@ -111,7 +111,7 @@ fn nothing_is_left_unfinished() {
 }
 
 #[test]
-fn no_line_ends_in_a_space() {
+fn reports_trailing_whitespace() {
     check(
         "README.md",
         "a \nb\t\nc\n",
@@ -124,7 +124,7 @@ fn no_line_ends_in_a_space() {
 }
 
 #[test]
-fn names_say_something() {
+fn reports_generic_names() {
     check(
         "crates/instance/agent/src/utils.rs",
         "",
@@ -149,7 +149,7 @@ fn names_say_something() {
 }
 
 #[test]
-fn a_lint_is_allowed_for_a_reason() {
+fn requires_reason_for_allowed_lint() {
     check(
         "crates/instance/agent/src/x.rs",
         "#[allow(dead_code)]\nfn f() {}\n// reason = none\n",
@@ -166,8 +166,8 @@ fn a_lint_is_allowed_for_a_reason() {
 }
 
 #[test]
-fn tests_do_not_sleep() {
-    // The name comes in by a variable, so that this file does not break the rule itself.
+fn reports_sleeps_in_tests() {
+    // The name is interpolated so that this file does not violate the rule itself.
     let name = "sleep";
     let sleep = &format!("    tokio::time::{name}(PAUSE).await;\n");
     check(
@@ -205,7 +205,7 @@ fn tests_do_not_sleep() {
 }
 
 #[test]
-fn pure_crates_are_without_std() {
+fn requires_no_std_in_pure_crates() {
     check(
         "crates/core/model/src/lib.rs",
         &GOOD_ROOT.replace("#![no_std]", ""),
@@ -225,7 +225,7 @@ fn pure_crates_are_without_std() {
 }
 
 #[test]
-fn dependencies_are_declared_once_with_a_reason() {
+fn requires_workspace_dependencies_with_reason() {
     let text =
         "[workspace.dependencies]\nours = { path = \"x\" }\n\n# Why.\na = \"1\"\nb = \"1\"\n\nc = \"1\"\n";
     check(
@@ -248,18 +248,18 @@ fn dependencies_are_declared_once_with_a_reason() {
 }
 
 #[test]
-fn machine_paths_are_found() {
-    let machine = ["/srv/clone".to_owned()];
+fn reports_host_specific_paths() {
+    let host_paths = ["/srv/clone".to_owned()];
     let bad =
         SourceFile::new("README.md", "see `/srv/clone/x`\nand ok/srv/clone/x /srv/cloned/x /srv/clone\n");
     expect![[r#"
         README.md:1: names `/srv/clone`, a path of this machine: take it from an argument, or from a temporary directory
-    "#]].assert_eq(&table(&words::check_machine_paths(&[bad], &machine)));
+    "#]].assert_eq(&format_findings(&words::check_machine_paths(&[bad], &host_paths)));
     assert!(!files::machine_paths(&xtask::root()).is_empty());
 }
 
 #[test]
-fn the_top_level_is_fixed() {
+fn checks_top_level_entries() {
     let paths =
         ["Cargo.toml", "Cargo.lock", "LICENSE", "crates/x", "docs/y.md", ".ci/run", "deploy/x", "proto/x"];
     expect![[r#"
@@ -267,11 +267,11 @@ fn the_top_level_is_fixed() {
         README.md: is missing at the top of the repository
         chaos-tests: is missing at the top of the repository
     "#]]
-    .assert_eq(&table(&files::check_top_level(&paths)));
+    .assert_eq(&format_findings(&files::check_top_level(&paths)));
 }
 
 #[test]
-fn every_file_is_a_module_and_every_crate_is_in_the_map() {
+fn reports_orphan_files_and_unlisted_crates() {
     let good = [
         SourceFile::new("crates/a/src/lib.rs", &format!("{GOOD_ROOT}mod b;\npub mod c;\n")),
         SourceFile::new("crates/a/src/b.rs", "mod d;\n"),
@@ -280,10 +280,10 @@ fn every_file_is_a_module_and_every_crate_is_in_the_map() {
         SourceFile::new("crates/a/tests/free.rs", ""),
         SourceFile::new("crates/a/Cargo.toml", ""),
     ];
-    let about_crates = |files: &[SourceFile]| -> Vec<Finding> {
+    let crate_findings = |files: &[SourceFile]| -> Vec<Finding> {
         check_files(files).into_iter().filter(|finding| finding.path.starts_with("crates/")).collect()
     };
-    assert_eq!(about_crates(&good), []);
+    assert_eq!(crate_findings(&good), []);
     let mut bad = good.to_vec();
     bad.push(SourceFile::new("crates/a/src/orphan.rs", ""));
     bad.push(SourceFile::new("crates/a/src/b/orphan.rs", ""));
@@ -293,11 +293,11 @@ fn every_file_is_a_module_and_every_crate_is_in_the_map() {
         crates/a/src/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
         crates/a/src/b/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
     "#]]
-    .assert_eq(&table(&about_crates(&bad)));
+    .assert_eq(&format_findings(&crate_findings(&bad)));
 }
 
 #[test]
-fn deploy_speaks_of_options_that_exist() {
+fn reports_unknown_options_in_deploy_files() {
     let mut files = vec![
         SourceFile::new("crates/barque/src/main.rs", ""),
         SourceFile::new("deploy/x.toml", "# A key.\ndata_dir = \"/x\"\nnone = 1\n\n[[lists]]\n"),
@@ -312,11 +312,11 @@ fn deploy_speaks_of_options_that_exist() {
         deploy/x.toml:3: `none` is nothing that crates/barque reads: name what it reads, or remove it
         deploy/x.toml:5: `lists` is nothing that crates/barque reads: name what it reads, or remove it
         deploy/x.service:2: `no_such_thing` is nothing that crates/barque reads: name what it reads, or remove it
-    "#]].assert_eq(&table(&deploy::check(&files)));
+    "#]].assert_eq(&format_findings(&deploy::check(&files)));
 }
 
 #[test]
-fn what_must_not_happen_names_tests_that_there_are() {
+fn reports_references_to_missing_tests() {
     let page = "`x::y`\n## What must not happen\n| `a::b::holds` `a::holds_too` |\n| `a::b::lost` `a::b::plain` |\n## Else\n`x::y`\n";
     let files = [
         SourceFile::new("chaos-tests/README.md", page),
@@ -330,13 +330,13 @@ fn what_must_not_happen_names_tests_that_there_are() {
         chaos-tests/README.md:4: `a::b::lost` is no test: name one, or say that there is none
         chaos-tests/README.md:4: `a::b::plain` is no test: name one, or say that there is none
     "#]]
-    .assert_eq(&table(&tests_named::check(&files)));
+    .assert_eq(&format_findings(&test_references::check(&files)));
 }
 
 fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
     let import = |name: &&str| Import {
         name: name.trim_end_matches('?').to_owned(),
-        is_for_tests: name.ends_with('?'),
+        is_dev_dependency: name.ends_with('?'),
     };
     let mut crates: Vec<Crate> = edges
         .iter()
@@ -347,7 +347,7 @@ fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
         })
         .collect();
     for (name, _) in layers::LAYERS {
-        if !crates.iter().any(|each| each.name == name) {
+        if !crates.iter().any(|krate| krate.name == name) {
             crates.push(Crate { name: name.into(), group: "base".into(), imports: Vec::new() });
         }
     }
@@ -355,7 +355,7 @@ fn workspace(edges: &[(&str, &[&str])]) -> Vec<Crate> {
 }
 
 #[test]
-fn imports_go_downwards() {
+fn enforces_dependency_layers() {
     let good = workspace(&[
         ("barque-state", &["barque-model", "thiserror", "proptest?"]),
         ("barque-consensus", &["barque-storage", "openraft", "tokio"]),
@@ -385,7 +385,7 @@ fn imports_go_downwards() {
         barque-agent: imports oci-client, which only barque-image may: use the image store of barque-image
         barque-agent: imports raft-engine, which only barque-storage may: use the log of barque-storage
         barque-stray: has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md
-    "#]].assert_eq(&table(&layers::check(&bad)));
+    "#]].assert_eq(&format_findings(&layers::check(&bad)));
 }
 
 #[test]
@@ -395,9 +395,9 @@ fn a_group_imports_only_earlier_groups() {
         for (name, group) in
             [("barque-agent", agent_group), ("barque-replica", replica_group), ("workspace-hack", "dev")]
         {
-            crates.iter_mut().filter(|each| each.name == name).for_each(|each| each.group = group.into());
+            crates.iter_mut().filter(|krate| krate.name == name).for_each(|krate| krate.group = group.into());
         }
-        table(&layers::check(&crates))
+        format_findings(&layers::check(&crates))
     };
     assert_eq!(check_in_groups("instance", "master"), "");
     assert_eq!(check_in_groups("master", "master"), "");
@@ -424,22 +424,22 @@ fn agent_and_cli_do_not_depend_on_state() {
         barque-agent: must not depend on barque-state (barque-agent -> barque-codec -> barque-state): move the shared types to barque-model
         barque-cli: must not depend on barque-state (barque-cli -> barque-state): move the shared types to barque-model
     "#]]
-    .assert_eq(&table(&layers::check(&bad)));
+    .assert_eq(&format_findings(&layers::check(&bad)));
 }
 
 #[test]
-fn the_table_of_layers_names_crates_that_exist() {
+fn reports_unknown_crates_in_layer_table() {
     let mut crates = workspace(&[]);
     assert_eq!(layers::check(&crates), []);
-    crates.retain(|each| each.name != "barque-cli");
+    crates.retain(|krate| krate.name != "barque-cli");
     expect![[r#"
         barque-cli: has a layer but is no crate: remove it from the table
     "#]]
-    .assert_eq(&table(&layers::check(&crates)));
+    .assert_eq(&format_findings(&layers::check(&crates)));
 }
 
 #[test]
-fn the_test_command_is_read_from_the_readme() {
+fn reads_test_command_from_readme() {
     let command = |readme: &str| readme::test_command(readme).map(|words| words.join(" "));
     assert_eq!(
         command("```\n$ cargo test --workspace # all\n```\n").as_deref(),
@@ -450,13 +450,13 @@ fn the_test_command_is_read_from_the_readme() {
 }
 
 #[test]
-fn skipped_tests_are_heard() {
+fn parses_skip_reason() {
     assert_eq!(steps::skip_reason("test a::b ... skipped: no Engine answers "), Some("no Engine answers"));
     assert_eq!(steps::skip_reason("test skipped ... ok"), None);
 }
 
 #[test]
-fn a_failed_test_is_named_with_what_it_said() {
+fn reports_failed_tests_with_panic_messages() {
     let output = "\
 test a::holds ... ok
 thread 'a::expects_a_panic' (6) panicked at a.rs:1:1:
@@ -478,38 +478,44 @@ test a::fails ... FAILED
             a.rs:65:5:
             assertion failed:
               left: 1"]]
-    .assert_eq(&panics::of_failed_tests(&output).join("\n"));
+    .assert_eq(&panics::summarize_failed_tests(&output).join("\n"));
 }
 
 #[test]
-fn a_failed_step_fails_the_whole() {
+fn failed_step_fails_run() {
     let step = |command: &str| steps::Step::new("self-test", command);
     assert!(steps::run_all("self-test", &[step("cargo --version")]));
     assert!(!steps::run_all("self-test", &[step("cargo --version"), step("cargo no-such-command")]));
     assert!(!steps::run_all("self-test", &[step("no-such-program-at-all")]));
 
-    let (tests, fails) = ([step("echo Running tests")], [step("no-such-program-at-all")]);
-    assert!(steps::run_beside("self-test", &tests, &[step("cargo --version")]));
-    assert!(!steps::run_beside("self-test", &tests, &fails), "what runs beside tests counts");
-    assert!(steps::run_beside("self-test", &[step("cargo --version")], &fails), "it begins with the tests");
+    let (tests, failing_steps) = ([step("echo Running tests")], [step("no-such-program-at-all")]);
+    assert!(steps::run_with_background("self-test", &tests, &[step("cargo --version")]));
+    assert!(
+        !steps::run_with_background("self-test", &tests, &failing_steps),
+        "a failed background step should fail the run"
+    );
+    assert!(
+        steps::run_with_background("self-test", &[step("cargo --version")], &failing_steps),
+        "background steps should start only when the tests do"
+    );
 }
 
 #[test]
-fn a_step_that_is_stuck_ends_with_all_that_it_began() {
+fn kills_stalled_step_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let pid = dir.path().join("pid");
-    // The second one keeps the output open, as what a test leaves behind does.
+    // The background process keeps the output pipe open, like a process leaked by a test.
     let script = format!("sleep 1000 & echo $! > {}; wait", pid.display());
     let mut step = steps::Step::of("self-test", vec!["sh".into(), "-c".into(), script]);
     step.silence_max = Duration::from_secs(1);
     assert!(!steps::run_all("self-test", &[step]));
-    let left = std::fs::read_to_string(pid).unwrap();
-    let stat = format!("/proc/{}/stat", left.trim());
-    let has_ended = || std::fs::read_to_string(&stat).map_or(true, |state| state.contains(") Z "));
-    let begun = Instant::now();
-    while !has_ended() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "what was killed lives on");
-        // polls: a killed process ends when a processor has time for it.
+    let leaked_pid = std::fs::read_to_string(pid).unwrap();
+    let stat = format!("/proc/{}/stat", leaked_pid.trim());
+    let has_exited = || std::fs::read_to_string(&stat).map_or(true, |state| state.contains(") Z "));
+    let start = Instant::now();
+    while !has_exited() {
+        assert!(start.elapsed() < Duration::from_secs(60), "the killed process is still running");
+        // polls: the killed process, which exits only once it is scheduled.
         std::thread::sleep(Duration::from_millis(10));
     }
 }

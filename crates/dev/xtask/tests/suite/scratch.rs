@@ -7,7 +7,7 @@ use std::process::Command;
 use xtask::scratch::{self, Scratch};
 
 fn stdout(command: &mut Command) -> String {
-    let output = command.output().expect("the command starts");
+    let output = command.output().expect("command should start");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -19,20 +19,20 @@ fn cargo_run(root: &Path) -> String {
 }
 
 #[test]
-fn a_scratch_build_does_not_replace_the_artifacts_of_the_checkout() {
+fn scratch_build_preserves_checkout_artifacts() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path();
-    let program = |word: &str| format!("fn main() {{ print!(\"{word}\"); }}");
+    let main_source = |word: &str| format!("fn main() {{ print!(\"{word}\"); }}");
     let manifest = "[workspace]\n[package]\nname = \"sample\"\nedition = \"2024\"\n";
     fs::create_dir(root.join("src")).unwrap();
     fs::write(root.join("Cargo.toml"), manifest).unwrap();
-    fs::write(root.join("src/main.rs"), program("original")).unwrap();
+    fs::write(root.join("src/main.rs"), main_source("original")).unwrap();
     assert_eq!(cargo_run(root), "original");
 
     let scratch = Scratch::open(root, "copy").unwrap();
     let mut tree = scratch::read_checkout(root).unwrap();
     for word in ["first", "second"] {
-        tree.insert("src/main.rs".into(), program(word).into_bytes());
+        tree.insert("src/main.rs".into(), main_source(word).into_bytes());
         scratch.sync(&tree).unwrap();
         let binaries = scratch.build(&["sample"], false).unwrap();
         assert_eq!(stdout(&mut Command::new(binaries.join("sample"))), word);

@@ -1,10 +1,10 @@
-//! The repository keeps its own rules. What they say is tested in `rules.rs`.
+//! Checks that the repository passes the tidy rules. The rules themselves are tested in `rules.rs`.
 
 use xtask::tidy;
 
 #[test]
-fn the_repository_keeps_its_rules() {
-    let report = tidy::check_repository().expect("the repository can be read");
+fn repository_passes_tidy() {
+    let report = tidy::check_repository().expect("repository should be readable");
     println!("{}", report.sizes);
     assert!(report.findings.is_empty(), "\n{report}");
 }

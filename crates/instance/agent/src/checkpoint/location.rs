@@ -3,18 +3,19 @@
 use super::MemoryCheckpoint;
 use std::path::PathBuf;
 
-/// Where an agent remembers its identity and its tasks.
+/// Where an agent persists its identity and its tasks.
 #[derive(Debug, Clone)]
 pub enum StateLocation {
-    /// A directory of this agent alone; made if it is missing (`ECS_DATADIR`).
+    /// A directory used only by this agent, created if missing (`ECS_DATADIR`).
     Directory(PathBuf),
-    /// Memory: for simulated fleets. Whoever keeps the value can start the agent again with what it knew.
+    /// In memory, for simulated fleets. Keep a clone to restart the agent with the same state.
     Memory(MemoryCheckpoint),
 }
 
 impl StateLocation {
-    /// The directory by the path by which something in it can be mounted into a container: one without links.
-    pub(crate) fn mountable(&self) -> Option<PathBuf> {
+    /// Returns the directory's path without symbolic links, as required for mounting its contents into a
+    /// container.
+    pub(crate) fn mountable_dir(&self) -> Option<PathBuf> {
         let Self::Directory(dir) = self else { return None };
         dir.canonicalize().or_else(|_| std::path::absolute(dir)).ok()
     }

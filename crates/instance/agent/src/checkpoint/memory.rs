@@ -1,4 +1,4 @@
-//! The memory of an agent without a disk: simulated fleets and tests.
+//! An in-memory checkpoint store, for simulated fleets and tests.
 
 use super::store::Records;
 use parking_lot::Mutex;
@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// What an agent remembers, in memory. Clones share it; it outlives the agent as long as anybody holds a clone.
+/// An in-memory checkpoint. Clones share the same state, which outlives the agent as long as a clone exists.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryCheckpoint {
     records: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
 }
 
 impl MemoryCheckpoint {
-    /// Another one with the same in it: a backup, or the disk of a cloned machine.
+    /// Returns an independent copy, like a backup or the disk of a cloned host.
     #[must_use]
     pub fn copy(&self) -> Self {
         Self { records: Arc::new(Mutex::new(self.records.lock().clone())) }

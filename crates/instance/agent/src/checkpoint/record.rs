@@ -1,4 +1,4 @@
-//! What is remembered, as messages and back.
+//! Checkpoint records and their protobuf encoding.
 
 use crate::firelens;
 use barque_image::reference;
@@ -6,7 +6,7 @@ use barque_model::task::NetworkBinding;
 use barque_model::{
     ContainerDefinition, HealthStatus, InstanceId, StopCode, Task, TaskDefinition, TaskStatus,
 };
-use barque_model_codec::convert::{time_from_proto, time_to_proto, word};
+use barque_model_codec::convert::{parse_enum, time_from_proto, time_to_proto};
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::agent::v1 as wire;
 use barque_task_engine::{ContainerProgress, Phase, Progress, StopCause};
@@ -14,7 +14,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Who the agent is.
+/// The agent's identity and session state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Identity {
     pub(crate) instance: Option<InstanceId>,
@@ -29,17 +29,17 @@ pub(crate) struct Identity {
     pub(crate) incarnation: String,
 }
 
-/// One task as it is remembered.
+/// The checkpointed state of one task.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TaskMemory {
+pub(crate) struct TaskState {
     pub(crate) generation: u64,
-    /// Shared, as the next two: all else is copied with each step of the task.
+    /// This field and the next two are shared, because the record is cloned at every step of the task.
     pub(crate) task: Arc<Task>,
     pub(crate) definition: Arc<TaskDefinition>,
-    /// What the images of its containers stand for, by the container's name: that of all tasks of a service's revision.
+    /// Image digests by container name. They are the same for all tasks of a service revision.
     pub(crate) image_digests: Arc<BTreeMap<String, String>>,
     pub(crate) progress: Progress,
-    pub(crate) end_is_committed: bool,
+    pub(crate) is_stop_committed: bool,
 }
 
 impl Identity {
@@ -49,7 +49,7 @@ impl Identity {
             "" => None,
             text => Some(text.parse().map_err(|error: barque_model::Invalid| DecodeError::Corrupt {
                 field: "instance",
-                why: error.to_string(),
+                reason: error.to_string(),
             })?),
         };
         Ok(Self {
@@ -82,43 +82,43 @@ impl Identity {
     }
 }
 
-impl TaskMemory {
+impl TaskState {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let record = wire::TaskRecord::decode(bytes)?;
         let assignment = record.assignment.ok_or(DecodeError::Missing { field: "assignment" })?;
         let (task, definition) = assigned(&assignment)?;
         let image_digests = Arc::new(assignment.image_digests);
-        let progress = progress_from(record.progress.unwrap_or_default())?;
-        let (generation, end_is_committed) = (assignment.generation, record.end_is_committed);
+        let progress = progress_from_proto(record.progress.unwrap_or_default())?;
+        let (generation, is_stop_committed) = (assignment.generation, record.end_is_committed);
         let (task, definition) = (Arc::new(task), Arc::new(definition));
-        Ok(Self { generation, task, definition, image_digests, progress, end_is_committed })
+        Ok(Self { generation, task, definition, image_digests, progress, is_stop_committed })
     }
 
-    /// The role as which the agent acts for the task; empty if there is none.
+    /// Returns the task's execution role, or an empty string if it has none.
     pub(crate) fn execution_role(&self) -> &str {
         let overridden = &self.task.overrides.execution_role_arn;
         if overridden.is_empty() { &self.definition.spec.execution_role_arn } else { overridden }
     }
 
-    /// The name by which the image of a container is asked for.
-    pub(crate) fn image_of(&self, container: &ContainerDefinition) -> String {
+    /// Returns the image reference to pull for a container, pinned to its digest if that is known.
+    pub(crate) fn image_reference(&self, container: &ContainerDefinition) -> String {
         match self.image_digests.get(&container.name) {
             Some(digest) => reference::with_digest(&container.image, digest),
             None => container.image.clone(),
         }
     }
 
-    /// Its containers, with images by the names that are asked for.
+    /// Returns the container definitions with their resolved image references.
     pub(crate) fn containers(&self) -> Vec<ContainerDefinition> {
-        let named = |container: &ContainerDefinition| {
-            let image = self.image_of(container);
+        let resolved = |container: &ContainerDefinition| {
+            let image = self.image_reference(container);
             ContainerDefinition { image, ..container.clone() }
         };
-        self.definition.spec.containers.iter().map(named).collect()
+        self.definition.spec.containers.iter().map(resolved).collect()
     }
 
-    /// The part of the record that an assignment changes.
-    pub(crate) fn encode_assigned(&self) -> Vec<u8> {
+    /// Encodes the part of the record that changes only with an assignment.
+    pub(crate) fn encode_assignment(&self) -> Vec<u8> {
         let assignment = wire::Assignment {
             generation: self.generation,
             task: Some(self.task.to_proto()),
@@ -128,25 +128,25 @@ impl TaskMemory {
         wire::TaskRecord { assignment: Some(assignment), ..wire::TaskRecord::default() }.encode_to_vec()
     }
 
-    /// The whole record, with the part that an assignment changes as it was encoded last: fields of a message may follow each other
-    /// in any pieces.
+    /// Encodes the whole record, reusing the encoded assignment part. Protobuf allows a message to be
+    /// concatenated from parts.
     pub(crate) fn encode(&self, assigned: &[u8]) -> Vec<u8> {
-        let progress = Some(progress_to(&self.progress));
-        let rest = wire::TaskRecord { assignment: None, progress, end_is_committed: self.end_is_committed };
+        let progress = Some(progress_to_proto(&self.progress));
+        let rest = wire::TaskRecord { assignment: None, progress, end_is_committed: self.is_stop_committed };
         [assigned, &rest.encode_to_vec()].concat()
     }
 }
 
-/// The task and its definition of an assignment, with all that follows from the definition.
+/// Decodes the task and definition of an assignment, and adds the settings implied by FireLens.
 pub(crate) fn assigned(assignment: &wire::Assignment) -> Result<(Task, TaskDefinition), DecodeError> {
     let task = assignment.task.clone().ok_or(DecodeError::Missing { field: "task" })?;
     let definition = assignment.definition.clone().ok_or(DecodeError::Missing { field: "definition" })?;
     let mut definition = TaskDefinition::from_proto(definition)?;
-    firelens::connect(&mut definition.spec);
+    firelens::apply_router_settings(&mut definition.spec);
     Ok((Task::from_proto(task)?, definition))
 }
 
-fn progress_to(progress: &Progress) -> wire::TaskProgress {
+fn progress_to_proto(progress: &Progress) -> wire::TaskProgress {
     let stop = |cause: &StopCause| wire::StopCause {
         code: cause.code.map(|code| code.as_str().to_owned()).unwrap_or_default(),
         reason: cause.reason.clone(),
@@ -162,18 +162,18 @@ fn progress_to(progress: &Progress) -> wire::TaskProgress {
         started_at_ms: time_to_proto(progress.started_at),
         execution_stopped_at_ms: time_to_proto(progress.execution_stopped_at),
         stopped_at_ms: time_to_proto(progress.stopped_at),
-        containers: progress.containers.iter().map(container_to).collect(),
+        containers: progress.containers.iter().map(container_to_proto).collect(),
     }
 }
 
-fn progress_from(record: wire::TaskProgress) -> Result<Progress, DecodeError> {
+fn progress_from_proto(record: wire::TaskProgress) -> Result<Progress, DecodeError> {
     let stop = |cause: wire::StopCause| -> Result<StopCause, DecodeError> {
         let code =
-            (!cause.code.is_empty()).then(|| word(&cause.code, "code", StopCode::parse)).transpose()?;
+            (!cause.code.is_empty()).then(|| parse_enum(&cause.code, "code", StopCode::parse)).transpose()?;
         Ok(StopCause { code, reason: cause.reason })
     };
-    let status =
-        (!record.last_status.is_empty()).then(|| word(&record.last_status, "last_status", TaskStatus::parse));
+    let status = (!record.last_status.is_empty())
+        .then(|| parse_enum(&record.last_status, "last_status", TaskStatus::parse));
     Ok(Progress {
         last_status: status.transpose()?,
         stop: record.stop.map(stop).transpose()?,
@@ -185,11 +185,11 @@ fn progress_from(record: wire::TaskProgress) -> Result<Progress, DecodeError> {
         started_at: time_from_proto(record.started_at_ms),
         execution_stopped_at: time_from_proto(record.execution_stopped_at_ms),
         stopped_at: time_from_proto(record.stopped_at_ms),
-        containers: record.containers.into_iter().map(container_from).collect::<Result<_, _>>()?,
+        containers: record.containers.into_iter().map(container_from_proto).collect::<Result<_, _>>()?,
     })
 }
 
-fn container_to(progress: &ContainerProgress) -> wire::ContainerProgress {
+fn container_to_proto(progress: &ContainerProgress) -> wire::ContainerProgress {
     wire::ContainerProgress {
         phase: phase_name(progress.phase).to_owned(),
         runtime_id: progress.runtime_id.clone(),
@@ -207,21 +207,21 @@ fn container_to(progress: &ContainerProgress) -> wire::ContainerProgress {
         checked_at_ms: time_to_proto(progress.checked_at),
         failed_checks: progress.failed_checks,
         restarts: progress.restarts,
-        restarts_in_row: progress.restarts_in_row,
+        consecutive_restarts: progress.consecutive_restarts,
         health_since_ms: time_to_proto(progress.health_since),
         created_at_ms: time_to_proto(progress.created_at),
         is_from_registry: progress.is_from_registry,
     }
 }
 
-fn container_from(record: wire::ContainerProgress) -> Result<ContainerProgress, DecodeError> {
+fn container_from_proto(record: wire::ContainerProgress) -> Result<ContainerProgress, DecodeError> {
     Ok(ContainerProgress {
-        phase: word(&record.phase, "phase", parse_phase)?,
+        phase: parse_enum(&record.phase, "phase", parse_phase)?,
         runtime_id: record.runtime_id,
         image_digest: record.image_digest,
         exit_code: record.exit_code,
         reason: record.reason,
-        health: word(&record.health, "health", HealthStatus::parse)?,
+        health: parse_enum(&record.health, "health", HealthStatus::parse)?,
         bindings: Vec::<NetworkBinding>::from_proto(record.bindings)?,
         started_at: time_from_proto(record.started_at_ms),
         finished_at: time_from_proto(record.finished_at_ms),
@@ -232,7 +232,7 @@ fn container_from(record: wire::ContainerProgress) -> Result<ContainerProgress, 
         checked_at: time_from_proto(record.checked_at_ms),
         failed_checks: record.failed_checks,
         restarts: record.restarts,
-        restarts_in_row: record.restarts_in_row,
+        consecutive_restarts: record.consecutive_restarts,
         health_since: time_from_proto(record.health_since_ms),
         created_at: time_from_proto(record.created_at_ms),
         is_from_registry: record.is_from_registry,

@@ -2,13 +2,14 @@
 
 use std::io;
 
-/// A small ordered map of bytes that outlives the agent.
+/// A small, ordered, persistent key-value store.
 #[async_trait::async_trait]
 pub(crate) trait Records: Send + Sync + 'static {
-    /// Puts a value, or takes it away. Durable soon, and certainly after the next [`Records::sync`].
+    /// Sets a value, or deletes it with `None`. The change becomes durable soon, and at the latest by the
+    /// next [`Records::sync`].
     fn put(&self, key: Vec<u8>, value: Option<Vec<u8>>) -> io::Result<()>;
-    /// Everything, in order.
+    /// Returns all records in key order.
     fn all(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>>;
-    /// Waits until all that was put is durable, or has found no room on the disk.
+    /// Waits until all earlier changes are durable, or have been deferred because the disk is full.
     async fn sync(&self) -> io::Result<()>;
 }

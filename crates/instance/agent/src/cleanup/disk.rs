@@ -1,35 +1,36 @@
-//! When a disk has too little room. Pure.
+//! Free space thresholds for disks. This module is pure.
 
 use barque_runtime::Disk;
 use std::path::{Path, PathBuf};
 
-/// More than this is enough, however large the disk.
-const ENOUGH_BYTES: u64 = 4 << 30;
+/// Upper bound of the threshold, regardless of disk size.
+const THRESHOLD_BYTES_MAX: u64 = 4 << 30;
 
-/// Judges disks.
+/// Evaluates disks against the free space threshold.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Judge {
-    /// Below this a disk is nearly full.
+pub(super) struct DiskThreshold {
+    /// The percentage of free space below which a disk is nearly full.
     pub(super) free_percent_min: u32,
 }
 
-impl Judge {
-    /// With less free a disk of this size is nearly full.
+impl DiskThreshold {
+    /// Returns the free bytes below which a disk of this size is nearly full.
     pub(super) fn limit(self, total_bytes: u64) -> u64 {
-        (total_bytes / 100).saturating_mul(self.free_percent_min.into()).min(ENOUGH_BYTES)
+        (total_bytes / 100).saturating_mul(self.free_percent_min.into()).min(THRESHOLD_BYTES_MAX)
     }
 
-    /// Time to remove what nobody needs: before the disk is nearly full, so that it need not come to that.
-    pub(super) fn is_tight(self, disk: &Disk) -> bool {
+    /// Returns whether to start garbage collection. This triggers before the disk is nearly full, in order to
+    /// prevent that.
+    pub(super) fn is_low(self, disk: &Disk) -> bool {
         disk.free_bytes < self.limit(disk.total_bytes) / 2 * 3
     }
 
-    /// A disk that is nearly full. The one that `was` it needs a quarter more than the limit to be well again: what is told to the
-    /// masters should not change with each look.
-    pub(super) fn full(self, disks: &[Disk], was: Option<&Path>) -> Option<PathBuf> {
+    /// Returns a disk that is nearly full. The disk that `previous` full recovers only at 125% of the
+    /// threshold, so that the state reported to the masters does not flap.
+    pub(super) fn find_full(self, disks: &[Disk], previous: Option<&Path>) -> Option<PathBuf> {
         let is_full = |disk: &&Disk| {
             let limit = self.limit(disk.total_bytes);
-            disk.free_bytes < if was == Some(&disk.path) { limit + limit / 4 } else { limit }
+            disk.free_bytes < if previous == Some(&disk.path) { limit + limit / 4 } else { limit }
         };
         disks.iter().find(is_full).map(|disk| disk.path.clone())
     }
@@ -39,37 +40,37 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// Judges a disk of so many MiB as its free room changes: `!` is nearly full, `,` is tight.
-    fn judge(total_mib: u64, free_mib: &[u64]) -> String {
-        let judge = Judge { free_percent_min: 10 };
+    /// Evaluates a disk of `total_mib` as its free space changes: `!` is nearly full and `,` is low.
+    fn classify(total_mib: u64, free_mib: &[u64]) -> String {
+        let judge = DiskThreshold { free_percent_min: 10 };
         let mut full = None;
-        let mut look = |free: &u64| {
+        let mut evaluate = |free: &u64| {
             let (free_bytes, total_bytes) = (free << 20, total_mib << 20);
             let disk = Disk { path: "/d".into(), free_bytes, total_bytes, has_images: true };
-            full = judge.full(std::slice::from_ref(&disk), full.as_deref());
+            full = judge.find_full(std::slice::from_ref(&disk), full.as_deref());
             match full {
                 Some(_) => '!',
-                None if judge.is_tight(&disk) => ',',
+                None if judge.is_low(&disk) => ',',
                 None => '.',
             }
         };
-        free_mib.iter().map(&mut look).collect()
+        free_mib.iter().map(&mut evaluate).collect()
     }
 
     #[test]
-    fn a_full_disk_is_well_again_only_with_some_room_to_spare() {
-        assert_eq!(judge(1000, &[500, 149, 101, 99, 101, 124, 126, 101, 151]), ".,,!!!,,.");
+    fn full_disk_recovers_with_hysteresis() {
+        assert_eq!(classify(1000, &[500, 149, 101, 99, 101, 124, 126, 101, 151]), ".,,!!!,,.");
     }
 
     #[test]
-    fn some_gigabytes_are_enough_on_any_disk() {
-        assert_eq!(judge(1 << 20, &[7000, 5000, 4000]), ".,!");
+    fn threshold_is_capped_on_large_disks() {
+        assert_eq!(classify(1 << 20, &[7000, 5000, 4000]), ".,!");
     }
 
     #[test]
-    fn who_wants_no_limit_has_none() {
+    fn zero_percent_disables_threshold() {
         let disk = Disk { path: "/d".into(), free_bytes: 0, total_bytes: 1000, has_images: true };
-        let judge = Judge { free_percent_min: 0 };
-        assert!(!judge.is_tight(&disk) && judge.full(&[disk], None).is_none());
+        let threshold = DiskThreshold { free_percent_min: 0 };
+        assert!(!threshold.is_low(&disk) && threshold.find_full(&[disk], None).is_none());
     }
 }

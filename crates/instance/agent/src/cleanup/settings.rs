@@ -1,38 +1,41 @@
-//! What may be cleared away, and when.
+//! Garbage collection settings.
 
-use super::disk::Judge;
+use super::disk::DiskThreshold;
 use std::time::Duration;
 
-/// What an agent clears away by itself. The defaults are those of ECS's agent, where it has the same.
+/// Garbage collection settings. The defaults match the Amazon ECS agent where it has an equivalent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cleanup {
-    /// How long what a stopped task left stays: containers, logs, volumes (`ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION`).
+    /// How long a stopped task's containers, logs and volumes are retained
+    /// (`ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION`).
     pub task_wait: Duration,
-    /// Up to so much longer, another time for each task, so that what ended together does not go together
-    /// (`ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION_JITTER`).
+    /// Maximum per-task jitter added to `task_wait`, so that tasks that stop together are not removed
+    /// together (`ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION_JITTER`).
     pub task_wait_jitter: Duration,
-    /// Remove images that no task needs (`ECS_DISABLE_IMAGE_CLEANUP` is the opposite). Where tasks prefer images that are here
-    /// ([`barque_runtime::PullBehavior::PreferCached`]), all stay, as in ECS.
+    /// Whether to remove unused images (the inverse of `ECS_DISABLE_IMAGE_CLEANUP`). As in ECS, no images are
+    /// removed with [`barque_runtime::PullBehavior::PreferCached`].
     pub images: bool,
-    /// How often (`ECS_IMAGE_CLEANUP_INTERVAL`).
+    /// Interval of image garbage collection (`ECS_IMAGE_CLEANUP_INTERVAL`).
     pub image_interval: Duration,
-    /// How long nobody must have asked for an image (`ECS_IMAGE_MINIMUM_CLEANUP_AGE`).
+    /// Minimum time since an image was last used (`ECS_IMAGE_MINIMUM_CLEANUP_AGE`).
     pub image_age_min: Duration,
-    /// How many images go at a time, those first that were not asked for the longest (`ECS_NUM_IMAGES_DELETE_PER_CYCLE`).
+    /// Maximum number of images removed per cycle, least recently used first
+    /// (`ECS_NUM_IMAGES_DELETE_PER_CYCLE`).
     pub images_per_cycle: usize,
-    /// Images that always stay (`ECS_EXCLUDE_UNTRACKED_IMAGE`).
+    /// Images that are never removed (`ECS_EXCLUDE_UNTRACKED_IMAGE`).
     pub kept_images: Vec<String>,
-    /// A disk with less free than this, and less than 4 GiB, is nearly full: no more tasks come. 0 never looks.
+    /// A disk with less than this percentage free, and less than 4 GiB, is nearly full and blocks new tasks.
+    /// 0 disables the check.
     pub disk_free_percent_min: u32,
-    /// How often disks are looked at.
+    /// Interval of disk checks.
     pub disk_interval: Duration,
 }
 
 impl Cleanup {
-    /// With less free a disk of this size gets no more tasks.
+    /// Returns the free bytes below which a disk of this size blocks new tasks.
     #[must_use]
     pub fn free_bytes_min(&self, total_bytes: u64) -> u64 {
-        Judge { free_percent_min: self.disk_free_percent_min }.limit(total_bytes)
+        DiskThreshold { free_percent_min: self.disk_free_percent_min }.limit(total_bytes)
     }
 }
 

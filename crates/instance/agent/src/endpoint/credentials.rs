@@ -1,9 +1,9 @@
-//! Credentials of a task's role: those that the agent's configuration names for it, else those that a master gives for a while.
+//! Task role credentials: static ones from the agent's configuration, or else temporary ones from a master.
 
-use super::visitor::Visitor;
+use super::caller::Caller;
 use crate::clock::wall_ms;
-use crate::naming::civil;
-use crate::role::of_role;
+use crate::naming::format_rfc3339;
+use crate::role::static_credentials;
 use axum::Json;
 use axum::http::StatusCode;
 use barque_model::Timestamp;
@@ -23,12 +23,14 @@ enum FetchError {
     Rpc(#[from] tonic::Status),
 }
 
-/// What is configured is told to hold for so long: clients ask again before, and so learn of another configuration.
-const CONFIGURED_MS: u64 = 60 * 60 * 1000;
-/// With less time left, others are asked for. Clients do that too, a quarter of an hour before the end at the earliest.
-const RENEWED_BEFORE_MS: u64 = 30 * 60 * 1000;
-/// How long a master may take. Clients of AWS wait for two seconds, and then ask again.
-const CALL_TIME_MAX: Duration = Duration::from_secs(2);
+/// Reported lifetime of static credentials. Clients refresh them before they expire and so pick up
+/// configuration changes.
+const STATIC_LIFETIME_MS: u64 = 60 * 60 * 1000;
+/// Remaining lifetime below which credentials are renewed. AWS clients refresh at most 15 minutes before
+/// expiry.
+const RENEW_BEFORE_MS: u64 = 30 * 60 * 1000;
+/// Timeout for the call to a master. AWS clients wait two seconds and then retry.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -41,33 +43,35 @@ pub(super) struct Document {
 }
 
 #[derive(Serialize)]
-pub(super) struct Refusal {
+pub(super) struct ErrorBody {
     code: &'static str,
     message: String,
     #[serde(rename = "HTTPErrorCode")]
     status: u16,
 }
 
-pub(super) async fn of_task(visitor: Visitor) -> Result<Json<Document>, (StatusCode, Json<Refusal>)> {
-    let refusal = |status: StatusCode, code, message| {
-        (status, Json(Refusal { code, message, status: status.as_u16() }))
+pub(super) async fn task_credentials(
+    caller: Caller,
+) -> Result<Json<Document>, (StatusCode, Json<ErrorBody>)> {
+    let error = |status: StatusCode, code, message| {
+        (status, Json(ErrorBody { code, message, status: status.as_u16() }))
     };
-    let (memory, roles) = (&visitor.view.memory, &visitor.door.endpoint.roles);
+    let (memory, roles) = (&caller.view.state, &caller.listener.endpoint.roles);
     let role = memory.task.overrides.task_role(&memory.definition.spec);
     if role.is_empty() {
         let message = "The task has no role.".to_owned();
-        return Err(refusal(StatusCode::BAD_REQUEST, "NoCredentialsAssociated", message));
+        return Err(error(StatusCode::BAD_REQUEST, "NoCredentialsAssociated", message));
     }
-    let given = match of_role(roles, role) {
+    let given = match static_credentials(roles, role) {
         Some(configured) => GetRoleCredentialsResponse {
             role_arn: role.to_owned(),
             access_key_id: configured.access_key_id.clone(),
             secret_access_key: configured.secret_access_key.clone(),
             session_token: configured.session_token.clone(),
-            expires_at_ms: wall_ms() + CONFIGURED_MS,
+            expires_at_ms: wall_ms() + STATIC_LIFETIME_MS,
         },
-        None => given(&visitor).await.map_err(|why| {
-            refusal(StatusCode::INTERNAL_SERVER_ERROR, "CredentialsUninitialized", why.to_string())
+        None => temporary(&caller).await.map_err(|reason| {
+            error(StatusCode::INTERNAL_SERVER_ERROR, "CredentialsUninitialized", reason.to_string())
         })?,
     };
     Ok(Json(Document {
@@ -75,41 +79,43 @@ pub(super) async fn of_task(visitor: Visitor) -> Result<Json<Document>, (StatusC
         access_key_id: given.access_key_id,
         secret_access_key: given.secret_access_key,
         token: given.session_token,
-        expiration: civil(Timestamp(given.expires_at_ms)),
+        expiration: format_rfc3339(Timestamp(given.expires_at_ms)),
     }))
 }
 
-/// What a master gave for the task before, while enough of its time is left or no master gives anything else.
-async fn given(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, FetchError> {
-    let (endpoint, task) = (&visitor.door.endpoint, visitor.view.id);
-    let left_ms = |given: &GetRoleCredentialsResponse| given.expires_at_ms.saturating_sub(wall_ms());
-    let before = endpoint.given.0.lock().get(&task).cloned().filter(|given| left_ms(given) > 0);
-    if let Some(before) = &before
-        && left_ms(before) > RENEWED_BEFORE_MS
+/// Returns the task's temporary credentials. Cached ones are used while they have enough time left, or if
+/// renewal fails.
+async fn temporary(caller: &Caller) -> Result<GetRoleCredentialsResponse, FetchError> {
+    let (endpoint, task) = (&caller.listener.endpoint, caller.view.id);
+    let remaining_ms = |given: &GetRoleCredentialsResponse| given.expires_at_ms.saturating_sub(wall_ms());
+    let cached =
+        endpoint.credential_cache.0.lock().get(&task).cloned().filter(|given| remaining_ms(given) > 0);
+    if let Some(cached) = &cached
+        && remaining_ms(cached) > RENEW_BEFORE_MS
     {
-        return Ok(before.clone());
+        return Ok(cached.clone());
     }
-    match ask(visitor).await {
+    match fetch(caller).await {
         Ok(new) => {
-            let mut all = endpoint.given.0.lock();
-            all.retain(|_, given| left_ms(given) > 0);
-            all.insert(task, new.clone());
+            let mut cache = endpoint.credential_cache.0.lock();
+            cache.retain(|_, given| remaining_ms(given) > 0);
+            cache.insert(task, new.clone());
             Ok(new)
         }
-        Err(why) => before.ok_or(why),
+        Err(reason) => cached.ok_or(reason),
     }
 }
 
-async fn ask(visitor: &Visitor) -> Result<GetRoleCredentialsResponse, FetchError> {
-    let endpoint = &visitor.door.endpoint;
+async fn fetch(caller: &Caller) -> Result<GetRoleCredentialsResponse, FetchError> {
+    let endpoint = &caller.listener.endpoint;
     let master = endpoint.master.borrow().clone().ok_or(FetchError::Disconnected)?;
     let instance = endpoint.session.lock().identity.instance;
     let request = GetRoleCredentialsRequest {
         instance: instance.map(|id| id.to_string()).unwrap_or_default(),
-        task: visitor.view.id.to_string(),
+        task: caller.view.id.to_string(),
     };
     let mut client = TaskServiceClient::new(master.session);
-    let asked = tokio::time::timeout(CALL_TIME_MAX, client.get_role_credentials(request)).await;
-    let answer = asked.map_err(|_| FetchError::Timeout)?;
-    Ok(answer?.into_inner())
+    let result = tokio::time::timeout(CALL_TIMEOUT, client.get_role_credentials(request)).await;
+    let response = result.map_err(|_| FetchError::Timeout)?;
+    Ok(response?.into_inner())
 }

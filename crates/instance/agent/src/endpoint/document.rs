@@ -1,10 +1,10 @@
-//! Tasks and containers in the shape of Amazon's task metadata, versions 2 to 4.
+//! Task and container documents in the format of Amazon's task metadata endpoint, versions 2 to 4.
 
+use super::caller::Caller;
 use super::state::Owner;
-use super::visitor::Visitor;
 use crate::clock::{ClockState, wall_ms};
-use crate::engine::{ContainerView, TaskView, each_port, serves_names};
-use crate::naming::{civil, docker_name, scope};
+use crate::engine::{ContainerView, TaskView, each_port, uses_dns_port};
+use crate::naming::{docker_name, format_rfc3339, scope};
 use barque_model::container_definition::{LogDriver, MountPoint};
 use barque_model::task::NetworkBinding;
 use barque_model::task_definition::NetworkMode;
@@ -48,16 +48,16 @@ pub(super) struct Task {
     fault_injection_enabled: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     task_tags: Option<BTreeMap<String, String>>,
-    /// Those that the agent was started with: others may have been given to the instance since.
+    /// The tags that the agent was started with. The instance may have been tagged further since.
     #[serde(skip_serializing_if = "Option::is_none")]
     container_instance_tags: Option<BTreeMap<String, String>>,
 }
 
-/// How sure the machine is of its clock.
+/// The accuracy of the host's clock.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct ClockDrift {
-    /// It is off by at most so many milliseconds.
+    /// Maximum clock error in milliseconds.
     clock_error_bound: f64,
     reference_timestamp: String,
     clock_synchronization_status: &'static str,
@@ -68,7 +68,7 @@ impl ClockDrift {
         let state = ClockState::read()?;
         Some(Self {
             clock_error_bound: Duration::from_micros(state.error_max_us).as_secs_f64() * 1000.0,
-            reference_timestamp: civil(Timestamp(wall_ms()))?,
+            reference_timestamp: format_rfc3339(Timestamp(wall_ms()))?,
             clock_synchronization_status: if state.is_synchronized {
                 "SYNCHRONIZED"
             } else {
@@ -78,7 +78,7 @@ impl ClockDrift {
     }
 }
 
-/// The disk that a task of launch type `FARGATE` has for itself, in MiB.
+/// The ephemeral storage of a `FARGATE` task, in MiB.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Storage {
@@ -95,7 +95,7 @@ impl From<&Disk> for Storage {
     }
 }
 
-/// Bounds of a whole task: cores, and MiB.
+/// Task-level limits, in cores and MiB.
 #[derive(Serialize)]
 struct TaskLimits {
     #[serde(rename = "CPU", skip_serializing_if = "Option::is_none")]
@@ -141,12 +141,12 @@ pub(super) struct Container {
     log_driver: &'static str,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     log_options: BTreeMap<String, String>,
-    /// Lines that its log driver could not take; Amazon's agent does not tell that.
+    /// Number of lines that the log driver dropped. Amazon's agent does not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     dropped_log_lines: Option<u64>,
 }
 
-/// Bounds of a container: CPU units, and MiB.
+/// Container limits, in CPU units and MiB.
 #[derive(Serialize)]
 struct ContainerLimits {
     #[serde(rename = "CPU")]
@@ -175,13 +175,13 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// One without an interface that has a story of its own.
+    /// Creates a network entry without interface details.
     pub(crate) fn plain(mode: NetworkMode, ipv4_addresses: Vec<Ipv4Addr>) -> Self {
         Self { network_mode: mode.as_str(), ipv4_addresses, interface: None }
     }
 }
 
-/// What is told beside its address of an interface that a task has for itself.
+/// Details of an `awsvpc` interface.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Interface {
@@ -205,7 +205,7 @@ struct Health {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     status_since: Option<String>,
-    /// Of the last check.
+    /// The exit code of the last check.
     #[serde(skip_serializing_if = "Option::is_none")]
     exit_code: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -215,7 +215,7 @@ struct Health {
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Volume {
-    /// Of one that has a name; what lies at a path of the machine has none.
+    /// The name of a named volume. Host path mounts have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     docker_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -223,26 +223,26 @@ pub(crate) struct Volume {
     destination: String,
 }
 
-/// Writes what one visitor may see of its task.
-pub(super) struct Writer<'a> {
-    visitor: &'a Visitor,
+/// Builds the metadata documents for a caller's task.
+pub(super) struct DocumentBuilder<'a> {
+    caller: &'a Caller,
     view: &'a TaskView,
     scope: Scope,
 }
 
-impl<'a> Writer<'a> {
-    pub(super) fn new(visitor: &'a Visitor) -> Self {
-        let scope = scope(&visitor.door.endpoint.session.lock().identity);
-        Self { visitor, view: &visitor.view, scope }
+impl<'a> DocumentBuilder<'a> {
+    pub(super) fn new(caller: &'a Caller) -> Self {
+        let scope = scope(&caller.listener.endpoint.session.lock().identity);
+        Self { caller, view: &caller.view, scope }
     }
 
-    /// The task; `disk` is the one that its containers fill, if they have it for themselves.
+    /// Builds the task document. `disk` is the task's dedicated disk, if it has one.
     pub(super) fn task(&self, with_tags: bool, disk: Option<&Disk>) -> Task {
-        let (task, spec) = (&self.view.memory.task, &self.view.memory.definition.spec);
+        let (task, spec) = (&self.view.state.task, &self.view.state.definition.spec);
         let report = &self.view.report;
         let cpu_units = task.overrides.cpu_units.or(spec.cpu_units);
         let memory_mib = task.overrides.memory_mib.or(spec.memory_mib);
-        let time = |at: Option<Timestamp>| at.and_then(civil);
+        let time = |at: Option<Timestamp>| at.and_then(format_rfc3339);
         Task {
             cluster: task.cluster.to_string(),
             task_arn: self.scope.task(&task.cluster, task.id),
@@ -259,25 +259,29 @@ impl<'a> Writer<'a> {
             pull_started_at: time(report.pull_started_at),
             pull_stopped_at: time(report.pull_stopped_at),
             execution_stopped_at: time(report.execution_stopped_at),
-            availability_zone: self.visitor.door.endpoint.zone.clone(),
+            availability_zone: self.caller.listener.endpoint.zone.clone(),
             launch_type: task.launch_type.as_str(),
-            containers: spec.containers.iter().filter_map(|each| self.container(&each.name)).collect(),
+            containers: spec
+                .containers
+                .iter()
+                .filter_map(|container| self.container(&container.name))
+                .collect(),
             clock_drift: ClockDrift::read(),
             ephemeral_storage_metrics: disk.map(Storage::from),
             fault_injection_enabled: spec.enable_fault_injection == Some(true),
             task_tags: with_tags.then(|| by_key(&task.tags)),
-            container_instance_tags: with_tags.then(|| by_key(&self.visitor.door.endpoint.tags)),
+            container_instance_tags: with_tags.then(|| by_key(&self.caller.listener.endpoint.tags)),
         }
     }
 
     pub(super) fn container(&self, name: &str) -> Option<Container> {
-        let definition = self.view.memory.definition.spec.container(name)?;
+        let definition = self.view.state.definition.spec.container(name)?;
         let report = self.view.report.containers.iter().find(|report| report.name == name)?;
         let progress = self.view.containers.iter().find(|container| container.name == name)?;
-        let task = &self.view.memory.task;
-        let over = task.overrides.containers.iter().find(|over| over.name == name);
+        let task = &self.view.state.task;
+        let overrides = task.overrides.containers.iter().find(|overrides| overrides.name == name);
         let log = definition.log_configuration.as_ref();
-        let delivery = self.visitor.door.endpoint.log_deliveries.progress(task.id, name);
+        let delivery = self.caller.listener.endpoint.log_deliveries.progress(task.id, name);
         Some(Container {
             docker_id: report.runtime_id.clone(),
             name: name.to_owned(),
@@ -290,20 +294,22 @@ impl<'a> Writer<'a> {
             known_status: report.last_status.as_str(),
             exit_code: report.exit_code,
             limits: ContainerLimits {
-                cpu_units: over.and_then(|over| over.cpu_units).unwrap_or(definition.cpu_units),
-                memory_mib: over
-                    .and_then(|over| over.memory_mib)
+                cpu_units: overrides
+                    .and_then(|overrides| overrides.cpu_units)
+                    .unwrap_or(definition.cpu_units),
+                memory_mib: overrides
+                    .and_then(|overrides| overrides.memory_mib)
                     .or(definition.memory_mib)
                     .unwrap_or_default(),
             },
-            created_at: progress.created_at.and_then(civil),
-            started_at: progress.started_at.and_then(civil),
-            finished_at: progress.finished_at.and_then(civil),
+            created_at: progress.created_at.and_then(format_rfc3339),
+            started_at: progress.started_at.and_then(format_rfc3339),
+            finished_at: progress.finished_at.and_then(format_rfc3339),
             restart_count: progress.restarts,
             r#type: "NORMAL",
             networks: self.networks(name),
             health: definition.health_check.is_some().then(|| self.health(report, progress)),
-            volumes: volumes(&self.view.memory.definition, definition),
+            volumes: volumes(&self.view.state.definition, definition),
             container_arn: format!("{}/{name}", self.scope.task(&task.cluster, task.id)).replacen(
                 ":task/",
                 ":container/",
@@ -316,50 +322,51 @@ impl<'a> Writer<'a> {
     }
 
     fn health(&self, report: &ContainerReport, progress: &ContainerView) -> Health {
-        let check = self.visitor.door.endpoint.views.check_of(self.view.id, &report.name);
+        let check = self.caller.listener.endpoint.views.last_check(self.view.id, &report.name);
         Health {
             status: report.health.as_str(),
-            status_since: progress.health_since.and_then(civil),
+            status_since: progress.health_since.and_then(format_rfc3339),
             exit_code: check.as_ref().map(|check| check.exit_code),
             output: check.map(|check| check.output),
         }
     }
 
-    /// The labels that containers of ECS have, over those of the definition.
+    /// Returns the definition's labels, overridden by the standard ECS labels.
     fn labels(&self, definition: &ContainerDefinition) -> BTreeMap<String, String> {
-        let task = &self.view.memory.task;
+        let task = &self.view.state.task;
         let mut labels = definition.docker_labels.clone();
-        let ours = [
+        let standard = [
             ("cluster", task.cluster.to_string()),
             ("container-name", definition.name.clone()),
             ("task-arn", self.scope.task(&task.cluster, task.id)),
             ("task-definition-family", task.definition.family.to_string()),
             ("task-definition-version", task.definition.revision.to_string()),
         ];
-        labels.extend(ours.map(|(name, value)| (format!("com.amazonaws.ecs.{name}"), value)));
+        labels.extend(standard.map(|(name, value)| (format!("com.amazonaws.ecs.{name}"), value)));
         labels
     }
 
-    /// Where a container is. Nothing of one without a door of its own: it has ended, or was never there.
+    /// Returns a container's networks. The result is empty for a sibling container without a listener, which
+    /// has exited or never started.
     fn networks(&self, name: &str) -> Vec<Network> {
-        let own = &self.visitor.door;
-        let door = match &own.owner {
-            Owner::Container(asker) if asker.name != name => {
-                let other = ContainerId { task: asker.task.clone(), name: name.to_owned() };
-                own.endpoint.doors.find(&other)
+        let caller_listener = &self.caller.listener;
+        let listener = match &caller_listener.owner {
+            Owner::Container(caller_id) if caller_id.name != name => {
+                let other = ContainerId { task: caller_id.task.clone(), name: name.to_owned() };
+                caller_listener.endpoint.listeners.find(&other)
             }
-            Owner::Container(_) | Owner::TaskOf(_) | Owner::Machine => Some(Arc::clone(own)),
+            Owner::Container(_) | Owner::TaskOf(_) | Owner::Host => Some(Arc::clone(caller_listener)),
         };
-        let Some(door) = door else { return Vec::new() };
-        let definition = &self.view.memory.definition;
+        let Some(listener) = listener else { return Vec::new() };
+        let definition = &self.view.state.definition;
         let network_mode = definition.spec.network_mode.as_str();
-        let interface = self.view.memory.task.interface.map(|interface| {
-            let resolv = resolv_conf::of_containers();
-            let resolv = if serves_names(definition) { resolv } else { resolv_conf::ask_agent(&resolv) };
+        let interface = self.view.state.task.interface.map(|interface| {
+            let resolv = resolv_conf::for_containers();
+            let resolv = if uses_dns_port(definition) { resolv } else { resolv_conf::prepend_agent(&resolv) };
             let domains = resolv_conf::search_domains(&resolv).into_iter().map(str::to_owned);
             Interface {
                 attachment_index: 0,
-                mac_address: interface.mac_text(),
+                mac_address: interface.mac_string(),
                 subnet: interface.network.to_string(),
                 domain_name_servers: resolv_conf::servers(&resolv),
                 domain_name_search_list: domains.collect(),
@@ -367,7 +374,7 @@ impl<'a> Writer<'a> {
                 gateway: format!("{}/{}", interface.network.gateway(), interface.network.prefix()),
             }
         });
-        vec![Network { network_mode, ipv4_addresses: door.addresses.clone(), interface }]
+        vec![Network { network_mode, ipv4_addresses: listener.addresses.clone(), interface }]
     }
 }
 
@@ -375,7 +382,7 @@ fn by_key(tags: &[Tag]) -> BTreeMap<String, String> {
     tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect()
 }
 
-/// What is mounted into a container of a task.
+/// Returns the volumes mounted in a container.
 pub(crate) fn volumes(task: &TaskDefinition, container: &ContainerDefinition) -> Vec<Volume> {
     let mounted = |mount: &MountPoint| {
         let volume = task.spec.volumes.iter().find(|volume| volume.name == mount.source_volume)?;

@@ -1,15 +1,15 @@
-//! The file in which a container reads about itself (`ECS_CONTAINER_METADATA_FILE`), on machines whose operator wants that
+//! The container metadata file (`ECS_CONTAINER_METADATA_FILE`), on hosts where the operator has enabled it
 //! (`ECS_ENABLE_CONTAINER_METADATA`).
 //!
-//! It lies in a directory that the container has read-only, and is replaced as a whole: whoever reads it finds what was true before
-//! or after. At first it says what is known before the start (INITIAL), then everything (READY).
+//! The file is in a directory that the container mounts read-only, and is replaced atomically. It first
+//! contains what is known before the start (INITIAL) and later everything (READY).
 
 use super::document::Network;
-use crate::checkpoint::TaskMemory;
+use crate::checkpoint::TaskState;
 use crate::engine::each_port;
 use crate::naming::{docker_name, scope};
 use crate::session_view::SessionView;
-use barque_host::door::addresses_of;
+use barque_host::metadata_listener::addresses_of;
 use barque_model::task::NetworkBinding;
 use barque_model::task_definition::NetworkMode;
 use barque_runtime::{ContainerSpec, Mount, MountSource, TaskKey};
@@ -24,15 +24,16 @@ use tokio::fs;
 
 const FILE: &str = "ecs-container-metadata.json";
 const VARIABLE: &str = "ECS_CONTAINER_METADATA_FILE";
-/// Where a container has its directory, under a name that nobody else has.
+/// The path in the container under which the directory is mounted with a random name.
 const CONTAINER_PATH: &str = "/opt/ecs/metadata";
 
-/// All such files of this machine: `CLUSTER/TASK/CONTAINER/ecs-container-metadata.json`, as with Amazon's agent.
+/// The metadata files on this host, at `CLUSTER/TASK/CONTAINER/ecs-container-metadata.json` as with Amazon's
+/// agent.
 pub(crate) struct MetadataFiles {
     pub(crate) root: PathBuf,
     pub(crate) session: Arc<Mutex<SessionView>>,
     pub(crate) zone: String,
-    /// Where other machines reach this one.
+    /// The address at which other hosts reach this one.
     pub(crate) address: Option<Ipv4Addr>,
 }
 
@@ -55,7 +56,7 @@ struct Document<'a> {
     host_address: Option<Ipv4Addr>,
 }
 
-/// What nobody knows before the start.
+/// The fields that are known only after the container has started.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Running<'a> {
@@ -86,44 +87,50 @@ impl From<NetworkBinding> for PortMapping {
 }
 
 impl MetadataFiles {
-    /// Writes what is known of a container that is about to be created, and gives it a way to read that.
-    pub(crate) async fn begin(&self, memory: &TaskMemory, container: &mut ContainerSpec) -> io::Result<()> {
-        let dir = self.directory(memory, &container.id.name);
+    /// Writes the initial file for a container that is about to be created, and adds the mount and variable
+    /// for reading it.
+    pub(crate) async fn write_initial(
+        &self,
+        state: &TaskState,
+        container: &mut ContainerSpec,
+    ) -> io::Result<()> {
+        let dir = self.directory(state, &container.id.name);
         fs::create_dir_all(&dir).await?;
-        self.write(memory, &container.id.name, None).await?;
+        self.write(state, &container.id.name, None).await?;
         let container_path = format!("{CONTAINER_PATH}/{}", hex::encode(rand::random::<[u8; 16]>()));
         container.environment.insert(VARIABLE.to_owned(), format!("{container_path}/{FILE}"));
         container.mounts.push(Mount { source: MountSource::Host(dir), container_path, read_only: true });
         Ok(())
     }
 
-    /// Writes everything, now that the container runs as process `pid`. One that was created without a file gets none.
-    pub(crate) async fn finish(
+    /// Writes the complete file once the container runs as process `pid`. Does nothing if the container was
+    /// created without a file.
+    pub(crate) async fn write_ready(
         &self,
-        memory: &TaskMemory,
+        state: &TaskState,
         container: &str,
         (pid, started): (u32, &Started),
     ) -> io::Result<()> {
-        if !fs::try_exists(self.directory(memory, container)).await? {
+        if !fs::try_exists(self.directory(state, container)).await? {
             return Ok(());
         }
-        let (spec, definition) = (&memory.definition.spec, &memory.definition.id);
+        let (spec, definition) = (&state.definition.spec, &state.definition.id);
         let addresses = match spec.network_mode {
             NetworkMode::Host => self.address.into_iter().collect(),
             NetworkMode::Bridge | NetworkMode::None | NetworkMode::Awsvpc => addresses_of(pid).await,
         };
         let running = Running {
             container_id: &started.runtime_id,
-            docker_container_name: format!("/{}", docker_name(memory.task.id, definition, container)),
+            docker_container_name: format!("/{}", docker_name(state.task.id, definition, container)),
             image_id: &started.image_digest,
             image_name: spec.container(container).map_or("", |container| &container.image),
             port_mappings: started.bindings.iter().flat_map(each_port).map(PortMapping::from).collect(),
             networks: vec![Network::plain(spec.network_mode, addresses)],
         };
-        self.write(memory, container, Some(running)).await
+        self.write(state, container, Some(running)).await
     }
 
-    /// Takes away what a task had.
+    /// Removes the metadata files of a task.
     pub(crate) async fn remove(&self, task: &TaskKey) -> io::Result<()> {
         let mut clusters = match fs::read_dir(&self.root).await {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -138,13 +145,13 @@ impl MetadataFiles {
         Ok(())
     }
 
-    fn directory(&self, memory: &TaskMemory, container: &str) -> PathBuf {
-        let task = &memory.task;
+    fn directory(&self, state: &TaskState, container: &str) -> PathBuf {
+        let task = &state.task;
         self.root.join(task.cluster.as_str()).join(task.id.to_string()).join(container)
     }
 
-    async fn write(&self, memory: &TaskMemory, name: &str, running: Option<Running<'_>>) -> io::Result<()> {
-        let (task, definition) = (&memory.task, &memory.definition.id);
+    async fn write(&self, state: &TaskState, name: &str, running: Option<Running<'_>>) -> io::Result<()> {
+        let (task, definition) = (&state.task, &state.definition.id);
         let identity = self.session.lock().identity.clone();
         let scope = scope(&identity);
         let document = Document {
@@ -159,9 +166,9 @@ impl MetadataFiles {
             availability_zone: &self.zone,
             host_address: self.address,
         };
-        let dir = self.directory(memory, name);
-        let coming = dir.join(".coming");
-        fs::write(&coming, serde_json::to_vec_pretty(&document)?).await?;
-        fs::rename(coming, dir.join(FILE)).await
+        let dir = self.directory(state, name);
+        let temp_path = dir.join(".coming");
+        fs::write(&temp_path, serde_json::to_vec_pretty(&document)?).await?;
+        fs::rename(temp_path, dir.join(FILE)).await
     }
 }

@@ -1,22 +1,23 @@
-//! A task protects itself from scaling in and from deployments: `${ECS_AGENT_URI}/task-protection/v1/state`.
+//! Lets a task protect itself from scale-in and deployments through
+//! `${ECS_AGENT_URI}/task-protection/v1/state`.
 
-use super::visitor::Visitor;
-use crate::naming::{civil, scope};
+use super::caller::Caller;
+use crate::naming::{format_rfc3339, scope};
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use barque_model::{Timestamp, limits};
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
-use barque_proto::agent::v1::{ProtectTaskRequest, ProtectTaskResponse, ProtectionWish};
+use barque_proto::agent::v1::{DesiredProtection, ProtectTaskRequest, ProtectTaskResponse};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tonic::Code;
 
-/// How long the masters may take. An election fits in.
-const CALL_TIME_MAX: Duration = Duration::from_secs(10);
+/// Timeout for a call to the masters. It is long enough to cover a leader election.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What masters refuse, in the words of ECS.
-const REFUSALS: [(Code, StatusCode, &str); 3] = [
+/// Maps gRPC status codes from the masters to ECS errors.
+const ERROR_CODES: [(Code, StatusCode, &str); 3] = [
     (Code::InvalidArgument, StatusCode::BAD_REQUEST, "InvalidParameterException"),
     (Code::NotFound, StatusCode::NOT_FOUND, "ResourceNotFoundException"),
     (Code::PermissionDenied, StatusCode::FORBIDDEN, "AccessDeniedException"),
@@ -24,14 +25,14 @@ const REFUSALS: [(Code, StatusCode, &str); 3] = [
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct Change {
+struct UpdateRequest {
     protection_enabled: bool,
     expires_in_minutes: Option<u32>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Answer {
+pub(super) enum ResponseBody {
     Protection(Protection),
     Failure(Failure),
     Error(Error),
@@ -45,7 +46,7 @@ pub(super) struct Protection {
     task_arn: String,
 }
 
-/// The task is none that can be protected.
+/// The task is not eligible for protection.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Failure {
@@ -54,7 +55,7 @@ pub(super) struct Failure {
     reason: String,
 }
 
-/// The masters were not asked, or did not answer.
+/// The request did not reach the masters or did not succeed.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Error {
@@ -63,69 +64,70 @@ pub(super) struct Error {
     message: String,
 }
 
-type Reply = (StatusCode, Json<Answer>);
+type Reply = (StatusCode, Json<ResponseBody>);
 
-pub(super) async fn get(visitor: Visitor) -> Reply {
-    ask(&visitor, None).await
+pub(super) async fn get(caller: Caller) -> Reply {
+    call_master(&caller, None).await
 }
 
-pub(super) async fn put(visitor: Visitor, body: Bytes) -> Reply {
-    match serde_json::from_slice::<Change>(&body) {
-        Ok(Change { protection_enabled, expires_in_minutes }) => {
+pub(super) async fn put(caller: Caller, body: Bytes) -> Reply {
+    match serde_json::from_slice::<UpdateRequest>(&body) {
+        Ok(UpdateRequest { protection_enabled, expires_in_minutes }) => {
             let minutes = expires_in_minutes.unwrap_or(limits::PROTECTION_MINUTES_DEFAULT);
-            ask(&visitor, Some(ProtectionWish { minutes: protection_enabled.then_some(minutes) })).await
+            call_master(&caller, Some(DesiredProtection { minutes: protection_enabled.then_some(minutes) }))
+                .await
         }
         Err(error) => {
             let invalid = (StatusCode::BAD_REQUEST, "InvalidParameterException");
-            refusal(&visitor, invalid, format!("The request cannot be read: {error}"))
+            error_reply(&caller, invalid, format!("Failed to parse the request: {error}"))
         }
     }
 }
 
-async fn ask(visitor: &Visitor, wish: Option<ProtectionWish>) -> Reply {
-    let endpoint = &visitor.door.endpoint;
-    let late = (StatusCode::GATEWAY_TIMEOUT, "RequestCanceled");
+async fn call_master(caller: &Caller, update: Option<DesiredProtection>) -> Reply {
+    let endpoint = &caller.listener.endpoint;
+    let timeout_error = (StatusCode::GATEWAY_TIMEOUT, "RequestCanceled");
     let Some(master) = endpoint.master.borrow().clone() else {
-        return refusal(visitor, late, "The agent hears no master.".to_owned());
+        return error_reply(caller, timeout_error, "The agent is not connected to a master.".to_owned());
     };
     let instance = endpoint.session.lock().identity.instance;
     let request = ProtectTaskRequest {
         instance: instance.map(|id| id.to_string()).unwrap_or_default(),
-        task: visitor.view.id.to_string(),
-        wish,
+        task: caller.view.id.to_string(),
+        desired: update,
     };
     let mut client = TaskServiceClient::new(master.session);
-    match tokio::time::timeout(CALL_TIME_MAX, client.protect_task(request)).await {
-        Ok(Ok(answer)) => (StatusCode::OK, Json(answered(visitor, answer.into_inner()))),
+    match tokio::time::timeout(CALL_TIMEOUT, client.protect_task(request)).await {
+        Ok(Ok(response)) => (StatusCode::OK, Json(response_body(caller, response.into_inner()))),
         Ok(Err(status)) => {
-            let known = REFUSALS.into_iter().find(|(code, ..)| *code == status.code());
-            let broken = (StatusCode::INTERNAL_SERVER_ERROR, "ServerException");
-            let word = known.map_or(broken, |(_, status, word)| (status, word));
-            refusal(visitor, word, status.message().to_owned())
+            let known = ERROR_CODES.into_iter().find(|(code, ..)| *code == status.code());
+            let internal_error = (StatusCode::INTERNAL_SERVER_ERROR, "ServerException");
+            let error_code = known.map_or(internal_error, |(_, status, error_code)| (status, error_code));
+            error_reply(caller, error_code, status.message().to_owned())
         }
-        Err(_) => refusal(visitor, late, "The masters did not answer in time.".to_owned()),
+        Err(_) => error_reply(caller, timeout_error, "The masters did not respond in time.".to_owned()),
     }
 }
 
-fn answered(visitor: &Visitor, answer: ProtectTaskResponse) -> Answer {
-    let arn = arn(visitor);
-    if !answer.failure_reason.is_empty() {
-        let detail = Some(answer.failure_detail).filter(|detail| !detail.is_empty());
-        return Answer::Failure(Failure { arn, detail, reason: answer.failure_reason });
+fn response_body(caller: &Caller, response: ProtectTaskResponse) -> ResponseBody {
+    let arn = arn(caller);
+    if !response.failure_reason.is_empty() {
+        let detail = Some(response.failure_detail).filter(|detail| !detail.is_empty());
+        return ResponseBody::Failure(Failure { arn, detail, reason: response.failure_reason });
     }
-    let until = Some(answer.protected_until_ms).filter(|until| *until != 0);
-    Answer::Protection(Protection {
-        expiration_date: until.and_then(|until| civil(Timestamp(until))),
+    let until = Some(response.protected_until_ms).filter(|until| *until != 0);
+    ResponseBody::Protection(Protection {
+        expiration_date: until.and_then(|until| format_rfc3339(Timestamp(until))),
         protection_enabled: until.is_some(),
         task_arn: arn,
     })
 }
 
-fn refusal(visitor: &Visitor, (status, code): (StatusCode, &'static str), message: String) -> Reply {
-    (status, Json(Answer::Error(Error { arn: arn(visitor), code, message })))
+fn error_reply(caller: &Caller, (status, code): (StatusCode, &'static str), message: String) -> Reply {
+    (status, Json(ResponseBody::Error(Error { arn: arn(caller), code, message })))
 }
 
-fn arn(visitor: &Visitor) -> String {
-    let scope = scope(&visitor.door.endpoint.session.lock().identity);
-    scope.task(&visitor.view.cluster, visitor.view.id)
+fn arn(caller: &Caller) -> String {
+    let scope = scope(&caller.listener.endpoint.session.lock().identity);
+    scope.task(&caller.view.cluster, caller.view.id)
 }

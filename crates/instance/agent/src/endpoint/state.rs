@@ -1,6 +1,6 @@
 //! State that the metadata listeners share, and the state of each listener.
 
-use super::directions::Directions;
+use super::locator::EndpointLocator;
 use crate::config::RequestRate;
 use crate::engine::{TaskView, Views};
 use crate::log_delivery::LogDeliveries;
@@ -20,139 +20,144 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// What masters gave for tasks, until it is over.
+/// Cache of temporary credentials by task, until they expire.
 #[derive(Default)]
-pub(crate) struct Given(pub(super) Mutex<BTreeMap<TaskId, GetRoleCredentialsResponse>>);
+pub(crate) struct CredentialCache(pub(super) Mutex<BTreeMap<TaskId, GetRoleCredentialsResponse>>);
 
-/// The last answer for each container: clients compute rates from it and the new one.
+/// The previous sample of each container. Clients compute rates from it and the current sample.
 #[derive(Default)]
-pub(super) struct Earlier(pub(super) Mutex<BTreeMap<ContainerId, (String, ContainerStats)>>);
+pub(super) struct PreviousSamples(pub(super) Mutex<BTreeMap<ContainerId, (String, ContainerStats)>>);
 
-/// Who comes through a door.
+/// The containers that can reach a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// One container.
+    /// A single container.
     Container(ContainerId),
-    /// All containers of its task.
+    /// All containers in this container's task.
     TaskOf(ContainerId),
-    /// Whoever is in the machine's network.
-    Machine,
+    /// Any process in the host's network namespace.
+    Host,
 }
 
-/// A door that is served.
-pub(super) struct OpenDoor {
+/// A listener that is being served.
+pub(super) struct ActiveListener {
     pub(super) endpoint: Arc<Endpoint>,
     pub(super) owner: Owner,
-    /// Of its network, beside loopback.
+    /// The non-loopback addresses of the listener's network namespace.
     pub(super) addresses: Vec<Ipv4Addr>,
-    pub(super) rates: Rates,
-    pub(super) earlier: Earlier,
+    pub(super) rate_limiter: RateLimiter,
+    pub(super) previous_samples: PreviousSamples,
 }
 
-impl OpenDoor {
-    /// The container that a path means, if it comes through this door.
-    pub(super) fn named(&self, path_id: &str) -> Option<ContainerId> {
-        let secret = self.endpoint.directions.secret();
-        let is_meant = |container: &ContainerId| secret.is_id_of(container, path_id);
+impl ActiveListener {
+    /// Returns the container that a path ID identifies, if that container uses this listener.
+    pub(super) fn resolve_path_id(&self, path_id: &str) -> Option<ContainerId> {
+        let secret = self.endpoint.locator.secret();
+        let matches_id = |container: &ContainerId| secret.is_id_of(container, path_id);
         let task = match &self.owner {
-            Owner::Container(own) | Owner::TaskOf(own) if is_meant(own) => return Some(own.clone()),
+            Owner::Container(own) | Owner::TaskOf(own) if matches_id(own) => return Some(own.clone()),
             Owner::Container(_) => return None,
             Owner::TaskOf(own) => own.task.clone(),
-            Owner::Machine => TaskKey(path_id.split_once('-')?.0.to_owned()),
+            Owner::Host => TaskKey(path_id.split_once('-')?.0.to_owned()),
         };
         let view = view(&self.endpoint.views, &task)?;
-        let is_in_machine = view.memory.definition.spec.network_mode == NetworkMode::Host;
-        if is_in_machine != (self.owner == Owner::Machine) {
+        let uses_host_network = view.state.definition.spec.network_mode == NetworkMode::Host;
+        if uses_host_network != (self.owner == Owner::Host) {
             return None;
         }
-        let mut containers =
-            view.containers.iter().map(|each| ContainerId { task: task.clone(), name: each.name.clone() });
-        containers.find(is_meant)
+        let mut containers = view
+            .containers
+            .iter()
+            .map(|container| ContainerId { task: task.clone(), name: container.name.clone() });
+        containers.find(matches_id)
     }
 
-    /// The one that asks without saying who it is.
-    pub(super) fn unnamed(&self) -> Option<ContainerId> {
+    /// Returns the caller of a request that has no path ID.
+    pub(super) fn default_caller(&self) -> Option<ContainerId> {
         match &self.owner {
             Owner::Container(own) | Owner::TaskOf(own) => Some(own.clone()),
-            Owner::Machine => None,
+            Owner::Host => None,
         }
     }
 }
 
-/// Until when each asker has used up what he may ask at the steady rate. Calls for AWS do not say who asks.
+/// A rate limiter that tracks, per caller, the time until which its steady rate is used up. Forwarded AWS
+/// requests have no known caller and share the key `None`.
 #[derive(Default)]
-pub(super) struct Rates(pub(super) Mutex<BTreeMap<Option<ContainerId>, Instant>>);
+pub(super) struct RateLimiter(pub(super) Mutex<BTreeMap<Option<ContainerId>, Instant>>);
 
-impl Rates {
-    /// Lets through what does not come too often.
+impl RateLimiter {
+    /// Admits a request that is within the rate limit.
     ///
     /// # Errors
-    /// The answer to what does.
-    pub(super) fn admit(&self, who: Option<&ContainerId>, rate: RequestRate) -> Result<(), Response> {
-        if self.takes(who, rate, Instant::now()) {
+    ///
+    /// Returns a 429 response if the limit is exceeded.
+    pub(super) fn admit(&self, caller: Option<&ContainerId>, rate: RequestRate) -> Result<(), Response> {
+        if self.try_acquire(caller, rate, Instant::now()) {
             return Ok(());
         }
         let RequestRate { steady, burst } = rate;
-        let why = format!("too many requests: at most {burst} at once and {steady} a second\n");
-        Err((StatusCode::TOO_MANY_REQUESTS, why).into_response())
+        let message =
+            format!("too many requests: the limit is {steady} per second with a burst of {burst}\n");
+        Err((StatusCode::TOO_MANY_REQUESTS, message).into_response())
     }
 
-    pub(super) fn takes(&self, who: Option<&ContainerId>, rate: RequestRate, now: Instant) -> bool {
-        let each = Duration::from_secs(1) / rate.steady.max(1);
+    pub(super) fn try_acquire(&self, caller: Option<&ContainerId>, rate: RequestRate, now: Instant) -> bool {
+        let interval = Duration::from_secs(1) / rate.steady.max(1);
         let mut used = self.0.lock();
         used.retain(|_, until| *until > now);
-        let until = used.entry(who.cloned()).or_insert(now);
-        if until.duration_since(now) > each * rate.burst.saturating_sub(1) {
+        let until = used.entry(caller.cloned()).or_insert(now);
+        if until.duration_since(now) > interval * rate.burst.saturating_sub(1) {
             return false;
         }
-        *until += each;
+        *until += interval;
         true
     }
 }
 
-/// What the agent knows of a task.
+/// Returns the agent's view of a task.
 pub(super) fn view(views: &Views, task: &TaskKey) -> Option<Arc<TaskView>> {
     views.get(task.0.parse().ok()?)
 }
 
-/// The doors of single containers, for others of their task that ask where they are.
+/// The listeners of individual containers, used to report their addresses to other containers of the task.
 #[derive(Default)]
-pub(crate) struct OpenDoors(pub(super) Mutex<BTreeMap<ContainerId, Weak<OpenDoor>>>);
+pub(crate) struct ActiveListeners(pub(super) Mutex<BTreeMap<ContainerId, Weak<ActiveListener>>>);
 
-impl OpenDoors {
-    /// That of a container, while it is served.
-    pub(super) fn find(&self, container: &ContainerId) -> Option<Arc<OpenDoor>> {
+impl ActiveListeners {
+    /// Returns a container's listener while it is being served.
+    pub(super) fn find(&self, container: &ContainerId) -> Option<Arc<ActiveListener>> {
         self.0.lock().get(container)?.upgrade()
     }
 
-    pub(super) fn note(&self, door: &Arc<OpenDoor>) {
-        let Owner::Container(container) = &door.owner else { return };
-        let mut doors = self.0.lock();
-        doors.retain(|_, door| door.strong_count() > 0);
-        doors.insert(container.clone(), Arc::downgrade(door));
+    pub(super) fn register(&self, listener: &Arc<ActiveListener>) {
+        let Owner::Container(container) = &listener.owner else { return };
+        let mut active = self.0.lock();
+        active.retain(|_, listener| listener.strong_count() > 0);
+        active.insert(container.clone(), Arc::downgrade(listener));
     }
 }
 
-/// What all doors share.
+/// State shared by all metadata listeners.
 pub(crate) struct Endpoint {
     pub(crate) runtime: Arc<dyn Runtime>,
     pub(crate) views: Views,
     pub(crate) session: Arc<Mutex<SessionView>>,
     pub(crate) zone: String,
-    /// Tags that the instance gets when it has none.
+    /// Default tags for an instance that has none.
     pub(crate) tags: Vec<Tag>,
-    /// Where other machines reach this one.
+    /// The address at which other hosts reach this one.
     pub(crate) address: Option<Ipv4Addr>,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
-    pub(crate) given: Given,
-    /// How often each container may ask.
+    pub(crate) credential_cache: CredentialCache,
+    /// The request rate limit per container.
     pub(crate) rate: RequestRate,
     pub(crate) names: Arc<Names>,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
-    pub(crate) directions: Arc<Directions>,
-    pub(crate) doors: OpenDoors,
-    /// To the master that holds the session.
+    pub(crate) locator: Arc<EndpointLocator>,
+    pub(crate) listeners: ActiveListeners,
+    /// Connections to the master that holds the session.
     pub(crate) master: watch::Receiver<Option<Connections>>,
 }
 
@@ -161,16 +166,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_may_ask_often_at_once_and_steadily_after_that() {
-        let (rates, rate) = (Rates::default(), RequestRate { steady: 10, burst: 3 });
-        let begin = Instant::now();
-        let taken = |who: Option<&ContainerId>, after_ms: u64, times: usize| {
-            let at = begin + Duration::from_millis(after_ms);
-            (0..times).filter(|_| rates.takes(who, rate, at)).count()
+    fn rate_limiter_allows_burst_then_steady_rate() {
+        let (rate_limiter, rate) = (RateLimiter::default(), RequestRate { steady: 10, burst: 3 });
+        let started = Instant::now();
+        let admitted = |caller: Option<&ContainerId>, after_ms: u64, times: usize| {
+            let at = started + Duration::from_millis(after_ms);
+            (0..times).filter(|_| rate_limiter.try_acquire(caller, rate, at)).count()
         };
         let other = ContainerId::default();
-        assert_eq!((taken(None, 0, 5), taken(Some(&other), 0, 5)), (3, 3));
-        assert_eq!([taken(None, 99, 5), taken(None, 100, 5), taken(None, 350, 5)], [0, 1, 2]);
-        assert_eq!(taken(None, 2000, 5), 3);
+        assert_eq!((admitted(None, 0, 5), admitted(Some(&other), 0, 5)), (3, 3));
+        assert_eq!([admitted(None, 99, 5), admitted(None, 100, 5), admitted(None, 350, 5)], [0, 1, 2]);
+        assert_eq!(admitted(None, 2000, 5), 3);
     }
 }

@@ -1,6 +1,6 @@
-//! What containers use, in the shape of Docker's stats: monitoring agents for ECS read that.
+//! Container resource usage in the Docker stats format, which ECS monitoring agents read.
 
-use super::visitor::{ByRuntimeId, Visitor};
+use super::caller::{ByRuntimeId, Caller};
 use crate::engine::{ContainerView, container_id};
 use crate::naming::docker_name;
 use axum::Json;
@@ -9,35 +9,35 @@ use barque_runtime::ContainerStats;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(super) async fn of_container(visitor: Visitor) -> Result<Json<Value>, StatusCode> {
-    let container = visitor.view.containers.iter().find(|container| container.name == visitor.container.name);
-    let found = sample(&visitor, container.ok_or(StatusCode::NOT_FOUND)?).await;
+pub(super) async fn container_stats(caller: Caller) -> Result<Json<Value>, StatusCode> {
+    let container = caller.view.containers.iter().find(|container| container.name == caller.container.name);
+    let found = sample(&caller, container.ok_or(StatusCode::NOT_FOUND)?).await;
     found.map(Json).ok_or(StatusCode::NOT_FOUND)
 }
 
-pub(super) async fn of_named_container(visitor: ByRuntimeId) -> Result<Json<Value>, StatusCode> {
-    of_container(visitor.0).await
+pub(super) async fn named_container_stats(caller: ByRuntimeId) -> Result<Json<Value>, StatusCode> {
+    container_stats(caller.0).await
 }
 
-/// By the runtime's ids; a container that does not run has `null`.
-pub(super) async fn of_task(visitor: Visitor) -> Json<Value> {
+/// Returns stats keyed by runtime ID, with `null` for a container that is not running.
+pub(super) async fn task_stats(caller: Caller) -> Json<Value> {
     let mut all = serde_json::Map::new();
-    for container in &visitor.view.containers {
-        let found = sample(&visitor, container).await;
+    for container in &caller.view.containers {
+        let found = sample(&caller, container).await;
         all.insert(container.runtime_id.clone(), found.unwrap_or_default());
     }
     Json(Value::Object(all))
 }
 
-async fn sample(visitor: &Visitor, container: &ContainerView) -> Option<Value> {
-    let (view, door) = (&visitor.view, &visitor.door);
+async fn sample(caller: &Caller, container: &ContainerView) -> Option<Value> {
+    let (view, listener) = (&caller.view, &caller.listener);
     let id = container_id(view.id, &container.name);
-    let now = door.endpoint.runtime.stats(&id).await.ok()?;
+    let current = listener.endpoint.runtime.stats(&id).await.ok()?;
     let read = jiff::Timestamp::now().to_string();
-    let former = door.earlier.0.lock().insert(id, (read.clone(), now.clone()));
+    let previous = listener.previous_samples.0.lock().insert(id, (read.clone(), current.clone()));
     let (preread, before) =
-        former.unwrap_or_else(|| ("0001-01-01T00:00:00Z".to_owned(), ContainerStats::default()));
-    let networks: BTreeMap<&String, Value> = now
+        previous.unwrap_or_else(|| ("0001-01-01T00:00:00Z".to_owned(), ContainerStats::default()));
+    let networks: BTreeMap<&String, Value> = current
         .networks
         .iter()
         .map(|(name, net)| {
@@ -54,13 +54,13 @@ async fn sample(visitor: &Visitor, container: &ContainerView) -> Option<Value> {
         "id": container.runtime_id,
         "name": format!("/{}", docker_name(view.id, &view.definition, &container.name)),
         "num_procs": 0,
-        "pids_stats": { "current": now.pids },
-        "cpu_stats": cpu(&now),
+        "pids_stats": { "current": current.pids },
+        "cpu_stats": cpu(&current),
         "precpu_stats": cpu(&before),
-        "memory_stats": { "usage": now.memory_usage_bytes, "limit": now.memory_limit_bytes },
+        "memory_stats": { "usage": current.memory_usage_bytes, "limit": current.memory_limit_bytes },
         "blkio_stats": { "io_service_bytes_recursive": [
-            { "major": 0, "minor": 0, "op": "Read", "value": now.block_read_bytes },
-            { "major": 0, "minor": 0, "op": "Write", "value": now.block_write_bytes },
+            { "major": 0, "minor": 0, "op": "Read", "value": current.block_read_bytes },
+            { "major": 0, "minor": 0, "op": "Write", "value": current.block_write_bytes },
         ] },
         "networks": networks,
     }))

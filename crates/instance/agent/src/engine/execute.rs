@@ -1,13 +1,13 @@
-//! Carries out one action against the runtime and tells what became of it.
+//! Executes one action against the runtime and returns the resulting fact.
 
 use super::Shared;
 use super::spec::{self, container_id, task_key};
 use super::view::HealthCheck;
-use crate::checkpoint::TaskMemory;
+use crate::checkpoint::TaskState;
 use crate::environment_file::Reader;
 use crate::gpu;
-use crate::log_delivery::{self, LAST_LINES_TIME_MAX};
-use crate::role::of_role;
+use crate::log_delivery::{self, DRAIN_TIMEOUT};
+use crate::role::static_credentials;
 use barque_model::{ContainerDefinition, TaskId, Timestamp};
 use barque_runtime::{
     ContainerSpec, ContainerState, ExecOutput, ExecSpec, Mount, MountSource, ObservedContainer, RuntimeError,
@@ -19,35 +19,36 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What is kept of the words of a health check, as with Docker.
+/// Maximum health check output retained, in bytes. Docker uses the same limit.
 const CHECK_OUTPUT_BYTES_MAX: usize = 4096;
-/// The engine gives an action up at its deadline; a moment later the call is abandoned too.
+/// Time between the engine's deadline for an action and cancellation of the runtime call.
 const DEADLINE_GRACE: Duration = Duration::from_secs(1);
 
-/// How long the end of a log router waits for what the others have said: less than a signal may take.
-const ROUTER_WAITS_MAX: Duration = Duration::from_secs(5);
+/// Maximum time that stopping a log router waits for the other containers' logs to drain. It is shorter than
+/// the signal deadline.
+const ROUTER_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Carries an action out. `None` if it did not end in time: the engine has noticed by then.
+/// Executes an action. Returns `None` on timeout, which the engine has already detected by then.
 pub(super) async fn execute(
     shared: Arc<Shared>,
-    memory: Arc<TaskMemory>,
+    state: Arc<TaskState>,
     action: Action,
     deadline_ms: u64,
 ) -> Option<Fact> {
-    let within = Duration::from_millis(deadline_ms) + DEADLINE_GRACE;
-    let outcome = tokio::time::timeout(within, act(&shared, &memory, &action)).await.ok()?;
+    let timeout = Duration::from_millis(deadline_ms) + DEADLINE_GRACE;
+    let outcome = tokio::time::timeout(timeout, run_action(&shared, &state, &action)).await.ok()?;
     Some(outcome.unwrap_or_else(|error| {
-        tracing::debug!(task = %memory.task.id, ?action, %error, "an action failed");
+        tracing::debug!(task = %state.task.id, ?action, %error, "action failed");
         Fact::Failed { action, failure: failure(&error) }
     }))
 }
 
-async fn act(shared: &Shared, memory: &Arc<TaskMemory>, action: &Action) -> Result<Fact, RuntimeError> {
-    let (runtime, id) = (&shared.runtime, memory.task.id);
+async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) -> Result<Fact, RuntimeError> {
+    let (runtime, id) = (&shared.runtime, state.task.id);
     match action {
         Action::CreateSandbox => {
             let scope = shared.scope.lock().clone();
-            let mut sandbox = spec::sandbox(&scope, memory.generation, &memory.task, &memory.definition)?;
+            let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
             sandbox.limits.pids_max = shared.task_pids_max;
             shared.policy.admit_sandbox(&sandbox)?;
             let _permit = shared.starts.acquire().await;
@@ -56,32 +57,33 @@ async fn act(shared: &Shared, memory: &Arc<TaskMemory>, action: &Action) -> Resu
         }
         Action::Pull { image } => {
             let credentials =
-                shared.registry_users.of_containers(&shared.secrets, &memory.containers(), image)?;
-            let _turn = shared.pulls.turn(image).await;
+                shared.registry_auth.for_containers(&shared.secrets, &state.containers(), image)?;
+            let _pull_permit = shared.pulls.permit(image).await;
             let pulled = runtime.pull(image, shared.pull_behavior, credentials.as_ref()).await?;
-            // What no registry gave is named by the digest of its configuration.
+            // An image that did not come from a registry is identified by its configuration digest.
             let is_from_registry = !pulled.digest.is_empty();
             let image_digest = if is_from_registry { pulled.digest } else { pulled.image_id };
             Ok(Fact::Pulled { image: image.clone(), image_digest, is_from_registry })
         }
-        // Boxed, or each action would take the room of this one.
-        Action::Create { container } => Box::pin(create(shared, memory, container)).await,
-        Action::Start { container } => start(shared, memory, container, false).await,
-        Action::Restart { container } => start(shared, memory, container, true).await,
+        // Boxed so that this large future does not inflate the future of every action.
+        Action::Create { container } => Box::pin(create(shared, state, container)).await,
+        Action::Start { container } => start(shared, state, container, false).await,
+        Action::Restart { container } => start(shared, state, container, true).await,
         Action::Signal { container, signal } => {
-            // To ask politely is to ask as the image wants to be asked.
+            // A graceful stop uses the image's own stop signal.
             match *signal {
                 SIGTERM => {
-                    let definition = definition(memory, container)?;
+                    let definition = definition(state, container)?;
                     if definition.firelens_configuration.is_some() {
-                        // Those who write to it have ended. It still has to hear the last of it, and to be asked in time.
+                        // The containers that log to this router have exited. Drain their last lines, but
+                        // leave time for the stop.
                         let half = Duration::from_millis(shared.settings.stop_timeout_ms_of(definition) / 2);
-                        let containers = &memory.definition.spec;
+                        let containers = &state.definition.spec;
                         let writers = |name: &str| {
                             containers.container(name).is_some_and(ContainerDefinition::logs_to_router)
                         };
-                        let heard = shared.log_deliveries.last_lines(id, &shared.views, writers);
-                        let _ = tokio::time::timeout(half.min(ROUTER_WAITS_MAX), heard).await;
+                        let drained = shared.log_deliveries.drain(id, &shared.views, writers);
+                        let _ = tokio::time::timeout(half.min(ROUTER_DRAIN_TIMEOUT), drained).await;
                     }
                     runtime.stop_container(&container_id(id, container)).await?;
                 }
@@ -90,15 +92,15 @@ async fn act(shared: &Shared, memory: &Arc<TaskMemory>, action: &Action) -> Resu
             Ok(Fact::Signalled { container: container.clone(), signal: *signal })
         }
         Action::CheckHealth { container } => {
-            let check = check_health(shared, id, definition(memory, container)?).await?;
+            let check = check_health(shared, id, definition(state, container)?).await?;
             let is_healthy = check.exit_code == 0;
             shared.views.put_check(id, container, check);
             Ok(Fact::HealthChecked { container: container.clone(), is_healthy })
         }
         Action::RemoveSandbox => {
-            let heard = shared.log_deliveries.last_lines(id, &shared.views, |_| true);
-            if tokio::time::timeout(LAST_LINES_TIME_MAX, heard).await.is_err() {
-                tracing::warn!(task = %id, "the last lines of a task were not taken in time and are lost");
+            let drained = shared.log_deliveries.drain(id, &shared.views, |_| true);
+            if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
+                tracing::warn!(task = %id, "timed out delivering the task's last log lines; they are lost");
             }
             remove_sandbox(shared, &task_key(id)).await?;
             Ok(Fact::SandboxRemoved)
@@ -106,46 +108,46 @@ async fn act(shared: &Shared, memory: &Arc<TaskMemory>, action: &Action) -> Resu
     }
 }
 
-async fn create(shared: &Shared, memory: &Arc<TaskMemory>, container: &str) -> Result<Fact, RuntimeError> {
-    let definition = definition(memory, container)?;
-    let container_spec = spec::container(&memory.task, &memory.definition, definition)?;
-    let (image, mut definition) = (memory.image_of(definition), definition.clone());
-    definition.environment_files = memory.task.overrides.environment_files(&definition).to_vec();
-    let files = environment_files(shared, memory, &definition.environment_files).await?;
-    let mut container_spec = furnished(shared, container_spec, definition, files).await?;
-    let logs = log_delivery::settings(shared, memory, container).await?;
+async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Result<Fact, RuntimeError> {
+    let definition = definition(state, container)?;
+    let container_spec = spec::container(&state.task, &state.definition, definition)?;
+    let (image, mut definition) = (state.image_reference(definition), definition.clone());
+    definition.environment_files = state.task.overrides.environment_files(&definition).to_vec();
+    let files = environment_files(shared, state, &definition.environment_files).await?;
+    let mut container_spec = prepare_container(shared, container_spec, definition, files).await?;
+    let logs = log_delivery::settings(shared, state, container).await?;
     container_spec.image = image;
     let _permit = shared.starts.acquire().await;
-    shared.direct(&mut container_spec.environment, memory, container);
-    gpu::give(&mut container_spec, &memory.task, &shared.gpus);
-    if let Some(name) = spec::host_name(&shared.scope.lock(), &memory.task) {
+    shared.add_endpoint_variables(&mut container_spec.environment, state, container);
+    gpu::assign(&mut container_spec, &state.task, &shared.gpus);
+    if let Some(name) = spec::host_name(&shared.scope.lock(), &state.task) {
         container_spec.hostname = name;
     }
     container_spec.logs = logs;
     if let Some(routers) = &shared.log_routers {
         let scope = shared.scope.lock().clone();
-        routers.furnish(&mut container_spec, memory, &scope).await?;
+        routers.prepare_container(&mut container_spec, state, &scope).await?;
     }
     if let Some(files) = &shared.metadata_files {
-        let begun = files.begin(memory, &mut container_spec).await;
-        missed(begun.err(), container);
+        let result = files.write_initial(state, &mut container_spec).await;
+        warn_metadata_file_error(result.err(), container);
     }
     shared.runtime.create_container(&container_spec).await?;
-    shared.deliver_log(memory, self::definition(memory, container)?);
+    shared.deliver_log(state, self::definition(state, container)?);
     Ok(Fact::Created { container: container.to_owned() })
 }
 
-/// Starts a container, or an ended one `again`.
+/// Starts a container, or restarts an exited one if `is_restart` is set.
 async fn start(
     shared: &Shared,
-    memory: &TaskMemory,
+    state: &TaskState,
     container: &str,
-    again: bool,
+    is_restart: bool,
 ) -> Result<Fact, RuntimeError> {
-    let id = container_id(memory.task.id, container);
-    admit_again(shared, memory, container).await?;
+    let id = container_id(state.task.id, container);
+    recheck_policy(shared, state, container).await?;
     let _permit = shared.starts.acquire().await;
-    let started = if again {
+    let started = if is_restart {
         shared.runtime.restart_container(&id).await?
     } else {
         shared.runtime.start_container(&id).await?
@@ -158,38 +160,38 @@ async fn start(
         at: Timestamp(started.started_at_ms),
     };
     if let Some(files) = &shared.metadata_files {
-        let finished = files.finish(memory, container, (pid, &started)).await;
-        missed(finished.err(), container);
+        let finished = files.write_ready(state, container, (pid, &started)).await;
+        warn_metadata_file_error(finished.err(), container);
     }
     Ok(Fact::Started { container: container.to_owned(), started })
 }
 
-/// Removes everything that a task left on this machine.
+/// Removes all of a task's resources from this host.
 pub(super) async fn remove_sandbox(shared: &Shared, task: &TaskKey) -> Result<(), RuntimeError> {
     shared.runtime.remove_sandbox(task).await?;
     if let Some(files) = &shared.metadata_files {
         let removed = files.remove(task).await;
-        missed(removed.err(), &task.0);
+        warn_metadata_file_error(removed.err(), &task.0);
     }
     if let Some(routers) = &shared.log_routers
         && let Err(error) = routers.remove(task).await
     {
-        tracing::warn!(%error, task = task.0, "the files of a log router are still there");
+        tracing::warn!(%error, task = task.0, "failed to remove the log router's files");
     }
     Ok(())
 }
 
-/// A container does without its file rather than without its life.
-fn missed(error: Option<io::Error>, whose: &str) {
+/// Logs a metadata file error. Such an error must not fail the container.
+fn warn_metadata_file_error(error: Option<io::Error>, owner: &str) {
     if let Some(error) = error {
-        tracing::warn!(%error, whose, "a metadata file is not as it should be");
+        tracing::warn!(%error, owner, "failed to update a metadata file");
     }
 }
 
-/// The texts of the files of environment, as the task's execution role may read them.
+/// Reads the contents of the environment files using the task's execution role.
 async fn environment_files(
     shared: &Shared,
-    memory: &TaskMemory,
+    state: &TaskState,
     arns: &[String],
 ) -> Result<Vec<String>, RuntimeError> {
     if arns.is_empty() {
@@ -197,37 +199,37 @@ async fn environment_files(
     }
     let region = shared.scope.lock().region.clone();
     let reader = Reader {
-        place: shared.secrets.environment_files.as_deref(),
+        location: shared.secrets.environment_files.as_deref(),
         region: &region,
-        signer: of_role(&shared.roles, memory.execution_role()),
+        credentials: static_credentials(&shared.roles, state.execution_role()),
     };
-    reader.texts(arns).await
+    reader.read_all(arns).await
 }
 
-/// The container as the policy of this machine lets it be, with the environment of `files` and the secrets that its definition
-/// names.
-async fn furnished(
+/// Applies the host's task policy to the container, then adds the variables from `files` and the secrets in
+/// its definition.
+async fn prepare_container(
     shared: &Shared,
     mut container: ContainerSpec,
     definition: ContainerDefinition,
     files: Vec<String>,
 ) -> Result<ContainerSpec, RuntimeError> {
-    container = admitted(shared, container).await?;
-    // What the task itself overrides stands above all.
+    container = apply_policy(shared, container).await?;
+    // Variables that are already set, including task overrides, take precedence.
     for (name, value) in shared.secrets.environment(&definition, &files)? {
         container.environment.entry(name).or_insert(value);
     }
     Ok(container)
 }
 
-/// Looks once more at what a container mounts of the machine: those that have run since it was created may have put links there, and a
-/// Docker Engine that has mounts of its own follows them.
-async fn admit_again(shared: &Shared, memory: &TaskMemory, container: &str) -> Result<(), RuntimeError> {
+/// Checks the container's host mounts against the policy again. Containers that ran since its creation may
+/// have placed symlinks there, and a Docker Engine in its own mount namespace follows them.
+async fn recheck_policy(shared: &Shared, state: &TaskState, container: &str) -> Result<(), RuntimeError> {
     let mut sources = vec![container];
-    let mut looked_at = 0;
-    while let Some(name) = sources.get(looked_at) {
-        looked_at += 1;
-        let definition = definition(memory, name)?;
+    let mut index = 0;
+    while let Some(name) = sources.get(index) {
+        index += 1;
+        let definition = definition(state, name)?;
         for from in &definition.volumes_from {
             if !sources.contains(&from.source_container.as_str()) {
                 sources.push(&from.source_container);
@@ -235,42 +237,42 @@ async fn admit_again(shared: &Shared, memory: &TaskMemory, container: &str) -> R
         }
         let has_devices = definition.linux_parameters.as_ref().is_some_and(|linux| !linux.devices.is_empty());
         if has_devices || !definition.mount_points.is_empty() {
-            admitted(shared, spec::container(&memory.task, &memory.definition, definition)?).await?;
+            apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
         }
     }
     Ok(())
 }
 
-/// The container as the policy of this machine lets it be.
-async fn admitted(shared: &Shared, mut container: ContainerSpec) -> Result<ContainerSpec, RuntimeError> {
+/// Applies the host's task policy to the container.
+async fn apply_policy(shared: &Shared, mut container: ContainerSpec) -> Result<ContainerSpec, RuntimeError> {
     let policy = Arc::clone(&shared.policy);
-    let of_machine = |mount: &Mount| match &mount.source {
+    let touches_host = |mount: &Mount| match &mount.source {
         MountSource::Host(_) => true,
-        // Its options may bind a directory of this machine.
+        // Volume options can bind a host directory.
         MountSource::Volume(volume) => !volume.options.is_empty(),
     };
-    let reads_files = container.mounts.iter().any(of_machine) || !container.linux.devices.is_empty();
+    let reads_files = container.mounts.iter().any(touches_host) || !container.linux.devices.is_empty();
     let admit = move || policy.admit(&mut container).map(|()| container);
     if !reads_files {
         return admit();
     }
-    // A file system may be as slow as the network behind it: not on the threads of the agent.
+    // A network file system can block, so keep this off the async worker threads.
     tokio::task::spawn_blocking(admit).await.unwrap_or_else(|error| {
         Err(RuntimeError::new(
             RuntimeErrorKind::Unavailable,
-            format!("the policy was not looked at: {error}"),
+            format!("failed to evaluate the task policy: {error}"),
         ))
     })
 }
 
-fn definition<'a>(memory: &'a TaskMemory, container: &str) -> Result<&'a ContainerDefinition, RuntimeError> {
-    memory.definition.spec.container(container).ok_or_else(|| {
+fn definition<'a>(state: &'a TaskState, container: &str) -> Result<&'a ContainerDefinition, RuntimeError> {
+    state.definition.spec.container(container).ok_or_else(|| {
         let message = format!("the task definition has no container {container}");
         RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
     })
 }
 
-/// Runs the health check of a container; its exit code is the verdict.
+/// Runs a container's health check. The exit code determines the result.
 async fn check_health(
     shared: &Shared,
     id: TaskId,
@@ -287,37 +289,37 @@ async fn check_health(
     let exec = ExecSpec { command, ..ExecSpec::default() };
     let mut session = shared.runtime.exec(&container_id(id, &definition.name), exec).await?;
     let mut output = Vec::new();
-    while let Some(said) = session.output.recv().await {
-        match said {
+    while let Some(chunk) = session.output.recv().await {
+        match chunk {
             ExecOutput::Stdout(bytes) | ExecOutput::Stderr(bytes) => {
-                let room = CHECK_OUTPUT_BYTES_MAX.saturating_sub(output.len());
-                output.extend(bytes.into_iter().take(room));
+                let remaining = CHECK_OUTPUT_BYTES_MAX.saturating_sub(output.len());
+                output.extend(bytes.into_iter().take(remaining));
             }
             ExecOutput::Exited { exit_code } => {
                 return Ok(HealthCheck { exit_code, output: String::from_utf8_lossy(&output).into_owned() });
             }
         }
     }
-    Ok(HealthCheck { exit_code: -1, output: "The check did not end.".to_owned() })
+    Ok(HealthCheck { exit_code: -1, output: "The health check did not complete.".to_owned() })
 }
 
 fn failure(error: &RuntimeError) -> Failure {
     let kind = match error.kind {
         RuntimeErrorKind::Unavailable => FailureKind::Transient,
         RuntimeErrorKind::Timeout => FailureKind::TimedOut,
-        RuntimeErrorKind::NotFound => FailureKind::Gone,
+        RuntimeErrorKind::NotFound => FailureKind::NotFound,
         RuntimeErrorKind::CannotPullContainer
         | RuntimeErrorKind::CannotCreateContainer
         | RuntimeErrorKind::CannotStartContainer
-        | RuntimeErrorKind::CannotStopContainer => FailureKind::Final,
+        | RuntimeErrorKind::CannotStopContainer => FailureKind::Permanent,
     };
     Failure { kind, reason: error.to_string() }
 }
 
-/// The containers of one task, in the engine's words.
+/// Converts the runtime's containers of one task to the engine's representation.
 pub(super) fn observed(containers: &[ObservedContainer], task: TaskId) -> Vec<Observed> {
     let key = task_key(task);
-    let one = |container: &ObservedContainer| Observed {
+    let convert = |container: &ObservedContainer| Observed {
         container: container.id.name.clone(),
         runtime_id: container.runtime_id.clone(),
         image_digest: container.image_id.clone(),
@@ -332,5 +334,5 @@ pub(super) fn observed(containers: &[ObservedContainer], task: TaskId) -> Vec<Ob
             }
         },
     };
-    containers.iter().filter(|container| container.id.task == key).map(one).collect()
+    containers.iter().filter(|container| container.id.task == key).map(convert).collect()
 }

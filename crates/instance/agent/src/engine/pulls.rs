@@ -1,4 +1,4 @@
-//! Whose turn it is to pull: so many images at a time, and each image once at a time.
+//! Limits image pull concurrency, both overall and to one pull per image.
 
 use crate::cleanup::full_name;
 use parking_lot::Mutex;
@@ -6,53 +6,53 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 
-/// Hands out turns. Tasks that want the same image take it one after the other: the first one fetches it, and the others find
-/// it here instead of fetching it as well.
+/// Issues pull permits. Pulls of the same image are serialized, so the first task downloads it and the others
+/// find it locally.
 #[derive(Debug)]
-pub(crate) struct Pulls {
-    places: Semaphore,
+pub(crate) struct PullLimiter {
+    slots: Semaphore,
     images: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-/// A turn; over when it is dropped.
+/// A permit to pull an image, released on drop.
 #[derive(Debug)]
-pub(crate) struct Turn<'a> {
-    pulls: &'a Pulls,
+pub(crate) struct PullPermit<'a> {
+    pulls: &'a PullLimiter,
     image: String,
     guard: Option<OwnedMutexGuard<()>>,
-    /// Is given back with it.
-    place: Option<SemaphorePermit<'a>>,
+    /// The concurrency slot, released with the permit.
+    slot: Option<SemaphorePermit<'a>>,
 }
 
-impl Pulls {
-    /// At most `places_max` images at a time.
-    pub(super) fn new(places_max: usize) -> Self {
-        Self { places: Semaphore::new(places_max.max(1)), images: Mutex::default() }
+impl PullLimiter {
+    /// Creates a limiter that allows `concurrency` concurrent pulls.
+    pub(super) fn new(concurrency: usize) -> Self {
+        Self { slots: Semaphore::new(concurrency.max(1)), images: Mutex::default() }
     }
 
-    /// Waits for a turn.
-    pub(crate) async fn turn(&self, image: &str) -> Turn<'_> {
-        let mut turn = self.hold(image).await;
-        // Who waits for the image takes no place meanwhile. The semaphore is never closed.
-        turn.place = self.places.acquire().await.ok();
+    /// Waits for a permit to pull `image`.
+    pub(crate) async fn permit(&self, image: &str) -> PullPermit<'_> {
+        let mut turn = self.lock_image(image).await;
+        // Take a slot only after locking the image, so that waiters hold none. The semaphore is never closed.
+        turn.slot = self.slots.acquire().await.ok();
         turn
     }
 
-    /// Lets nobody pull an image, and takes no place for it.
-    pub(crate) async fn hold(&self, image: &str) -> Turn<'_> {
+    /// Blocks pulls of `image` without taking a concurrency slot.
+    pub(crate) async fn lock_image(&self, image: &str) -> PullPermit<'_> {
         let image = full_name(image);
-        let of_image = Arc::clone(self.images.lock().entry(image.clone()).or_default());
-        let guard = of_image.lock_owned().await;
-        Turn { pulls: self, image, guard: Some(guard), place: None }
+        let image_lock = Arc::clone(self.images.lock().entry(image.clone()).or_default());
+        let guard = image_lock.lock_owned().await;
+        PullPermit { pulls: self, image, guard: Some(guard), slot: None }
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for PullPermit<'_> {
     fn drop(&mut self) {
         let mut images = self.pulls.images.lock();
         drop(self.guard.take());
-        // Nobody waits for it any more: only the map knows it.
-        if images.get(&self.image).is_some_and(|of_image| Arc::strong_count(of_image) == 1) {
+        // Only the map holds a reference, so there are no waiters.
+        if images.get(&self.image).is_some_and(|image_lock| Arc::strong_count(image_lock) == 1) {
             images.remove(&self.image);
         }
     }
@@ -64,16 +64,16 @@ mod tests {
     use futures::FutureExt;
 
     #[tokio::test]
-    async fn one_image_is_pulled_once_at_a_time_and_others_beside_it() {
-        let pulls = Pulls::new(2);
-        let first = pulls.turn("a").await;
-        let mut same = Box::pin(pulls.turn("a"));
-        assert!(same.as_mut().now_or_never().is_none(), "it waits for the first");
-        let other = pulls.turn("b").await;
-        assert!(pulls.turn("c").now_or_never().is_none(), "two places are taken");
+    async fn serializes_same_image_and_limits_concurrency() {
+        let pulls = PullLimiter::new(2);
+        let first = pulls.permit("a").await;
+        let mut same = Box::pin(pulls.permit("a"));
+        assert!(same.as_mut().now_or_never().is_none(), "the second pull should wait for the first");
+        let other = pulls.permit("b").await;
+        assert!(pulls.permit("c").now_or_never().is_none(), "both slots should be taken");
         drop(first);
         drop(same.await);
         drop(other);
-        assert!(pulls.images.lock().is_empty(), "nothing is kept for images that nobody pulls");
+        assert!(pulls.images.lock().is_empty(), "no entry should remain for idle images");
     }
 }

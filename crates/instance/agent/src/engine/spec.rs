@@ -1,4 +1,4 @@
-//! A task and its definition in the runtime's words.
+//! Converts a task and its definition to runtime specs.
 
 mod linux;
 mod storage;
@@ -7,21 +7,21 @@ use barque_model::security_group::groups_of;
 use barque_model::task::NetworkBinding;
 use barque_model::{ContainerDefinition, Resources, Scope, Task, TaskDefinition, TaskId, task_definition};
 use barque_runtime::{
-    ContainerId, ContainerSpec, HostPort, Interface, LogSettings, NAMES, NetworkMode, PortMapping, Protocol,
-    ResourceLimits, RuntimeError, RuntimeErrorKind, SandboxSpec, TaskKey,
+    ContainerId, ContainerSpec, DNS_ADDR, HostPort, Interface, LogSettings, NetworkMode, PortMapping,
+    Protocol, ResourceLimits, RuntimeError, RuntimeErrorKind, SandboxSpec, TaskKey,
 };
 
-/// Identity of a task for the runtime.
+/// Returns the runtime's key for a task.
 pub(crate) fn task_key(task: TaskId) -> TaskKey {
     TaskKey(task.to_string())
 }
 
-/// Identity of a container for the runtime.
+/// Returns the runtime's ID for a container.
 pub(crate) fn container_id(task: TaskId, container: &str) -> ContainerId {
     ContainerId { task: task_key(task), name: container.to_owned() }
 }
 
-/// What the containers share.
+/// Builds the spec of the sandbox that a task's containers share.
 pub(super) fn sandbox(
     scope: &Scope,
     generation: u64,
@@ -46,16 +46,16 @@ pub(super) fn sandbox(
         network_mode,
         hostname: host_name(scope, task).unwrap_or_default(),
         security_groups: task.interface.map(|_| security_groups(task)).unwrap_or_default(),
-        processes: linux::processes(definition.spec.pid_mode),
-        ipc: linux::ipc(definition.spec.ipc_mode),
+        pid_mode: linux::pid_mode(definition.spec.pid_mode),
+        ipc_mode: linux::ipc_mode(definition.spec.ipc_mode),
         limits: ResourceLimits {
             cpu_units,
-            // CPU of the task as a whole is a hard limit; that of a container is only a share.
+            // Task-level CPU is a hard limit, whereas container-level CPU is only a relative share.
             cpu_quota_millis: u32::try_from(u64::from(cpu_units) * 1000 / 1024).unwrap_or(u32::MAX),
             memory_mib,
             ..ResourceLimits::default()
         },
-        finds_services: !serves_names(definition),
+        uses_service_discovery: !uses_dns_port(definition),
     })
 }
 
@@ -63,46 +63,47 @@ fn security_groups(task: &Task) -> Vec<String> {
     groups_of(task.network.as_ref()).iter().map(ToString::to_string).collect()
 }
 
-/// Whether a task serves where its agent would answer questions for names.
-pub(crate) fn serves_names(definition: &TaskDefinition) -> bool {
+/// Returns whether a task maps the port on which the agent would serve DNS.
+pub(crate) fn uses_dns_port(definition: &TaskDefinition) -> bool {
     let mut ports = definition.spec.containers.iter().flat_map(|container| &container.port_mappings);
-    ports.any(|mapping| mapping.container_port == NAMES.port())
+    ports.any(|mapping| mapping.container_port == DNS_ADDR.port())
 }
 
 fn interface(task: &Task) -> Result<Interface, RuntimeError> {
-    let chosen = task.interface.ok_or_else(|| {
-        let message = "the masters chose no address for the task";
+    let assigned = task.interface.ok_or_else(|| {
+        let message = "the masters did not assign an address to the task";
         RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
     })?;
-    let (address, network) = (chosen.address, chosen.network);
+    let (address, network) = (assigned.address, assigned.network);
     Ok(Interface { address, network: network.first(), prefix: network.prefix() })
 }
 
-/// The name that a container with the interface of its task knows itself by.
+/// Returns the host name for containers of a task that has its own network interface.
 pub(super) fn host_name(scope: &Scope, task: &Task) -> Option<String> {
     task.interface.map(|interface| interface.private_dns_name(&scope.region))
 }
 
-/// One container of a task definition, with the overrides of the task. An error for what no runtime does.
+/// Builds a container spec from its definition and the task's overrides. Fails for features that no runtime
+/// supports.
 pub(super) fn container(
     task: &Task,
     task_definition: &TaskDefinition,
     definition: &ContainerDefinition,
 ) -> Result<ContainerSpec, RuntimeError> {
-    let over = task.overrides.containers.iter().find(|over| over.name == definition.name);
-    let over = over.cloned().unwrap_or_default();
+    let overrides = task.overrides.containers.iter().find(|overrides| overrides.name == definition.name);
+    let overrides = overrides.cloned().unwrap_or_default();
     let mut environment = definition.environment.clone();
-    environment.extend(over.environment);
+    environment.extend(overrides.environment);
     let sizes = Resources {
-        cpu_units: over.cpu_units.unwrap_or(definition.cpu_units),
-        memory_mib: over.memory_mib.or(definition.memory_mib).unwrap_or_default(),
+        cpu_units: overrides.cpu_units.unwrap_or(definition.cpu_units),
+        memory_mib: overrides.memory_mib.or(definition.memory_mib).unwrap_or_default(),
     };
     let linux = definition.linux_parameters.clone().unwrap_or_default();
     Ok(ContainerSpec {
         id: container_id(task.id, &definition.name),
         image: definition.image.clone(),
         entry_point: definition.entry_point.clone(),
-        command: if over.command.is_empty() { definition.command.clone() } else { over.command },
+        command: if overrides.command.is_empty() { definition.command.clone() } else { overrides.command },
         environment,
         working_directory: definition.working_directory.clone(),
         user: definition.user.clone(),
@@ -114,12 +115,12 @@ pub(super) fn container(
         limits: ResourceLimits {
             cpu_units: sizes.cpu_units,
             memory_mib: sizes.memory_mib,
-            memory_reservation_mib: over
+            memory_reservation_mib: overrides
                 .memory_reservation_mib
                 .or(definition.memory_reservation_mib)
                 .unwrap_or_default(),
             swap_mib: linux.max_swap_mib,
-            // As with ECS, it means nothing without swap.
+            // As in ECS, swappiness is ignored unless swap is configured.
             swappiness: linux.max_swap_mib.and(linux.swappiness),
             ..ResourceLimits::default()
         },
@@ -127,10 +128,10 @@ pub(super) fn container(
         volumes_from: storage::volumes_from(definition),
         tmpfs: storage::tmpfs(&linux),
         linux: linux::settings(definition, &linux),
-        // Known once it is known who has which.
+        // Filled in later from the task's GPU assignment.
         gpus: Vec::new(),
-        names: linux::names(definition),
-        // The agent's own drivers have a say in it.
+        names: linux::name_settings(definition),
+        // Filled in later, because it depends on the agent's own log drivers.
         logs: LogSettings::default(),
         disable_networking: definition.disable_networking == Some(true),
         interactive: definition.interactive == Some(true),
@@ -139,7 +140,7 @@ pub(super) fn container(
 }
 
 fn port_mapping(mapping: &barque_model::container_definition::PortMapping) -> PortMapping {
-    let (container_port, port_count) = mapping.row();
+    let (container_port, port_count) = mapping.container_span();
     PortMapping {
         container_port,
         host_port: mapping.host_port,
@@ -151,18 +152,18 @@ fn port_mapping(mapping: &barque_model::container_definition::PortMapping) -> Po
     }
 }
 
-/// Each port of a row by itself.
+/// Expands a port range binding into one binding per port.
 pub(crate) fn each_port(binding: &NetworkBinding) -> impl Iterator<Item = NetworkBinding> {
     let binding = binding.clone();
-    (0..binding.port_count).map(move |further| NetworkBinding {
-        container_port: binding.container_port.saturating_add(further),
-        host_port: binding.host_port.saturating_add(further),
+    (0..binding.port_count).map(move |offset| NetworkBinding {
+        container_port: binding.container_port.saturating_add(offset),
+        host_port: binding.host_port.saturating_add(offset),
         port_count: 1,
         ..binding.clone()
     })
 }
 
-/// Published ports in the model's words.
+/// Converts published ports to the model's network bindings.
 pub(super) fn bindings(ports: &[HostPort]) -> Vec<NetworkBinding> {
     let binding = |port: &HostPort| NetworkBinding {
         bind_ip: port.bind_ip.clone(),

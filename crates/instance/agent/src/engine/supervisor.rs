@@ -1,11 +1,11 @@
-//! The supervisor of all workers: brings orders and events to the right one, and notices when one breaks.
+//! Supervises the task workers: routes assignments and runtime events to them and detects worker failures.
 
 use super::Shared;
 use super::execute::{observed, remove_sandbox};
 use super::spec::task_key;
 use super::worker::{INBOX_MAX, Message, Worker};
-use crate::assignment::{Assigned, Orders};
-use crate::checkpoint::TaskMemory;
+use crate::assignment::{AssignedTask, AssignmentUpdate};
+use crate::checkpoint::TaskState;
 use crate::error::AgentError;
 use barque_model::{StopCode, Task, TaskId, Timestamp};
 use barque_runtime::{ContainerId, ObservedContainer, RuntimeError, RuntimeErrorKind, RuntimeEvent, TaskKey};
@@ -16,67 +16,67 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// How long the runtime may take to list its containers.
+/// Timeout for listing the runtime's containers.
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);
-/// How often an agent asks its runtime at the start before it gives up, and the pause between.
-const LIST_TRIES: u32 = 10;
-const LIST_PAUSE: Duration = Duration::from_millis(500);
-/// How long what nobody knows may take to be removed.
+/// Maximum attempts to list containers at startup, and the retry backoff between them.
+const LIST_ATTEMPTS_MAX: u32 = 10;
+const LIST_RETRY_BACKOFF: Duration = Duration::from_millis(500);
+/// Timeout for removing an orphaned task.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What the supervisor is told.
+/// A command for the supervisor.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// A set of assignments.
-    Orders(Orders),
-    /// The ends of these tasks are committed.
-    EndsCommitted(Vec<TaskId>),
-    /// What these finished tasks left has to go now.
+    /// An assignment update.
+    Assignments(AssignmentUpdate),
+    /// The masters have committed the stop of these tasks.
+    StopsCommitted(Vec<TaskId>),
+    /// Clean up these stopped tasks immediately.
     CleanUp(Vec<TaskId>),
 }
 
-/// Owns the workers.
+/// The owner of all task workers.
 pub(crate) struct Supervisor {
     shared: Arc<Shared>,
     workers: BTreeMap<TaskId, mpsc::Sender<Message>>,
     joins: JoinSet<(TaskId, Result<(), AgentError>)>,
-    /// Tasks that the runtime has and we do not remember.
+    /// Tasks that exist in the runtime but not in the checkpoint.
     orphans: BTreeSet<TaskKey>,
-    /// Such tasks that the masters have named, until their assignments arrive.
+    /// Orphans that the masters have listed as assigned, but whose assignments have not yet arrived.
     claimed: BTreeSet<TaskKey>,
-    /// Orphans that are being removed; one that failed is tried again with the next list.
+    /// Orphan removals in progress. A failed removal is retried after the next container listing.
     removals: JoinSet<(TaskKey, Result<(), RuntimeError>)>,
-    /// Told of tasks that are forgotten.
-    forgotten: mpsc::Sender<TaskId>,
+    /// Receives the IDs of tasks whose workers have finished.
+    evicted: mpsc::Sender<TaskId>,
     events: mpsc::Receiver<RuntimeEvent>,
     stopped_tasks_max: usize,
-    /// A COMPLETE set was followed: what is still an orphan is nobody's.
-    knows_all: bool,
-    /// The latest assignment that any container here was made for, when the agent started.
+    /// Whether a COMPLETE set has been applied, after which any remaining orphan is known to be unassigned.
+    has_complete_set: bool,
+    /// The highest assignment generation among the containers found at agent startup.
     pub(crate) newest_generation: u64,
 }
 
 impl Supervisor {
-    /// Asks the runtime what there is, and takes up every task that was remembered.
+    /// Lists the runtime's containers and starts a worker for each checkpointed task.
     pub(crate) async fn start(
         shared: Arc<Shared>,
-        remembered: BTreeMap<TaskId, TaskMemory>,
+        restored: BTreeMap<TaskId, TaskState>,
         stopped_tasks_max: usize,
-        forgotten: mpsc::Sender<TaskId>,
+        evicted: mpsc::Sender<TaskId>,
     ) -> Result<Self, AgentError> {
-        // From before the list on, so that nothing falls between.
+        // Subscribe before listing so that no event is missed.
         let events = shared.runtime.events();
-        let containers = list_patiently(&shared).await?;
+        let containers = list_with_retry(&shared).await?;
         let mut orphans: BTreeSet<TaskKey> =
             containers.iter().map(|container| container.id.task.clone()).collect();
-        for id in remembered.keys() {
+        for id in restored.keys() {
             orphans.remove(&task_key(*id));
         }
         if !containers.is_empty() {
             tracing::info!(
                 containers = containers.len(),
                 unknown_tasks = orphans.len(),
-                "found containers of ours"
+                "found existing containers"
             );
         }
         let mut supervisor = Self {
@@ -86,40 +86,41 @@ impl Supervisor {
             orphans,
             claimed: BTreeSet::new(),
             removals: JoinSet::new(),
-            forgotten,
+            evicted,
             events,
             stopped_tasks_max,
-            knows_all: false,
+            has_complete_set: false,
             newest_generation: containers.iter().map(|container| container.generation).max().unwrap_or(0),
         };
-        for memory in remembered.into_values() {
-            supervisor.begin(memory, &containers);
+        for state in restored.into_values() {
+            supervisor.spawn_worker(state, &containers);
         }
         Ok(supervisor)
     }
 
-    /// Works until the agent ends or a part of it breaks.
+    /// Runs until the agent shuts down or a component fails.
     pub(crate) async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
         list_interval: Duration,
     ) -> Result<(), AgentError> {
         let stop = self.shared.stop.clone();
-        let mut lists = tokio::time::interval(list_interval.mul_f64(0.75 + rand::random::<f64>() / 2.0));
-        lists.reset();
+        let mut list_ticker =
+            tokio::time::interval(list_interval.mul_f64(0.75 + rand::random::<f64>() / 2.0));
+        list_ticker.reset();
         loop {
             tokio::select! {
-                () = stop.cancelled() => return self.wind_up().await,
+                () = stop.cancelled() => return self.shutdown().await,
                 command = commands.recv() => match command {
-                    Some(Command::Orders(orders)) => self.follow(orders).await,
-                    Some(Command::EndsCommitted(tasks)) => {
+                    Some(Command::Assignments(update)) => self.apply_update(update).await,
+                    Some(Command::StopsCommitted(tasks)) => {
                         for task in tasks {
-                            self.tell(task, Message::EndCommitted).await;
+                            self.send_to_worker(task, Message::StopCommitted).await;
                         }
                     }
                     Some(Command::CleanUp(tasks)) => {
                         for task in tasks {
-                            self.tell(task, Message::CleanUp).await;
+                            self.send_to_worker(task, Message::CleanUp).await;
                         }
                     }
                     None => return Ok(()),
@@ -128,49 +129,50 @@ impl Supervisor {
                     Some(RuntimeEvent::Exited { id, exit_code, oom_killed, at_ms }) => {
                         self.exited(id, exit_code, oom_killed, Timestamp(at_ms)).await;
                     }
-                    Some(RuntimeEvent::Lagged) => self.compare().await,
-                    None => return Err(AgentError::Broken("the runtime's events ended".to_owned())),
+                    Some(RuntimeEvent::Lagged) => self.reconcile().await,
+                    None => return Err(AgentError::Internal("the runtime's event stream ended".to_owned())),
                 },
-                _ = lists.tick() => self.compare().await,
-                Some(ended) = self.joins.join_next() => self.ended(ended)?,
-                Some(removed) = self.removals.join_next() => self.removed(removed),
+                _ = list_ticker.tick() => self.reconcile().await,
+                Some(worker_result) = self.joins.join_next() => self.worker_exited(worker_result)?,
+                Some(removal_result) = self.removals.join_next() => self.removal_finished(removal_result),
             }
         }
     }
 
-    async fn wind_up(mut self) -> Result<(), AgentError> {
+    async fn shutdown(mut self) -> Result<(), AgentError> {
         self.workers.clear();
-        while let Some(ended) = self.joins.join_next().await {
-            self.ended(ended)?;
+        while let Some(worker_result) = self.joins.join_next().await {
+            self.worker_exited(worker_result)?;
         }
         Ok(())
     }
 
-    fn begin(&mut self, memory: TaskMemory, containers: &[ObservedContainer]) {
-        let id = memory.task.id;
+    fn spawn_worker(&mut self, state: TaskState, containers: &[ObservedContainer]) {
+        let id = state.task.id;
         let (inbox, rx) = mpsc::channel(INBOX_MAX);
-        let mut worker = Worker::new(Arc::clone(&self.shared), memory, &observed(containers, id), rx);
+        let mut worker = Worker::new(Arc::clone(&self.shared), state, &observed(containers, id), rx);
         self.workers.insert(id, inbox);
         self.joins.spawn(async move { (id, worker.run().await) });
     }
 
-    fn ended(
+    fn worker_exited(
         &mut self,
         ended: Result<(TaskId, Result<(), AgentError>), tokio::task::JoinError>,
     ) -> Result<(), AgentError> {
-        let (id, outcome) = ended.map_err(|error| AgentError::Broken(format!("a task's worker: {error}")))?;
+        let (id, outcome) =
+            ended.map_err(|error| AgentError::Internal(format!("task worker failed: {error}")))?;
         outcome?;
         if !self.shared.stop.is_cancelled() {
             self.workers.remove(&id);
-            // Missing it costs the session a few bytes, no more.
-            let _ = self.forgotten.try_send(id);
+            // A dropped notification only costs the session a few bytes.
+            let _ = self.evicted.try_send(id);
         }
         Ok(())
     }
 
-    async fn tell(&self, task: TaskId, message: Message) {
+    async fn send_to_worker(&self, task: TaskId, message: Message) {
         if let Some(inbox) = self.workers.get(&task) {
-            // A worker that is gone has nothing left to do; `ended` notices it.
+            // A worker that has exited needs no more messages. `worker_exited` handles its exit.
             let _ = inbox.send(message).await;
         }
     }
@@ -178,67 +180,72 @@ impl Supervisor {
     async fn exited(&self, id: ContainerId, exit_code: i32, oom_killed: bool, at: Timestamp) {
         if let Ok(task) = id.task.0.parse() {
             let exited = Fact::Exited { container: id.name, exit_code, oom_killed, at };
-            self.tell(task, Message::Fact(Box::new(exited))).await;
+            self.send_to_worker(task, Message::Fact(Box::new(exited))).await;
         }
     }
 
-    async fn follow(&mut self, orders: Orders) {
-        for assigned in orders.assigned {
+    async fn apply_update(&mut self, update: AssignmentUpdate) {
+        for assigned in update.assigned {
             self.assign(assigned).await;
         }
-        let mut gone = orders.removed;
-        if let Some(only) = orders.only {
-            gone.extend(self.workers.keys().filter(|id| !only.contains(id)));
-            let kept: BTreeSet<TaskKey> = only.into_iter().map(task_key).collect();
+        let mut removed_tasks = update.removed;
+        if let Some(complete_set) = update.complete_set {
+            removed_tasks.extend(self.workers.keys().filter(|id| !complete_set.contains(id)));
+            let kept: BTreeSet<TaskKey> = complete_set.into_iter().map(task_key).collect();
             let unassigned =
                 std::mem::take(&mut self.orphans).into_iter().chain(std::mem::take(&mut self.claimed));
             (self.claimed, self.orphans) = unassigned.partition(|task| kept.contains(task));
-            self.knows_all = true;
+            self.has_complete_set = true;
             self.remove_orphans();
         }
-        for task in gone {
+        for task in removed_tasks {
             self.orphans.extend(self.claimed.take(&task_key(task)));
-            self.tell(task, Message::Removed).await;
+            self.send_to_worker(task, Message::Removed).await;
         }
-        self.bound_stopped().await;
+        self.enforce_stopped_limit().await;
     }
 
-    async fn assign(&mut self, assigned: Assigned) {
+    async fn assign(&mut self, assigned: AssignedTask) {
         let id = assigned.task.id;
         if self.workers.contains_key(&id) {
-            self.tell(id, Message::Assigned(Box::new(assigned))).await;
+            self.send_to_worker(id, Message::Assigned(Box::new(assigned))).await;
             return;
         }
-        // What we do not remember may run all the same: the checkpoint was lost, or never written.
-        let runs = self.orphans.remove(&task_key(id)) || self.claimed.remove(&task_key(id));
-        let containers = if runs { list(&self.shared).await.unwrap_or_default() } else { Vec::new() };
-        let progress = if runs {
+        // An unknown task may already be running if its checkpoint record was lost or never written.
+        let has_containers = self.orphans.remove(&task_key(id)) || self.claimed.remove(&task_key(id));
+        let containers =
+            if has_containers { list(&self.shared).await.unwrap_or_default() } else { Vec::new() };
+        let progress = if has_containers {
             Progress::default()
-        } else if assigned.is_of_before {
-            over(&assigned.task, "It had ended before the masters were brought back from an earlier state")
+        } else if assigned.predates_recovery {
+            stopped_progress(
+                &assigned.task,
+                "It had ended before the masters were brought back from an earlier state",
+            )
         } else if assigned.task.times.started_at.is_some() {
-            over(&assigned.task, crate::CONTAINERS_GONE_REASON)
+            stopped_progress(&assigned.task, crate::CONTAINERS_GONE_REASON)
         } else {
             Progress::default()
         };
-        let memory = TaskMemory {
+        let state = TaskState {
             generation: assigned.generation,
             task: Arc::new(assigned.task),
             definition: Arc::new(assigned.definition),
             image_digests: Arc::new(assigned.image_digests),
             progress,
-            end_is_committed: false,
+            is_stop_committed: false,
         };
-        self.begin(memory, &containers);
+        self.spawn_worker(state, &containers);
     }
 
-    /// Removes what nobody knows.
+    /// Removes the containers of orphaned tasks.
     fn remove_orphans(&mut self) {
         for orphan in std::mem::take(&mut self.orphans) {
             tracing::warn!(task = %orphan.0, "removing containers of a task that is not assigned to this instance");
             let shared = Arc::clone(&self.shared);
             self.removals.spawn(async move {
-                // It tells how far the agent was, until what was followed since is on the disk.
+                // The orphan's containers are evidence of the agent's generation until the assignments
+                // applied since then are durable.
                 if let Err(error) = shared.checkpoint.sync().await {
                     return (
                         orphan,
@@ -246,59 +253,66 @@ impl Supervisor {
                     );
                 }
                 let removal = tokio::time::timeout(REMOVE_TIMEOUT, remove_sandbox(&shared, &orphan)).await;
-                let outcome = removal.unwrap_or_else(|_| Err(timed_out("removing a task's remains")));
+                let outcome = removal.unwrap_or_else(|_| Err(timed_out("removing an orphaned task")));
                 (orphan, outcome)
             });
         }
     }
 
-    fn removed(&mut self, removed: Result<(TaskKey, Result<(), RuntimeError>), tokio::task::JoinError>) {
+    fn removal_finished(
+        &mut self,
+        removed: Result<(TaskKey, Result<(), RuntimeError>), tokio::task::JoinError>,
+    ) {
         match removed {
             Ok((_, Ok(()))) => {}
             Ok((orphan, Err(error))) => {
-                tracing::warn!(task = %orphan.0, %error, "containers that are none of ours could not be removed yet");
+                tracing::warn!(task = %orphan.0, %error, "failed to remove orphaned containers; will retry");
                 self.orphans.insert(orphan);
             }
-            Err(error) => tracing::error!(%error, "a removal broke"),
+            Err(error) => tracing::error!(%error, "orphan removal task failed"),
         }
     }
 
-    /// Compares what we believe with what the runtime has.
-    async fn compare(&mut self) {
-        let asked_at = self.shared.clock.now();
+    /// Reconciles the workers' state with the runtime's container list.
+    async fn reconcile(&mut self) {
+        let requested_at = self.shared.clock.now();
         let containers = match list(&self.shared).await {
             Ok(containers) => containers,
             Err(error) => {
-                tracing::warn!(%error, "the runtime cannot list its containers now");
+                tracing::warn!(%error, "failed to list containers");
                 return;
             }
         };
         let mut by_task: BTreeMap<TaskId, Vec<ObservedContainer>> =
             self.workers.keys().map(|id| (*id, Vec::new())).collect();
         for container in containers {
-            if let Some(of_task) = container.id.task.0.parse().ok().and_then(|id| by_task.get_mut(&id)) {
-                of_task.push(container);
+            if let Some(task_containers) =
+                container.id.task.0.parse().ok().and_then(|id| by_task.get_mut(&id))
+            {
+                task_containers.push(container);
             }
         }
         for (task, containers) in by_task {
-            self.tell(task, Message::List { observed: observed(&containers, task), asked_at }).await;
+            self.send_to_worker(task, Message::List { observed: observed(&containers, task), requested_at })
+                .await;
         }
-        if self.knows_all {
+        if self.has_complete_set {
             self.remove_orphans();
         }
-        self.bound_stopped().await;
+        self.enforce_stopped_limit().await;
     }
 
-    /// Cleans stopped tasks up early if there are too many.
-    async fn bound_stopped(&self) {
+    /// Cleans up stopped tasks early if their number exceeds the limit.
+    async fn enforce_stopped_limit(&self) {
         for task in self.shared.views.stopped_beyond(self.stopped_tasks_max) {
-            self.tell(task, Message::CleanUp).await;
+            self.send_to_worker(task, Message::CleanUp).await;
         }
     }
 }
 
-/// The progress of a task that has run before and of which nothing is left here: it must not run again.
-fn over(task: &Task, reason: &str) -> Progress {
+/// Returns the progress for a task that has already run and has no containers left here. Such a task must not
+/// run again.
+fn stopped_progress(task: &Task, reason: &str) -> Progress {
     let code = if task.service.is_some() {
         StopCode::ServiceSchedulerInitiated
     } else {
@@ -312,19 +326,19 @@ async fn list(shared: &Shared) -> Result<Vec<ObservedContainer>, RuntimeError> {
     listed.unwrap_or_else(|_| Err(timed_out("listing containers")))
 }
 
-async fn list_patiently(shared: &Shared) -> Result<Vec<ObservedContainer>, RuntimeError> {
-    let mut tries = 1;
+async fn list_with_retry(shared: &Shared) -> Result<Vec<ObservedContainer>, RuntimeError> {
+    let mut attempts = 1;
     loop {
         match list(shared).await {
             Ok(containers) => return Ok(containers),
-            Err(error) if tries >= LIST_TRIES || shared.stop.is_cancelled() => return Err(error),
-            Err(error) => tracing::warn!(%error, tries, "the container runtime does not answer yet"),
+            Err(error) if attempts >= LIST_ATTEMPTS_MAX || shared.stop.is_cancelled() => return Err(error),
+            Err(error) => tracing::warn!(%error, attempts, "the container runtime is not responding yet"),
         }
-        tries += 1;
-        tokio::time::sleep(LIST_PAUSE.mul_f64(0.5 + rand::random::<f64>())).await;
+        attempts += 1;
+        tokio::time::sleep(LIST_RETRY_BACKOFF.mul_f64(0.5 + rand::random::<f64>())).await;
     }
 }
 
-fn timed_out(what: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Timeout, format!("{what} took too long"))
+fn timed_out(operation: &str) -> RuntimeError {
+    RuntimeError::new(RuntimeErrorKind::Timeout, format!("{operation} timed out"))
 }

@@ -1,6 +1,6 @@
-//! The tasks as introspection and streams see them.
+//! Read-only task snapshots for introspection and streams.
 
-use crate::checkpoint::TaskMemory;
+use crate::checkpoint::TaskState;
 use crate::cleanup::full_name;
 use barque_model::task::NetworkBinding;
 use barque_model::{ClusterName, DesiredStatus, TaskDefinitionId, TaskId, TaskReport, TaskStatus, Timestamp};
@@ -11,29 +11,29 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// All tasks of an agent. Cheap to clone.
+/// Snapshots of all tasks on an agent. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Views {
     tasks: Arc<Mutex<BTreeMap<TaskId, Arc<TaskView>>>>,
-    /// How the last health check of each container ended.
+    /// The latest health check result of each container.
     checks: Arc<Mutex<BTreeMap<(TaskId, String), HealthCheck>>>,
-    /// Tells that one has changed.
+    /// Signals that a task snapshot has changed.
     changes: watch::Sender<()>,
 }
 
-/// How a health check ended.
+/// The result of a health check.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HealthCheck {
     pub(crate) exit_code: i32,
     pub(crate) output: String,
 }
 
-/// One task.
+/// A snapshot of one task.
 #[derive(Debug)]
 pub(crate) struct TaskView {
-    /// What it was assigned.
-    pub(crate) memory: Arc<TaskMemory>,
-    /// What the masters were told of it.
+    /// The task's assignment and persistent state.
+    pub(crate) state: Arc<TaskState>,
+    /// The status reported to the masters.
     pub(crate) report: TaskReport,
     pub(crate) id: TaskId,
     pub(crate) cluster: ClusterName,
@@ -44,12 +44,12 @@ pub(crate) struct TaskView {
     pub(crate) containers: Vec<ContainerView>,
 }
 
-/// One container.
+/// A snapshot of one container.
 #[derive(Debug)]
 pub(crate) struct ContainerView {
     pub(crate) name: String,
     pub(crate) image: String,
-    /// Its name by which it was asked for.
+    /// The image reference used for the pull.
     pub(crate) pulled_image: String,
     pub(crate) image_digest: String,
     pub(crate) runtime_id: String,
@@ -61,21 +61,21 @@ pub(crate) struct ContainerView {
     pub(crate) started_at: Option<Timestamp>,
     pub(crate) finished_at: Option<Timestamp>,
     pub(crate) ports: Vec<NetworkBinding>,
-    /// How often it was started again in place; `None` if nobody wants that.
+    /// The number of in-place restarts, or `None` if no restart policy is enabled.
     pub(crate) restarts: Option<u32>,
 }
 
 impl TaskView {
-    /// One that runs as its run says.
-    pub(crate) fn new(memory: &Arc<TaskMemory>, run: &TaskRun, report: TaskReport) -> Self {
-        let (task, progress) = (&memory.task, run.progress());
-        let containers = memory.definition.spec.containers.iter().zip(&progress.containers);
+    /// Creates a snapshot from the current state of `run`.
+    pub(crate) fn new(state: &Arc<TaskState>, run: &TaskRun, report: TaskReport) -> Self {
+        let (task, progress) = (&state.task, run.progress());
+        let containers = state.definition.spec.containers.iter().zip(&progress.containers);
         Self {
-            memory: Arc::clone(memory),
+            state: Arc::clone(state),
             report,
             id: task.id,
             cluster: task.cluster.clone(),
-            definition: memory.definition.id.clone(),
+            definition: state.definition.id.clone(),
             desired_status: if progress.stop.is_some() {
                 DesiredStatus::Stopped
             } else {
@@ -87,7 +87,7 @@ impl TaskView {
                 .map(|(definition, progress)| ContainerView {
                     name: definition.name.clone(),
                     image: definition.image.clone(),
-                    pulled_image: memory.image_of(definition),
+                    pulled_image: state.image_reference(definition),
                     image_digest: progress.image_digest.clone(),
                     runtime_id: progress.runtime_id.clone(),
                     essential: definition.essential,
@@ -119,7 +119,7 @@ impl Views {
         self.checks.lock().insert((id, container.to_owned()), check);
     }
 
-    pub(crate) fn check_of(&self, id: TaskId, container: &str) -> Option<HealthCheck> {
+    pub(crate) fn last_check(&self, id: TaskId, container: &str) -> Option<HealthCheck> {
         self.checks.lock().get(&(id, container.to_owned())).cloned()
     }
 
@@ -133,42 +133,52 @@ impl Views {
         self.tasks.lock().get(&id).cloned()
     }
 
-    /// Whether a container will never write anything again: it has ended for good, or is not known here.
+    /// Returns whether a container will produce no more output, because it has exited permanently or is
+    /// unknown.
     pub(crate) fn has_ended(&self, id: TaskId, container: &str) -> bool {
-        let is_over = self.tasks.lock().get(&id).is_none_or(|task| task.last_status == TaskStatus::Stopped);
-        is_over || self.of_container(id, container, |container| container.has_ended).unwrap_or(true)
+        let is_task_stopped =
+            self.tasks.lock().get(&id).is_none_or(|task| task.last_status == TaskStatus::Stopped);
+        is_task_stopped || self.with_container(id, container, |container| container.has_ended).unwrap_or(true)
     }
 
-    /// Whether a container will never run, so that nobody need wait for its id. The end of a short one may be told before its start.
+    /// Returns whether a container will never run, so that callers need not wait for its runtime ID. A
+    /// short-lived container's exit may be reported before its start.
     pub(crate) fn never_runs(&self, id: TaskId, container: &str) -> bool {
-        let is_over = self.tasks.lock().get(&id).is_none_or(|task| task.last_status == TaskStatus::Stopped);
+        let is_task_stopped =
+            self.tasks.lock().get(&id).is_none_or(|task| task.last_status == TaskStatus::Stopped);
         let never_runs = |container: &ContainerView| container.has_ended && container.started_at.is_none();
-        is_over || self.of_container(id, container, never_runs).unwrap_or(true)
+        is_task_stopped || self.with_container(id, container, never_runs).unwrap_or(true)
     }
 
-    /// The runtime's id of a container that has been started.
+    /// Returns the runtime ID of a container that has been started.
     pub(crate) fn runtime_id(&self, id: TaskId, container: &str) -> Option<String> {
-        self.of_container(id, container, |container| container.runtime_id.clone()).filter(|id| !id.is_empty())
+        self.with_container(id, container, |container| container.runtime_id.clone())
+            .filter(|id| !id.is_empty())
     }
 
-    /// `sha256:...` of a container's image.
+    /// Returns the `sha256:...` digest of a container's image.
     pub(crate) fn image_digest(&self, id: TaskId, container: &str) -> Option<String> {
-        self.of_container(id, container, |container| container.image_digest.clone())
+        self.with_container(id, container, |container| container.image_digest.clone())
     }
 
-    fn of_container<T>(&self, id: TaskId, name: &str, of: impl FnOnce(&ContainerView) -> T) -> Option<T> {
+    fn with_container<T>(
+        &self,
+        id: TaskId,
+        name: &str,
+        project: impl FnOnce(&ContainerView) -> T,
+    ) -> Option<T> {
         let tasks = self.tasks.lock();
-        tasks.get(&id)?.containers.iter().find(|container| container.name == name).map(of)
+        tasks.get(&id)?.containers.iter().find(|container| container.name == name).map(project)
     }
 
-    /// Waits until a container does not run any more.
-    pub(crate) async fn until_ended(&self, id: TaskId, container: &str) {
+    /// Waits until a container is no longer running.
+    pub(crate) async fn wait_for_exit(&self, id: TaskId, container: &str) {
         let mut changes = self.changes.subscribe();
         loop {
-            let runs = self.tasks.lock().get(&id).is_some_and(|task| {
+            let is_running = self.tasks.lock().get(&id).is_some_and(|task| {
                 task.containers.iter().any(|known| known.name == container && known.is_running)
             });
-            if !runs || changes.changed().await.is_err() {
+            if !is_running || changes.changed().await.is_err() {
                 return;
             }
         }
@@ -178,8 +188,8 @@ impl Views {
         self.tasks.lock().values().cloned().collect()
     }
 
-    /// Whether a task has a container of this image, or will have one. Finished tasks count until they are cleared away.
-    pub(crate) fn need(&self, image: &str) -> bool {
+    /// Returns whether any task uses or will use this image. Stopped tasks count until they are cleaned up.
+    pub(crate) fn is_image_in_use(&self, image: &str) -> bool {
         let image = full_name(image);
         let tasks = self.tasks.lock();
         let mut containers = tasks.values().flat_map(|task| &task.containers);
@@ -193,7 +203,7 @@ impl Views {
         let mut groups: BTreeMap<_, Vec<(Timestamp, TaskId)>> = BTreeMap::new();
         for task in tasks.values() {
             let Some(stopped_at) = task.stopped_at else { continue };
-            let group = match &task.memory.task.service {
+            let group = match &task.state.task.service {
                 Some((service, _)) => (true, service.as_str()),
                 None => (false, task.definition.family.as_str()),
             };
@@ -206,7 +216,7 @@ impl Views {
             ranked.extend(newest_first.map(|(newer_count, task)| (Reverse(newer_count), task)));
         }
         ranked.sort_unstable();
-        let beyond = ranked.len().saturating_sub(kept);
-        ranked.into_iter().take(beyond).map(|(_, (_, id))| id).collect()
+        let excess = ranked.len().saturating_sub(kept);
+        ranked.into_iter().take(excess).map(|(_, (_, id))| id).collect()
     }
 }

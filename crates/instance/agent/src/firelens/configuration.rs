@@ -1,6 +1,6 @@
-//! The configuration of a log router, made of a task definition: what comes in, what is added to it, and where it goes.
+//! Generates a log router's configuration (inputs, filters and outputs) from a task definition.
 
-use super::definition::{PORT, TAG, variable};
+use super::definition::{PORT, TAG_INFIX, variable};
 use barque_model::ContainerDefinition;
 use barque_model::container_definition::{FirelensType, LogConfiguration};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
@@ -16,83 +16,85 @@ pub(super) enum OptionError {
     MissingOutput { container: String, key: &'static str },
 }
 
-/// Where the router listens inside its container.
+/// The router's socket path inside its container.
 const SOCKET: &str = "/var/run/fluent.sock";
-/// Options of a container's log that are not its output's own.
+/// Container log options that are not passed to the output plugin.
 const BUFFER_LIMIT: &str = "log-driver-buffer-limit";
-const INCLUDED: &str = "include-pattern";
-const EXCLUDED: &str = "exclude-pattern";
-/// What may wait in a router that has no memory limit.
+const INCLUDE_PATTERN: &str = "include-pattern";
+const EXCLUDE_PATTERN: &str = "exclude-pattern";
+/// The minimum input buffer size in MiB, which also applies to a router without a memory limit.
 const BUFFER_MIB_DEFAULT: u32 = 25;
 
-/// Where the program of a router looks for its configuration.
-pub(super) const fn place(kind: FirelensType) -> &'static str {
+/// Returns the path at which the router reads its configuration.
+pub(super) const fn config_path(kind: FirelensType) -> &'static str {
     match kind {
         FirelensType::Fluentbit => "/fluent-bit/etc/fluent-bit.conf",
         FirelensType::Fluentd => "/fluentd/etc/fluent.conf",
     }
 }
 
-/// The whole file. `metadata` are the fields that every record bears unless the definition does not want them.
+/// Generates the configuration file. The `metadata` fields are added to every record unless the definition
+/// disables this.
 ///
 /// # Errors
-/// In words: which option makes no sense.
+///
+/// Returns a message that names the invalid option.
 pub(super) fn generate(
     spec: &TaskDefinitionSpec,
     router: &ContainerDefinition,
     metadata: &[(&str, String)],
 ) -> Result<String, OptionError> {
-    let Some(wanted) = &router.firelens_configuration else { return Ok(String::new()) };
-    let mut file = File { kind: wanted.kind, text: String::new() };
-    // Where tasks share the machine's network, two routers could not have one port.
-    let listens_at = match spec.network_mode {
+    let Some(firelens) = &router.firelens_configuration else { return Ok(String::new()) };
+    let mut file = ConfigBuilder { kind: firelens.kind, text: String::new() };
+    // Do not listen on TCP in host network mode, where the ports of two routers would conflict.
+    let listen_address = match spec.network_mode {
         NetworkMode::Bridge => Some("0.0.0.0"),
         NetworkMode::Awsvpc => Some("127.0.0.1"),
         NetworkMode::Host | NetworkMode::None => None,
     };
-    file.inputs(listens_at, (router.reserved_memory_mib() / 2).max(BUFFER_MIB_DEFAULT));
+    file.inputs(listen_address, (router.reserved_memory_mib() / 2).max(BUFFER_MIB_DEFAULT));
     let routed = || {
         let containers = spec.containers.iter().enumerate();
-        containers.filter_map(|(nth, container)| {
+        containers.filter_map(|(index, container)| {
             let log = container.log_configuration.as_ref().filter(|_| container.logs_to_router())?;
-            Some((nth, container.name.as_str(), log))
+            Some((index, container.name.as_str(), log))
         })
     };
     for (_, container, log) in routed() {
-        for (option, keeps) in [(INCLUDED, true), (EXCLUDED, false)] {
+        for (option, is_include) in [(INCLUDE_PATTERN, true), (EXCLUDE_PATTERN, false)] {
             if let Some(pattern) = log.options.get(option) {
-                file.grep(container, keeps, &plain(option, pattern)?);
+                file.grep(container, is_include, &single_line(option, pattern)?);
             }
         }
     }
-    if wanted.options.get("enable-ecs-log-metadata").is_none_or(|wanted| wanted == "true") {
+    if firelens.options.get("enable-ecs-log-metadata").is_none_or(|firelens| firelens == "true") {
         file.metadata(metadata);
     }
-    if let Some(path) = wanted.options.get("config-file-value") {
-        file.include(&plain("config-file-value", path)?);
+    if let Some(path) = firelens.options.get("config-file-value") {
+        file.include(&single_line("config-file-value", path)?);
     }
-    for (nth, container, log) in routed() {
-        file.output(nth, container, log)?;
+    for (index, container, log) in routed() {
+        file.output(index, container, log)?;
     }
     Ok(file.text)
 }
 
-/// A value that stays in its line.
-fn plain(option: &str, value: &str) -> Result<String, OptionError> {
+/// Rejects a value with control characters, which could inject configuration lines.
+fn single_line(option: &str, value: &str) -> Result<String, OptionError> {
     if value.chars().any(char::is_control) {
         return Err(OptionError::Multiline(option.to_owned()));
     }
     Ok(value.to_owned())
 }
 
-/// A configuration file in the making.
-struct File {
+/// A builder for the configuration file.
+struct ConfigBuilder {
     kind: FirelensType,
     text: String,
 }
 
-impl File {
-    /// `[HEAD]` and its settings with Fluent Bit, `<head>` to `</head>` with Fluentd.
+impl ConfigBuilder {
+    /// Appends a section: `[HEAD]` for Fluent Bit, or `<head>` to `</head>` for Fluentd.
     fn section(&mut self, head: &str, settings: &[String]) {
         let (begin, end) = match self.kind {
             FirelensType::Fluentbit => (format!("[{head}]"), String::new()),
@@ -104,16 +106,16 @@ impl File {
         self.text.push_str(&format!("{begin}\n{settings}{end}\n"));
     }
 
-    /// Records of a container, as the program matches them.
+    /// Returns the tag pattern that matches a container's records.
     fn tag(&self, container: &str) -> String {
         let rest = if self.kind == FirelensType::Fluentbit { "*" } else { "**" };
-        format!("{container}{TAG}{rest}")
+        format!("{container}{TAG_INFIX}{rest}")
     }
 
-    fn inputs(&mut self, listens_at: Option<&str>, buffer_mib: u32) {
+    fn inputs(&mut self, listen_address: Option<&str>, buffer_mib: u32) {
         if self.kind == FirelensType::Fluentd {
             self.section("source", &["@type unix".into(), format!("path {SOCKET}")]);
-            if let Some(address) = listens_at {
+            if let Some(address) = listen_address {
                 let port = format!("port {PORT}");
                 self.section("source", &["@type forward".into(), format!("bind {address}"), port]);
             }
@@ -121,24 +123,24 @@ impl File {
         }
         let limit = format!("Mem_Buf_Limit {buffer_mib}MB");
         self.section("INPUT", &["Name forward".into(), format!("unix_path {SOCKET}"), limit]);
-        let Some(address) = listens_at else { return };
+        let Some(address) = listen_address else { return };
         let port = format!("Port {PORT}");
         self.section("INPUT", &["Name forward".into(), format!("Listen {address}"), port]);
-        // Here a health check can ask whether it takes anything, as ECS documents it.
+        // The health check input that ECS documents.
         let check = ["Name tcp", "Tag firelens-healthcheck", "Listen 127.0.0.1", "Port 8877"];
         self.section("INPUT", &check.map(str::to_owned));
         self.section("OUTPUT", &["Name null", "Match firelens-healthcheck"].map(str::to_owned));
     }
 
-    /// Keeps, or drops, the lines of a container that match.
-    fn grep(&mut self, container: &str, keeps: bool, pattern: &str) {
+    /// Appends a filter that keeps or drops a container's matching lines.
+    fn grep(&mut self, container: &str, is_include: bool, pattern: &str) {
         let tag = self.tag(container);
         if self.kind == FirelensType::Fluentbit {
-            let rule = if keeps { "Regex" } else { "Exclude" };
+            let rule = if is_include { "Regex" } else { "Exclude" };
             let rule = format!("{rule} log {pattern}");
             self.section("FILTER", &["Name grep".into(), format!("Match {tag}"), rule]);
         } else {
-            let rule = if keeps { "regexp" } else { "exclude" };
+            let rule = if is_include { "regexp" } else { "exclude" };
             let pattern = format!("    pattern {pattern}");
             let lines = [
                 "@type grep".into(),
@@ -167,20 +169,20 @@ impl File {
     }
 
     fn include(&mut self, path: &str) {
-        let word = if self.kind == FirelensType::Fluentbit { "@INCLUDE" } else { "@include" };
-        self.text.push_str(&format!("{word} {path}\n\n"));
+        let directive = if self.kind == FirelensType::Fluentbit { "@INCLUDE" } else { "@include" };
+        self.text.push_str(&format!("{directive} {path}\n\n"));
     }
 
-    /// Where the lines of a container go. Without any option that is for the included file to say.
-    fn output(&mut self, nth: usize, container: &str, log: &LogConfiguration) -> Result<(), OptionError> {
+    /// Appends a container's output section. Without any options, the output is left to the included file.
+    fn output(&mut self, index: usize, container: &str, log: &LogConfiguration) -> Result<(), OptionError> {
         let mut settings = Vec::new();
         for (name, value) in &log.options {
-            if ![BUFFER_LIMIT, INCLUDED, EXCLUDED].contains(&name.as_str()) {
-                settings.push((name.as_str(), plain(name, value)?));
+            if ![BUFFER_LIMIT, INCLUDE_PATTERN, EXCLUDE_PATTERN].contains(&name.as_str()) {
+                settings.push((name.as_str(), single_line(name, value)?));
             }
         }
         for secret in &log.secret_options {
-            let variable = variable(&secret.name, nth);
+            let variable = variable(&secret.name, index);
             let value = match self.kind {
                 FirelensType::Fluentbit => format!("${{{variable}}}"),
                 FirelensType::Fluentd => format!("\"#{{ENV['{variable}']}}\""),
@@ -195,7 +197,7 @@ impl File {
         if !settings.iter().any(is_output) {
             return Err(OptionError::MissingOutput { container: container.to_owned(), key });
         }
-        // Which output it is comes first.
+        // The output plugin name must come first.
         settings.sort_by_key(|setting| !is_output(setting));
         let mut lines: Vec<String> =
             settings.into_iter().map(|(name, value)| format!("{name} {value}")).collect();
@@ -219,15 +221,16 @@ mod tests {
 
     type Pairs<'a> = &'a [(&'a str, &'a str)];
 
-    /// The file for a router with these options, beside a container `app` whose log has those.
+    /// Checks the file generated for a router and a container `app`, given the router's options and the app's
+    /// log options.
     fn check(
         kind: FirelensType,
         network_mode: NetworkMode,
         (router, app): (Pairs<'_>, Pairs<'_>),
         expected: Expect,
     ) {
-        let options = |given: Pairs<'_>| {
-            given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        let options = |pairs: Pairs<'_>| {
+            pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
         };
         let router = ContainerDefinition {
             name: "router".into(),
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn fluent_bit_is_told_what_comes_in_and_where_it_goes() {
+    fn generates_fluent_bit_config() {
         let app =
             [("Name", "http"), ("Host", "10.0.0.1"), ("exclude-pattern", "^debug"), (BUFFER_LIMIT, "9")];
         check(
@@ -300,11 +303,11 @@ mod tests {
 
         "#]],
         );
-        let own = [("enable-ecs-log-metadata", "false"), ("config-file-value", "/own.conf")];
+        let router_options = [("enable-ecs-log-metadata", "false"), ("config-file-value", "/own.conf")];
         check(
             FirelensType::Fluentbit,
             NetworkMode::Host,
-            (&own, &[("name", "stdout")]),
+            (&router_options, &[("name", "stdout")]),
             expect![[r#"
             [INPUT]
                 Name forward
@@ -323,13 +326,13 @@ mod tests {
     }
 
     #[test]
-    fn fluentd_is_told_the_same() {
+    fn generates_fluentd_config() {
         let app = [("@type", "http"), ("endpoint", "http://10.0.0.1"), ("include-pattern", "/^error/")];
-        let own = [("config-file-value", "/own.conf")];
+        let router_options = [("config-file-value", "/own.conf")];
         check(
             FirelensType::Fluentd,
             NetworkMode::Awsvpc,
-            (&own, &app),
+            (&router_options, &app),
             expect![[r##"
             <source>
                 @type unix
@@ -371,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn an_output_without_a_kind_and_a_second_line_are_refused() {
+    fn rejects_missing_output_name_and_multiline_value() {
         check(
             FirelensType::Fluentbit,
             NetworkMode::Host,

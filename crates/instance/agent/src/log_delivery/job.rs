@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// Delivers until the agent stops.
+/// Runs delivery jobs until the agent stops.
 pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), AgentError> {
     let mut jobs: JoinSet<Result<(), AgentError>> = JoinSet::new();
     loop {
@@ -18,9 +18,9 @@ pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), AgentError> {
         }
         tokio::select! {
             () = shared.stop.cancelled() => return Ok(()),
-            () = shared.log_deliveries.has_more.notified() => {}
-            Some(ended) = jobs.join_next() => {
-                ended.map_err(|error| AgentError::Broken(format!("the delivery of a log: {error}")))??;
+            () = shared.log_deliveries.new_entries.notified() => {}
+            Some(result) = jobs.join_next() => {
+                result.map_err(|error| AgentError::Internal(format!("log delivery task failed: {error}")))??;
             }
         }
     }
@@ -28,25 +28,25 @@ pub(crate) async fn run(shared: Arc<Shared>) -> Result<(), AgentError> {
 
 impl Job {
     async fn run(self, shared: &Shared) -> Result<(), AgentError> {
-        let task = self.memory.task.id;
+        let task = self.state.task.id;
         self.progress.send_modify(|progress| progress.delivered = self.after);
         if let Some(runtime_id) = read::runtime_id(shared, task, &self.container).await {
-            match driver::delivery(shared, &self.memory, &self.container, &runtime_id) {
+            match driver::delivery(shared, &self.state, &self.container, &runtime_id) {
                 Ok(delivery) => {
-                    let (lines, receiver) = mpsc::channel(LINES_WAITING_MAX);
+                    let (lines, receiver) = mpsc::channel(LINE_CHANNEL_CAPACITY);
                     let read = read::to_end(shared, task, &self.container, self.after, lines);
                     let work = async { tokio::join!(read, delivery.run(receiver, &self.progress)) };
                     let mut is_complete = self.is_complete.subscribe();
                     tokio::select! {
                         _ = work => {}
-                        _ = is_complete.wait_for(|is_over| *is_over) => return Ok(()),
-                        noted = self.note(shared) => noted?,
+                        _ = is_complete.wait_for(|is_complete| *is_complete) => return Ok(()),
+                        result = self.checkpoint_periodically(shared) => result?,
                     }
-                    self.write_down(shared).await?;
+                    self.save_position(shared).await?;
                 }
                 Err(error) => {
-                    tracing::warn!(%task, container = self.container, %error, "a log is not delivered");
-                    self.progress.send_modify(|progress| progress.trouble = error.to_string());
+                    tracing::warn!(%task, container = self.container, %error, "failed to start log delivery");
+                    self.progress.send_modify(|progress| progress.error = error.to_string());
                 }
             }
         }
@@ -54,29 +54,29 @@ impl Job {
         Ok(())
     }
 
-    /// Writes down how far it is, again and again.
-    async fn note(&self, shared: &Shared) -> Result<(), AgentError> {
+    /// Checkpoints the delivery position periodically.
+    async fn checkpoint_periodically(&self, shared: &Shared) -> Result<(), AgentError> {
         let mut progress = self.progress.subscribe();
         while progress.changed().await.is_ok() {
-            self.write_down(shared).await?;
-            tokio::time::sleep(NOTE_EVERY).await;
+            self.save_position(shared).await?;
+            tokio::time::sleep(CHECKPOINT_INTERVAL).await;
         }
         Ok(())
     }
 
-    async fn write_down(&self, shared: &Shared) -> Result<(), AgentError> {
+    async fn save_position(&self, shared: &Shared) -> Result<(), AgentError> {
         let delivered = self.progress.borrow().delivered;
-        let task = self.memory.task.id;
+        let task = self.state.task.id;
         let id = container_id(task, &self.container);
-        if let Err(error) = shared.runtime.log_delivered(&id, delivered).await {
-            tracing::debug!(%task, %error, "the runtime was not told how far a log is delivered");
+        if let Err(error) = shared.runtime.acknowledge_logs(&id, delivered).await {
+            tracing::debug!(%task, %error, "failed to acknowledge delivered logs to the runtime");
         }
-        shared.checkpoint.note_delivered(&(task, self.container.clone()), Some(delivered))
+        shared.checkpoint.put_log_position(&(task, self.container.clone()), Some(delivered))
     }
 }
 
-/// Lines between the file and the driver.
-pub(super) const LINES_WAITING_MAX: usize = 64;
+/// Capacity of the channel between the log reader and the driver, in lines.
+pub(super) const LINE_CHANNEL_CAPACITY: usize = 64;
 
-/// How often it is written down how far a log has been delivered.
-pub(super) const NOTE_EVERY: Duration = Duration::from_secs(1);
+/// Interval at which the delivery position is checkpointed.
+pub(super) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);

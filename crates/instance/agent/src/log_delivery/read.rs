@@ -1,4 +1,4 @@
-//! Reads the log of a container from a place to its end, also across restarts of the container.
+//! Reads a container's log from a position to its end, including across container restarts.
 
 use crate::engine::{Shared, container_id};
 use barque_model::TaskId;
@@ -6,23 +6,23 @@ use barque_runtime::{LogLine, LogPosition, LogQuery, RuntimeErrorKind};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How often it is looked whether a container has been started, or has ended for good.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Interval for polling whether a container has started or has exited permanently.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The runtime's id of a container, once it has been started; `None` if it never was.
+/// Waits for a container to start and returns its runtime ID, or `None` if it never starts.
 pub(super) async fn runtime_id(shared: &Shared, task: TaskId, container: &str) -> Option<String> {
     loop {
-        // Asked first: what ended in the meantime has its id by now.
+        // Check this first, so that a container that exits in between already has its ID below.
         let never_runs = shared.views.never_runs(task, container);
         let found = shared.views.runtime_id(task, container);
         if found.is_some() || never_runs {
             return found;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Gives all lines after a place until the container has ended for good.
+/// Sends all lines after a position until the container has exited permanently.
 pub(super) async fn to_end(
     shared: &Shared,
     task: TaskId,
@@ -32,12 +32,12 @@ pub(super) async fn to_end(
 ) {
     let id = container_id(task, container);
     loop {
-        // Asked before reading: what was written before its end is read below.
+        // Check before reading, so that the read below includes everything written before the exit.
         let has_ended = shared.views.has_ended(task, container);
         let query = LogQuery { follow: !has_ended, after, ..LogQuery::default() };
         let ended = async {
             while !shared.views.has_ended(task, container) {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         match shared.runtime.logs(&id, query).await {
@@ -45,15 +45,15 @@ pub(super) async fn to_end(
                 forward(log, &mut after, &lines).await;
                 return;
             }
-            // To an Engine a container that was never started has a log that goes on.
+            // Docker Engine never ends the log stream of a container that was never started.
             Ok(log) => tokio::select! {
                 () = forward(log, &mut after, &lines) => {}
                 () = ended => {}
             },
             Err(error) if error.kind == RuntimeErrorKind::NotFound && has_ended => return,
-            Err(error) => tracing::debug!(%id, %error, "a log cannot be read now"),
+            Err(error) => tracing::debug!(%id, %error, "failed to read the container log; will retry"),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -1,9 +1,9 @@
-//! Answers the questions that come through one door.
+//! The DNS server for one set of container-facing sockets.
 
 use super::Names;
-use super::relay::{self, Way};
+use super::relay::{self, Transport};
 use super::table::{Reply, ServiceKey};
-use barque_runtime::NameSockets;
+use barque_runtime::DnsSockets;
 use simple_dns::{Packet, PacketFlag, RCODE};
 use std::future::Future;
 use std::io;
@@ -13,131 +13,135 @@ use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
-/// Longest question.
-const QUESTION_BYTES_MAX: usize = 4096;
-/// Questions and connections of one door that may wait for somebody at a time. Who asks for more asks again.
-const WAITING_MAX: usize = 64;
-/// What every program takes in one packet.
+/// Maximum query size, in bytes.
+const QUERY_BYTES_MAX: usize = 4096;
+/// Maximum pending UDP queries, and maximum TCP connections, per server. Clients retry excess queries.
+const PENDING_MAX: usize = 64;
+/// The UDP payload size that every DNS client accepts, in bytes.
 const PACKET_BYTES: u16 = 512;
-/// A connection that says nothing for so long is closed.
-const IDLE_MAX: Duration = Duration::from_secs(10);
-/// Pause after a socket has failed: it may be short of something that comes back.
-const AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// Idle timeout for TCP connections.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Retry backoff after a socket error, which may be caused by temporary resource exhaustion.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Serves the sockets of a door until it is dropped.
-pub(crate) fn open(names: &Arc<Names>, sockets: NameSockets) -> io::Result<impl Future<Output = ()> + use<>> {
+/// Returns a future that serves the sockets until it is dropped.
+pub(crate) fn open(names: &Arc<Names>, sockets: DnsSockets) -> io::Result<impl Future<Output = ()> + use<>> {
     let (udp, tcp) = (UdpSocket::from_std(sockets.udp)?, TcpListener::from_std(sockets.tcp)?);
-    let names = Visited { names: Arc::clone(names), machine: sockets.machine };
+    let names = Resolver { names: Arc::clone(names), host_address: sockets.host_address };
     Ok(async move {
         tokio::join!(serve_packets(&names, Arc::new(udp)), serve_connections(&names, tcp));
     })
 }
 
-/// What one door needs to answer.
+/// The state needed to answer queries on one set of sockets.
 #[derive(Clone)]
-struct Visited {
+struct Resolver {
     names: Arc<Names>,
-    /// Where who comes through it reaches this machine.
-    machine: Option<Ipv4Addr>,
+    /// The address at which this server's clients reach the host.
+    host_address: Option<Ipv4Addr>,
 }
 
-async fn serve_packets(names: &Visited, socket: Arc<UdpSocket>) {
-    let mut waiting = JoinSet::new();
-    let mut buffer = vec![0; QUESTION_BYTES_MAX];
+async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
+    let mut pending = JoinSet::new();
+    let mut buffer = vec![0; QUERY_BYTES_MAX];
     loop {
         tokio::select! {
             received = socket.recv_from(&mut buffer) => match received {
                 Ok((length, from)) => {
                     let question = buffer[..length].to_vec();
-                    if let Said::Answer(answer) = names.say(&question, Way::Udp) {
+                    if let Lookup::Answer(answer) = resolver.lookup(&question, Transport::Udp) {
                         send(&socket, &answer, from).await;
-                    } else if waiting.len() < WAITING_MAX {
-                        let (names, socket) = (names.clone(), Arc::clone(&socket));
-                        waiting.spawn(async move {
-                            let answer = names.answer(&question, Way::Udp).await;
+                    } else if pending.len() < PENDING_MAX {
+                        let (resolver, socket) = (resolver.clone(), Arc::clone(&socket));
+                        pending.spawn(async move {
+                            let answer = resolver.answer(&question, Transport::Udp).await;
                             send(&socket, &answer.unwrap_or_default(), from).await;
                         });
                     }
                 }
-                // Such as the word of the kernel that somebody did not wait for his answer.
-                Err(_) => tokio::time::sleep(AGAIN_AFTER).await,
+                // For example, the kernel reports that an earlier client closed its port.
+                Err(_) => tokio::time::sleep(RETRY_BACKOFF).await,
             },
-            Some(_) = waiting.join_next() => {}
+            Some(_) = pending.join_next() => {}
         }
     }
 }
 
 async fn send(socket: &UdpSocket, answer: &[u8], to: SocketAddr) {
     if !answer.is_empty() {
-        // Who does not wait for it needs none.
+        // A client that has gone away needs no response.
         let _ = socket.send_to(answer, to).await;
     }
 }
 
-async fn serve_connections(names: &Visited, listener: TcpListener) {
+async fn serve_connections(resolver: &Resolver, listener: TcpListener) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if connections.len() < WAITING_MAX => match accepted {
-                Ok((stream, _)) => drop(connections.spawn(converse(names.clone(), stream))),
-                Err(_) => tokio::time::sleep(AGAIN_AFTER).await,
+            accepted = listener.accept(), if connections.len() < PENDING_MAX => match accepted {
+                Ok((stream, _)) => drop(connections.spawn(serve_connection(resolver.clone(), stream))),
+                Err(_) => tokio::time::sleep(RETRY_BACKOFF).await,
             },
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-/// Answers one question after the other; ends with the connection.
-async fn converse(names: Visited, mut stream: TcpStream) {
-    while let Ok(Ok(question)) = tokio::time::timeout(IDLE_MAX, relay::read_message(&mut stream)).await {
-        let Some(answer) = names.answer(&question, Way::Tcp).await else { return };
+/// Answers queries in sequence until the connection closes.
+async fn serve_connection(resolver: Resolver, mut stream: TcpStream) {
+    while let Ok(Ok(question)) = tokio::time::timeout(IDLE_TIMEOUT, relay::read_message(&mut stream)).await {
+        let Some(answer) = resolver.answer(&question, Transport::Tcp).await else { return };
         if relay::write_message(&mut stream, &answer).await.is_err() {
             return;
         }
     }
 }
 
-/// What can be said to a question at once.
-enum Said {
+/// The result of looking up a query without waiting.
+enum Lookup {
     Answer(Vec<u8>),
-    /// A master has to tell of this service first.
-    Unheard(ServiceKey),
-    /// Others have to be asked.
-    Foreign,
+    /// The service must first be fetched from a master.
+    Unresolved(ServiceKey),
+    /// The query must be forwarded to the host's resolvers.
+    Forward,
 }
 
-impl Visited {
-    /// The answer to a question, whoever has to be asked for it.
-    async fn answer(&self, question: &[u8], way: Way) -> Option<Vec<u8>> {
-        let mut said = self.say(question, way);
-        if let Said::Unheard(service) = &said {
-            self.names.hear_of(service).await;
-            said = self.say(question, way);
+impl Resolver {
+    /// Resolves a query, consulting a master or the host's resolvers if needed.
+    async fn answer(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        let mut outcome = self.lookup(question, transport);
+        if let Lookup::Unresolved(service) = &outcome {
+            self.names.wait_for_service(service).await;
+            outcome = self.lookup(question, transport);
         }
-        match said {
-            Said::Answer(answer) => Some(answer),
-            Said::Unheard(_) => no_answer(question),
-            Said::Foreign => relay::ask(question, way).await.or_else(|| no_answer(question)),
+        match outcome {
+            Lookup::Answer(answer) => Some(answer),
+            Lookup::Unresolved(_) => server_failure(question),
+            Lookup::Forward => relay::forward(question, transport).await.or_else(|| server_failure(question)),
         }
     }
 
-    fn say(&self, question: &[u8], way: Way) -> Said {
-        let Ok(question) = Packet::parse(question) else { return Said::Foreign };
-        // All doors share the table: it is free again before the answer is written.
-        let reply = self.names.table.lock().reply(&question, self.machine, Instant::now(), &mut rand::rng());
+    fn lookup(&self, question: &[u8], transport: Transport) -> Lookup {
+        let Ok(question) = Packet::parse(question) else { return Lookup::Forward };
+        // All servers share the table, so release the lock before encoding the response.
+        let reply =
+            self.names.table.lock().reply(&question, self.host_address, Instant::now(), &mut rand::rng());
         match reply {
-            Reply::Answer(answer) => written(&question, answer, way).map_or(Said::Foreign, Said::Answer),
-            Reply::Unheard(service) => Said::Unheard(service),
-            Reply::Foreign => Said::Foreign,
+            Reply::Answer(answer) => {
+                encode_response(&question, answer, transport).map_or(Lookup::Forward, Lookup::Answer)
+            }
+            Reply::CacheMiss(service) => Lookup::Unresolved(service),
+            Reply::OutOfZone => Lookup::Forward,
         }
     }
 }
 
-/// An answer that is too long for a packet says so, and the question comes again over TCP.
-fn written(question: &Packet<'_>, mut answer: Packet<'_>, way: Way) -> Option<Vec<u8>> {
+/// Encodes a response. One that is too large for UDP is marked as truncated, so that the client retries over
+/// TCP.
+fn encode_response(question: &Packet<'_>, mut answer: Packet<'_>, transport: Transport) -> Option<Vec<u8>> {
     let bytes = answer.build_bytes_vec_compressed().ok()?;
-    let most = question.opt().map_or(PACKET_BYTES, |opt| opt.udp_packet_size.max(PACKET_BYTES));
-    if matches!(way, Way::Tcp) || bytes.len() <= most.into() {
+    let size_max = question.opt().map_or(PACKET_BYTES, |opt| opt.udp_packet_size.max(PACKET_BYTES));
+    if matches!(transport, Transport::Tcp) || bytes.len() <= size_max.into() {
         return Some(bytes);
     }
     answer.answers.clear();
@@ -146,8 +150,8 @@ fn written(question: &Packet<'_>, mut answer: Packet<'_>, way: Way) -> Option<Ve
     answer.build_bytes_vec_compressed().ok()
 }
 
-/// Says that no resolver answers: whoever asks can try another at once.
-fn no_answer(question: &[u8]) -> Option<Vec<u8>> {
+/// Builds a SERVFAIL response, so that the client can try another server immediately.
+fn server_failure(question: &[u8]) -> Option<Vec<u8>> {
     let question = Packet::parse(question).ok()?;
     let mut answer = Packet::new_reply(question.id());
     *answer.rcode_mut() = RCODE::ServerFailure;
@@ -163,8 +167,8 @@ mod tests {
     use std::net;
     use tokio_util::task::AbortOnDropHandle;
 
-    /// A door of this machine, with a service `web` whose tasks have many ports; where it is.
-    fn door() -> (SocketAddr, AbortOnDropHandle<()>) {
+    /// Starts a local server with a service `web` whose task has many ports, and returns its address.
+    fn start_server() -> (SocketAddr, AbortOnDropHandle<()>) {
         let ports = (1..=20).map(|number| NamedPort { name: String::new(), number, is_udp: false }).collect();
         let task = TaskAddress { task: "0a".into(), address: 0x0a00_0001, ports };
         let web = NamedService {
@@ -174,14 +178,14 @@ mod tests {
             ..NamedService::default()
         };
         let names = Arc::new(Names::default());
-        names.table.lock().ask_for(&("default".into(), "web".into()), Instant::now());
-        names.table.lock().learn(NamedServices { services: vec![web] });
+        names.table.lock().record_query(&("default".into(), "web".into()), Instant::now());
+        names.table.lock().apply_update(NamedServices { services: vec![web] });
         let tcp = net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = tcp.local_addr().unwrap();
         let udp = net::UdpSocket::bind(address).unwrap();
         tcp.set_nonblocking(true).unwrap();
         udp.set_nonblocking(true).unwrap();
-        let serving = open(&names, NameSockets { udp, tcp, machine: None }).unwrap();
+        let serving = open(&names, DnsSockets { udp, tcp, host_address: None }).unwrap();
         (address, AbortOnDropHandle::new(tokio::spawn(serving)))
     }
 
@@ -193,19 +197,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_long_for_a_packet_comes_over_a_connection() {
-        let (address, _serving) = door();
+    async fn large_response_is_truncated_on_udp_and_complete_on_tcp() {
+        let (address, _serving) = start_server();
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let mut buffer = [0; 4096];
-        for (kind, answers, is_cut) in [(TYPE::A, 1, false), (TYPE::SRV, 0, true)] {
+        for (kind, answers, is_truncated) in [(TYPE::A, 1, false), (TYPE::SRV, 0, true)] {
             socket.send_to(&question(kind), address).await.unwrap();
             let (length, _) = socket.recv_from(&mut buffer).await.unwrap();
             let answer = Packet::parse(&buffer[..length]).unwrap();
             assert_eq!((answer.id(), answer.answers.len()), (7, answers));
-            assert_eq!(answer.has_flags(PacketFlag::TRUNCATION), is_cut);
+            assert_eq!(answer.has_flags(PacketFlag::TRUNCATION), is_truncated);
         }
         let mut stream = TcpStream::connect(address).await.unwrap();
-        // One after the other over the same connection.
+        // Send consecutive queries over the same connection.
         for _ in 0..2 {
             relay::write_message(&mut stream, &question(TYPE::SRV)).await.unwrap();
             let answer = relay::read_message(&mut stream).await.unwrap();

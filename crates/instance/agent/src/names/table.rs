@@ -1,11 +1,11 @@
-//! Services and where they are, and what is answered to who asks for them. Pure.
+//! Caches service addresses and answers DNS queries from the cache. Performs no I/O.
 //!
-//! | name, below `barque.internal` | kind | answer |
+//! | name, under `barque.internal` | type | answer |
 //! |---|---|---|
-//! | `SERVICE.CLUSTER` | A | addresses of its tasks: at most eight, others each time |
-//! | `SERVICE.CLUSTER` | SRV | the same with all ports |
+//! | `SERVICE.CLUSTER` | A | addresses of up to eight randomly chosen tasks |
+//! | `SERVICE.CLUSTER` | SRV | all ports of up to eight randomly chosen tasks |
 //! | `_PORT._tcp.SERVICE.CLUSTER` | SRV | only the ports of the mapping with this name |
-//! | `TASK.SERVICE.CLUSTER` | A | that task alone; SRV answers name tasks so |
+//! | `TASK.SERVICE.CLUSTER` | A | the address of that task; SRV records use these names as targets |
 
 use barque_model::limits;
 use barque_proto::agent::v1::{NamedPort, NamedServices, ServiceName, TaskAddress};
@@ -19,22 +19,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-/// Where our names begin, from their end.
+/// Labels of the DNS zone, in reverse order.
 const ZONE: [&str; 2] = ["internal", "barque"];
-/// How long anybody may rely on an answer.
+/// TTL of every record, in seconds.
 const TTL_S: u32 = 1;
-/// Tasks in one answer: as many as AWS Cloud Map gives, and as fit into a packet.
+/// Maximum number of tasks per answer. This matches AWS Cloud Map and fits in one packet.
 const TASKS_MAX: usize = 8;
-/// What our own packets may have, as resolvers agree.
+/// Advertised EDNS UDP payload size, set to the value that resolvers commonly use.
 const PACKET_BYTES: u16 = 1232;
 
-/// A service that nobody has asked for so long is forgotten when another one is asked for.
-const KEPT_FOR: Duration = Duration::from_secs(600);
+/// A service that has not been queried for this long is evicted when a new service is added.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Cluster and service, in small letters: names are asked for in any.
+/// Cluster and service name, in lower case because DNS names are case-insensitive.
 pub(super) type ServiceKey = (String, String);
 
-/// The services that are asked for here, and what is known of them.
+/// The services queried on this host and their cached addresses.
 #[derive(Debug, Default)]
 pub(super) struct Table {
     services: BTreeMap<ServiceKey, Service>,
@@ -42,110 +42,112 @@ pub(super) struct Table {
 
 #[derive(Debug)]
 struct Service {
-    asked_at: Instant,
-    known: Known,
+    last_queried_at: Instant,
+    state: ServiceState,
 }
 
 #[derive(Debug)]
-enum Known {
-    /// No master has told of it yet.
-    Nothing,
-    /// There is none.
-    Gone,
-    /// Its tasks by their ids.
+enum ServiceState {
+    /// No master has sent this service yet.
+    Pending,
+    /// The service does not exist.
+    NotFound,
+    /// The service's tasks, by task ID.
     Tasks(BTreeMap<String, TaskAddress>),
 }
 
-/// What is said to a question.
+/// The outcome of handling a DNS query.
 #[derive(Debug)]
 pub(super) enum Reply<'a> {
-    /// This.
+    /// The response to send.
     Answer(Packet<'a>),
-    /// Nothing yet: a master has to tell of this service first.
-    Unheard(ServiceKey),
-    /// Nothing: it is for other names than ours.
-    Foreign,
+    /// Cache miss: the service must first be fetched from a master.
+    CacheMiss(ServiceKey),
+    /// The packet is not a query for a name in this zone.
+    OutOfZone,
 }
 
-/// What there is for a question.
-enum Found<'a> {
-    /// These records, and what goes with them.
+/// The result of a name lookup.
+enum Lookup<'a> {
+    /// Answer records and additional records.
     Records(Vec<ResourceRecord<'a>>, Vec<ResourceRecord<'a>>),
-    /// No such name.
-    Nothing,
+    /// The name does not exist (NXDOMAIN).
+    NoSuchName,
 }
 
-impl Found<'_> {
-    /// There is such a name, but nothing of this kind.
+impl Lookup<'_> {
+    /// The name exists but has no records of the requested type.
     const NO_RECORDS: Self = Self::Records(Vec::new(), Vec::new());
 }
 
 impl Table {
-    /// Somebody asks for a service. Answers whether masters have to hear of that.
-    pub(super) fn ask_for(&mut self, service: &ServiceKey, now: Instant) -> bool {
-        if let Some(known) = self.services.get_mut(service) {
-            known.asked_at = now;
+    /// Records a query for a service. Returns `true` if the service is new, so the subscription on the master
+    /// must be updated.
+    pub(super) fn record_query(&mut self, service: &ServiceKey, now: Instant) -> bool {
+        if let Some(entry) = self.services.get_mut(service) {
+            entry.last_queried_at = now;
             return false;
         }
-        self.services.retain(|_, known| now.saturating_duration_since(known.asked_at) < KEPT_FOR);
-        // A container that asks for whatever comes to its mind takes no name from those that know what they want.
+        self.services.retain(|_, entry| now.saturating_duration_since(entry.last_queried_at) < IDLE_TIMEOUT);
+        // Evict the least recently queried service, so that a container querying random names does not
+        // displace names in active use.
         if self.services.len() >= limits::NAMED_SERVICES_MAX
-            && let Some((oldest, _)) = self.services.iter().min_by_key(|(_, known)| known.asked_at)
+            && let Some((oldest, _)) = self.services.iter().min_by_key(|(_, entry)| entry.last_queried_at)
         {
             let oldest = oldest.clone();
             self.services.remove(&oldest);
         }
-        self.services.insert(service.clone(), Service { asked_at: now, known: Known::Nothing });
+        self.services.insert(service.clone(), Service { last_queried_at: now, state: ServiceState::Pending });
         true
     }
 
-    /// The services that masters have to tell of.
-    pub(super) fn asked_for(&self) -> Vec<ServiceName> {
+    /// Returns the services to subscribe to.
+    pub(super) fn subscriptions(&self) -> Vec<ServiceName> {
         let names = self.services.keys().cloned();
         names.map(|(cluster, name)| ServiceName { cluster, name }).collect()
     }
 
-    /// Whether a master has told of a service.
-    pub(super) fn knows(&self, service: &ServiceKey) -> bool {
-        self.services.get(service).is_some_and(|service| !matches!(service.known, Known::Nothing))
+    /// Returns whether a master has sent the state of the service.
+    pub(super) fn is_cached(&self, service: &ServiceKey) -> bool {
+        self.services.get(service).is_some_and(|service| !matches!(service.state, ServiceState::Pending))
     }
 
-    /// Takes in what a master says.
-    pub(super) fn learn(&mut self, told: NamedServices) {
-        for told in told.services {
-            // It may have been forgotten meanwhile.
-            let Some(service) = self.services.get_mut(&(told.cluster, told.name)) else { continue };
-            let tasks = told.tasks.into_iter().map(|task| (task.task.clone(), task));
-            if told.is_gone {
-                service.known = Known::Gone;
-            } else if let (Known::Tasks(known), true) = (&mut service.known, told.is_change) {
-                for id in &told.left {
-                    known.remove(id);
+    /// Applies an update from a master.
+    pub(super) fn apply_update(&mut self, update: NamedServices) {
+        for update in update.services {
+            // The service may have been evicted in the meantime.
+            let Some(service) = self.services.get_mut(&(update.cluster, update.name)) else { continue };
+            let tasks = update.tasks.into_iter().map(|task| (task.task.clone(), task));
+            if update.is_gone {
+                service.state = ServiceState::NotFound;
+            } else if let (ServiceState::Tasks(cached), true) = (&mut service.state, update.is_change) {
+                for id in &update.left {
+                    cached.remove(id);
                 }
-                known.extend(tasks);
+                cached.extend(tasks);
             } else {
-                service.known = Known::Tasks(tasks.collect());
+                service.state = ServiceState::Tasks(tasks.collect());
             }
         }
     }
 
-    /// What is said to a question. Who asks reaches this machine at `machine`.
+    /// Handles a DNS query. `host_address` is the address at which the client reaches this host.
     pub(super) fn reply<'a>(
         &mut self,
         packet: &Packet<'a>,
-        machine: Option<Ipv4Addr>,
+        host_address: Option<Ipv4Addr>,
         now: Instant,
         rng: &mut impl Rng,
     ) -> Reply<'a> {
-        let [question] = packet.questions.as_slice() else { return Reply::Foreign };
+        let [question] = packet.questions.as_slice() else { return Reply::OutOfZone };
         let is_question = packet.opcode() == OPCODE::StandardQuery && !packet.has_flags(PacketFlag::RESPONSE);
-        let Some(labels) = labels(&question.qname).filter(|_| is_question) else { return Reply::Foreign };
+        let Some(labels) = labels(&question.qname).filter(|_| is_question) else { return Reply::OutOfZone };
         if let [cluster, service, ..] = labels.as_slice() {
             let service = (cluster.clone(), service.clone());
-            if !self.knows(&service) {
-                return Reply::Unheard(service);
+            if !self.is_cached(&service) {
+                return Reply::CacheMiss(service);
             }
-            self.ask_for(&service, now);
+            self.record_query(&service, now);
         }
         let mut answer = Packet::new_reply(packet.id());
         answer.set_flags(PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_AVAILABLE);
@@ -153,67 +155,69 @@ impl Table {
             answer.set_flags(PacketFlag::RECURSION_DESIRED);
         }
         if packet.opt().is_some() {
-            let ours = OPT { opt_codes: Vec::new(), udp_packet_size: PACKET_BYTES, version: 0 };
-            *answer.opt_mut() = Some(ours);
+            let edns = OPT { opt_codes: Vec::new(), udp_packet_size: PACKET_BYTES, version: 0 };
+            *answer.opt_mut() = Some(edns);
         }
-        match self.find(question, &labels, machine, rng) {
-            Found::Records(answers, more) => {
+        match self.find(question, &labels, host_address, rng) {
+            Lookup::Records(answers, additional) => {
                 answer.answers = answers;
-                answer.additional_records = more;
+                answer.additional_records = additional;
             }
-            Found::Nothing => *answer.rcode_mut() = RCODE::NameError,
+            Lookup::NoSuchName => *answer.rcode_mut() = RCODE::NameError,
         }
         answer.questions.push(question.clone());
         Reply::Answer(answer)
     }
 
-    /// Looks a name up; its labels are given from the end.
+    /// Looks up a name whose labels are given in reverse order.
     fn find<'a>(
         &self,
         question: &Question<'a>,
         labels: &[String],
-        machine: Option<Ipv4Addr>,
+        host_address: Option<Ipv4Addr>,
         rng: &mut impl Rng,
-    ) -> Found<'a> {
-        // Names of services may be below that of any cluster.
-        let [cluster, service, more @ ..] = labels else { return Found::NO_RECORDS };
-        let known = self.services.get(&(cluster.clone(), service.clone())).map(|service| &service.known);
-        let Some(Known::Tasks(tasks)) = known else { return Found::Nothing };
-        let tasks: Vec<Reached<'_>> = tasks.values().filter_map(|task| Reached::of(task, machine)).collect();
-        let some: Vec<&Reached<'_>> = tasks.choose_multiple(rng, TASKS_MAX).collect();
+    ) -> Lookup<'a> {
+        // The zone and every cluster name exist, because service names may exist under them.
+        let [cluster, service, subdomain @ ..] = labels else { return Lookup::NO_RECORDS };
+        let state = self.services.get(&(cluster.clone(), service.clone())).map(|service| &service.state);
+        let Some(ServiceState::Tasks(tasks)) = state else { return Lookup::NoSuchName };
+        let tasks: Vec<ReachableTask<'_>> =
+            tasks.values().filter_map(|task| ReachableTask::new(task, host_address)).collect();
+        let selected: Vec<&ReachableTask<'_>> = tasks.choose_multiple(rng, TASKS_MAX).collect();
         let name = [service.as_str(), cluster.as_str()];
-        match (more, question.qtype) {
+        match (subdomain, question.qtype) {
             ([], QTYPE::TYPE(TYPE::A)) => {
-                // Several tasks may share the address of their machine.
-                let addresses: BTreeSet<Ipv4Addr> = some.iter().map(|task| task.address).collect();
-                let records = addresses.into_iter().map(|at| address(&question.qname, at)).collect();
-                Found::Records(records, Vec::new())
+                // Several tasks may share their host's address.
+                let addresses: BTreeSet<Ipv4Addr> = selected.iter().map(|task| task.address).collect();
+                let records = addresses.into_iter().map(|ip| address(&question.qname, ip)).collect();
+                Lookup::Records(records, Vec::new())
             }
-            ([], QTYPE::TYPE(TYPE::SRV)) => ports(question, &some, name, |_| true),
-            ([], _) => Found::NO_RECORDS,
+            ([], QTYPE::TYPE(TYPE::SRV)) => ports(question, &selected, name, |_| true),
+            ([], _) => Lookup::NO_RECORDS,
             ([protocol, port], kind) if protocol == "_tcp" || protocol == "_udp" => {
-                let Some(wanted) = port.strip_prefix('_') else { return Found::Nothing };
-                let is_wanted = |port: &NamedPort| {
-                    port.is_udp == (protocol == "_udp") && port.name.eq_ignore_ascii_case(wanted)
+                let Some(port_name) = port.strip_prefix('_') else { return Lookup::NoSuchName };
+                let port_filter = |port: &NamedPort| {
+                    port.is_udp == (protocol == "_udp") && port.name.eq_ignore_ascii_case(port_name)
                 };
                 if kind != QTYPE::TYPE(TYPE::SRV) {
-                    return Found::NO_RECORDS;
+                    return Lookup::NO_RECORDS;
                 }
-                ports(question, &some, name, is_wanted)
+                ports(question, &selected, name, port_filter)
             }
-            ([task], kind) => match tasks.iter().find(|known| known.task.task == *task) {
+            ([task], kind) => match tasks.iter().find(|state| state.task.task == *task) {
                 Some(task) if kind == QTYPE::TYPE(TYPE::A) => {
-                    Found::Records(vec![address(&question.qname, task.address)], Vec::new())
+                    Lookup::Records(vec![address(&question.qname, task.address)], Vec::new())
                 }
-                Some(_) => Found::NO_RECORDS,
-                None => Found::Nothing,
+                Some(_) => Lookup::NO_RECORDS,
+                None => Lookup::NoSuchName,
             },
-            _ => Found::Nothing,
+            _ => Lookup::NoSuchName,
         }
     }
 }
 
-/// The labels of a name before our zone, in small letters and from the end; `None` if it is in another.
+/// Returns the labels that precede the zone, in lower case and reverse order, or `None` if the name is
+/// outside the zone.
 fn labels(name: &Name<'_>) -> Option<Vec<String>> {
     let label = |label: &[u8]| String::from_utf8_lossy(label).to_ascii_lowercase();
     let mut labels: Vec<String> = name.as_bytes().map(label).collect();
@@ -221,16 +225,16 @@ fn labels(name: &Name<'_>) -> Option<Vec<String>> {
     labels.starts_with(&ZONE.map(str::to_owned)).then(|| labels.split_off(ZONE.len()))
 }
 
-/// A task with its address as who asks has to use it.
-struct Reached<'a> {
+/// A task and the address at which the client can reach it.
+struct ReachableTask<'a> {
     task: &'a TaskAddress,
     address: Ipv4Addr,
 }
 
-impl<'a> Reached<'a> {
-    fn of(task: &'a TaskAddress, machine: Option<Ipv4Addr>) -> Option<Self> {
-        let told = Ipv4Addr::from_bits(task.address);
-        let address = if told.is_unspecified() { machine? } else { told };
+impl<'a> ReachableTask<'a> {
+    fn new(task: &'a TaskAddress, host_address: Option<Ipv4Addr>) -> Option<Self> {
+        let reported = Ipv4Addr::from_bits(task.address);
+        let address = if reported.is_unspecified() { host_address? } else { reported };
         Some(Self { task, address })
     }
 }
@@ -239,29 +243,30 @@ fn address<'a>(name: &Name<'a>, address: Ipv4Addr) -> ResourceRecord<'a> {
     ResourceRecord::new(name.clone(), CLASS::IN, TTL_S, RData::A(A { address: address.to_bits() }))
 }
 
-/// The ports of tasks, each task by a name of its own, with its address beside.
+/// Builds SRV records for the tasks' ports. Each task has its own target name, with an additional A record.
 fn ports<'a>(
     question: &Question<'a>,
-    tasks: &[&Reached<'_>],
+    tasks: &[&ReachableTask<'_>],
     service: [&str; 2],
-    is_wanted: impl Fn(&NamedPort) -> bool,
-) -> Found<'a> {
+    port_filter: impl Fn(&NamedPort) -> bool,
+) -> Lookup<'a> {
     let (mut answers, mut addresses) = (Vec::new(), Vec::new());
-    for Reached { task, address: at } in tasks {
+    for ReachableTask { task, address: ip } in tasks {
         let labels = [task.task.as_str()].into_iter().chain(service).chain(ZONE.into_iter().rev());
-        // They came in a name, but for the id of the task, which is shorter than a label may be.
+        // The labels come from a valid query name, except for the task ID, which is shorter than the label
+        // limit.
         let labels: Vec<Label<'a>> =
             labels.map(|label| Label::new_unchecked(label.as_bytes().to_vec())).collect();
         let name = Name::new_with_labels(&labels);
-        let wanted = task.ports.iter().filter(|port| is_wanted(port));
-        let numbers: Vec<u16> = wanted.filter_map(|port| u16::try_from(port.number).ok()).collect();
-        addresses.extend((!numbers.is_empty()).then(|| address(&name, *at)));
+        let matching_ports = task.ports.iter().filter(|port| port_filter(port));
+        let numbers: Vec<u16> = matching_ports.filter_map(|port| u16::try_from(port.number).ok()).collect();
+        addresses.extend((!numbers.is_empty()).then(|| address(&name, *ip)));
         answers.extend(numbers.into_iter().map(|port| {
             let service = SRV { priority: 0, weight: 1, port, target: name.clone() };
             ResourceRecord::new(question.qname.clone(), CLASS::IN, TTL_S, RData::SRV(service))
         }));
     }
-    Found::Records(answers, addresses)
+    Lookup::Records(answers, addresses)
 }
 
 #[cfg(test)]

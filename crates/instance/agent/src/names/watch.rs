@@ -1,4 +1,4 @@
-//! Hears where services are, from the master that holds the session.
+//! Streams service address updates from the master that holds the agent's session.
 
 use super::Names;
 use crate::error::AgentError;
@@ -12,31 +12,33 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// A service of thousands of tasks takes some hundred kilobytes.
+/// Maximum message size. A service with thousands of tasks takes several hundred kilobytes.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Pause before a master that stopped telling is asked again, over the same connection.
-const RETRY: Duration = Duration::from_secs(1);
-/// Pause before a master hears that more is asked for. It tells of everything again then.
-const GATHER: Duration = Duration::from_millis(10);
-/// The same for each service that is asked for: a container that makes names up costs masters little.
-const GATHER_PER_SERVICE: Duration = Duration::from_millis(1);
+/// Retry backoff before reopening an ended stream on the same connection.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// Minimum delay before resubscribing with new services. The master resends all services on each
+/// subscription.
+const DEBOUNCE: Duration = Duration::from_millis(10);
+/// Resubscription delay per subscribed service, which limits the load that a container querying random names
+/// puts on masters.
+const DEBOUNCE_PER_SERVICE: Duration = Duration::from_millis(1);
 
-/// Keeps the names up to date.
+/// Keeps the DNS cache up to date.
 pub(crate) struct Watch {
     pub(crate) names: Arc<Names>,
     pub(crate) connections: watch::Receiver<Option<Connections>>,
 }
 
 impl Watch {
-    /// Listens to one master after the other until the agent stops.
+    /// Follows the current master until the agent stops.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), AgentError> {
         let follow = async {
-            // There is one again as long as there is an agent.
+            // The agent keeps reconnecting for as long as it runs.
             while self.connections.wait_for(Option::is_some).await.is_ok() {
                 let Some(master) = self.connections.borrow_and_update().clone() else { continue };
                 tokio::select! {
                     _ = self.connections.changed() => {}
-                    () = listen(&self.names, master.session) => {}
+                    () = follow_master(&self.names, master.session) => {}
                 }
             }
         };
@@ -46,37 +48,37 @@ impl Watch {
     }
 }
 
-/// Takes in what a master says, for as long as there is a way to it.
-async fn listen(names: &Names, channel: Channel) {
+/// Applies updates from one master, reopening the stream whenever it ends.
+async fn follow_master(names: &Names, channel: Channel) {
     let mut client = NameServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     loop {
-        let why = take_in(names, &mut client).await.err();
-        tracing::debug!(?why, "the master tells no more names");
-        tokio::time::sleep(RETRY.mul_f64(0.5 + rand::random::<f64>())).await;
+        let error = stream_updates(names, &mut client).await.err();
+        tracing::debug!(?error, "service address stream ended");
+        tokio::time::sleep(RETRY_BACKOFF.mul_f64(0.5 + rand::random::<f64>())).await;
     }
 }
 
-async fn take_in(names: &Names, client: &mut NameServiceClient<Channel>) -> Result<(), Status> {
-    let mut asked = names.asked.subscribe();
+async fn stream_updates(names: &Names, client: &mut NameServiceClient<Channel>) -> Result<(), Status> {
+    let mut subscriptions_changed = names.requests.subscribe();
     loop {
-        let services = names.table.lock().asked_for();
-        let pause = GATHER.max(GATHER_PER_SERVICE * u32::try_from(services.len()).unwrap_or(u32::MAX));
+        let services = names.table.lock().subscriptions();
+        let delay = DEBOUNCE.max(DEBOUNCE_PER_SERVICE * u32::try_from(services.len()).unwrap_or(u32::MAX));
         if services.is_empty() {
-            // Its sender is there as long as the names are.
-            let _ = asked.changed().await;
+            // The sender lives as long as `names`.
+            let _ = subscriptions_changed.changed().await;
             continue;
         }
-        let mut told = client.watch_names(WatchNamesRequest { services }).await?.into_inner();
+        let mut stream = client.watch_names(WatchNamesRequest { services }).await?.into_inner();
         loop {
             let message = tokio::select! {
-                message = told.message() => message?,
-                _ = asked.changed() => break,
+                message = stream.message() => message?,
+                _ = subscriptions_changed.changed() => break,
             };
-            let Some(news) = message else { return Ok(()) };
-            names.table.lock().learn(news);
-            names.told.send_replace(());
+            let Some(update) = message else { return Ok(()) };
+            names.table.lock().apply_update(update);
+            names.updates.send_replace(());
         }
-        // A program that starts asks for several.
-        tokio::time::sleep(pause).await;
+        // Batch new subscriptions, because a starting application usually resolves several names.
+        tokio::time::sleep(delay).await;
     }
 }

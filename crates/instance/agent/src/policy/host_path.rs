@@ -1,5 +1,5 @@
-//! Decides whether a host path may be mounted. Of the rules that contain the path, the most specific one applies; a path that
-//! contains a denied one is refused unless it is listed itself.
+//! Decides whether a host path may be mounted. The most specific rule that covers the path applies. A path
+//! that contains a denied path is rejected unless it is explicitly allowed.
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -12,47 +12,56 @@ impl TaskPolicy {
     /// Returns the canonical path if it may be mounted.
     ///
     /// # Errors
-    /// The rule that refuses it, and the setting that would allow it.
+    ///
+    /// Returns a message naming the violated rule and the setting that would allow the path.
     pub(super) fn admit_path(
         &self,
-        asked: &Path,
+        requested: &Path,
         read_only: bool,
         mounts: &MountTable,
     ) -> Result<PathBuf, MountError> {
-        let real = resolve(asked).map_err(|source| MountError::Resolve { path: asked.to_owned(), source })?;
+        let resolved = resolve(requested)
+            .map_err(|source| MountError::Resolve { path: requested.to_owned(), source })?;
         // Connecting to a socket or writing to a device works through a read-only mount too.
-        let read_only = read_only && !real.metadata().is_ok_and(|it| !it.is_dir() && !it.is_file());
+        let read_only =
+            read_only && !resolved.metadata().is_ok_and(|metadata| !metadata.is_dir() && !metadata.is_file());
         let read_only_paths = self.allowed_read_only_paths.iter().filter(|_| read_only);
         let allowed: Vec<PathBuf> =
             self.allowed_paths.iter().chain(read_only_paths).map(|path| canonical(path)).collect();
-        if allowed.contains(&real) {
-            return Ok(real);
+        if allowed.contains(&resolved) {
+            return Ok(resolved);
         }
-        let refuse = |reason| {
-            Err(MountError::Denied { requested: asked.to_owned(), resolved: real.clone(), read_only, reason })
+        let reject = |reason| {
+            Err(MountError::Denied {
+                requested: requested.to_owned(),
+                resolved: resolved.clone(),
+                read_only,
+                reason,
+            })
         };
-        let permission = nearest(&allowed, &real).map(depth);
-        if permission.is_none() && (self.only_allowed_paths || self.untrusted) {
-            return refuse(Denial::NotListed);
+        let allowed_depth = nearest(&allowed, &resolved).map(depth);
+        if allowed_depth.is_none() && (self.only_allowed_paths || self.untrusted) {
+            return reject(Denial::NotListed);
         }
-        let denied = protected::denied(&real).into_iter().chain(self.denied_paths.iter().cloned());
-        if let Some(why) = conflict(&expand(denied, mounts), &real, permission) {
-            return refuse(why);
+        let denied = protected::denied(&resolved).into_iter().chain(self.denied_paths.iter().cloned());
+        if let Some(reason) = conflict(&expand(denied, mounts), &resolved, allowed_depth) {
+            return reject(reason);
         }
         // Older Docker Engines leave the submounts of a read-only mount writable.
-        let is_writable = !read_only || (permission.is_none() && mounts.has_writable_submount(&real));
-        match conflict(&expand(protected::write_denied(), mounts), &real, permission) {
-            Some(why) if is_writable => refuse(Denial::Writable(Box::new(why))),
-            Some(_) | None => Ok(real),
+        let is_writable = !read_only || (allowed_depth.is_none() && mounts.has_writable_submount(&resolved));
+        match conflict(&expand(protected::write_denied(), mounts), &resolved, allowed_depth) {
+            Some(reason) if is_writable => reject(Denial::Writable(Box::new(reason))),
+            Some(_) | None => Ok(resolved),
         }
     }
 }
 
-/// Describes the denied path that contains `path` and is deeper than its `permission`, or that lies in it.
-fn conflict(denied: &[PathBuf], path: &Path, permission: Option<usize>) -> Option<Denial> {
+/// Describes a denied path that either contains `path` and is deeper than `allowed_depth`, or is inside
+/// `path`.
+fn conflict(denied: &[PathBuf], path: &Path, allowed_depth: Option<usize>) -> Option<Denial> {
     // The rule for `/` covers only `/` itself.
-    let above = nearest(denied, path).filter(|rule| rule.parent().is_some() || *rule == path);
-    if let Some(rule) = above.filter(|rule| Some(depth(rule)) > permission) {
+    let ancestor = nearest(denied, path).filter(|rule| rule.parent().is_some() || *rule == path);
+    if let Some(rule) = ancestor.filter(|rule| Some(depth(rule)) > allowed_depth) {
         return Some(Denial::Below(rule.to_owned()));
     }
     let inside = denied.iter().find(|rule| rule.starts_with(path) && *rule != path)?;
@@ -67,30 +76,32 @@ fn depth(path: &Path) -> usize {
     path.components().count()
 }
 
-/// Each rule under all of its paths. It is also kept as written, which protects the directories that hold its symbolic links.
+/// Expands each rule to all of its aliases. The original path is kept too, which protects the directories
+/// that contain its symbolic links.
 fn expand(rules: impl IntoIterator<Item = PathBuf>, mounts: &MountTable) -> Vec<PathBuf> {
     let mut expanded = Vec::new();
     for rule in rules {
-        let real = canonical(&rule);
-        let aliases = if real.parent().is_some() { mounts.aliases(&real) } else { Vec::new() };
-        expanded.extend([real, rule].into_iter().chain(aliases));
+        let resolved = canonical(&rule);
+        let aliases = if resolved.parent().is_some() { mounts.aliases(&resolved) } else { Vec::new() };
+        expanded.extend([resolved, rule].into_iter().chain(aliases));
     }
     expanded
 }
 
-/// A rule without symbolic links, or as written if it cannot be resolved. Unlike a volume, it may be relative.
+/// Resolves symbolic links in a rule, or returns it unchanged if that fails. Unlike a volume path, a rule may
+/// be relative.
 fn canonical(rule: &Path) -> PathBuf {
     let resolved = rule.canonicalize().or_else(|_| resolve(&std::path::absolute(rule)?));
     resolved.unwrap_or_else(|_| rule.to_owned())
 }
 
-/// A path without links. What does not exist yet keeps its name.
+/// Resolves symbolic links in a path. Components that do not exist yet are kept unchanged.
 pub(super) fn resolve(path: &Path) -> io::Result<PathBuf> {
     if !path.is_absolute() {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "it does not begin with \"/\""));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the path is not absolute"));
     }
     if path.components().any(|component| component == Component::ParentDir) {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is a \"..\" in it"));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the path contains \"..\""));
     }
     let mut missing = Vec::new();
     let mut existing = path;
@@ -104,7 +115,7 @@ pub(super) fn resolve(path: &Path) -> io::Result<PathBuf> {
                 missing.push(name.to_owned());
                 existing = parent;
             }
-            // A link that leads nowhere may lead anywhere later.
+            // Reject dangling links, whose target could be created later.
             Err(error) => return Err(error),
         }
     }

@@ -12,11 +12,11 @@ struct Mount {
     is_writable: bool,
 }
 
-/// All mounts, later ones covering earlier ones.
+/// All mounts, in order; later mounts shadow earlier ones.
 pub(super) struct MountTable(Vec<Mount>);
 
 impl MountTable {
-    /// The mounts that this process sees.
+    /// Reads the mounts visible to this process.
     pub(super) fn read() -> Self {
         Self::parse(&String::from_utf8_lossy(&std::fs::read("/proc/self/mountinfo").unwrap_or_default()))
     }
@@ -38,7 +38,7 @@ impl MountTable {
         Self(mountinfo.lines().filter_map(mount).collect())
     }
 
-    /// The paths at which the canonical `path`, or a part of it, is visible.
+    /// Returns the paths at which the canonical `path`, or a part of it, is visible.
     pub(super) fn aliases(&self, path: &Path) -> Vec<PathBuf> {
         let containing =
             self.0.iter().filter_map(|mount| Some((mount, path.strip_prefix(&mount.point).ok()?)));

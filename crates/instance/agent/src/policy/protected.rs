@@ -1,4 +1,4 @@
-//! Host paths that give control of the machine.
+//! Host paths that give control of the host.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -8,13 +8,13 @@ use std::path::{Component, Path, PathBuf};
 /// Paths that are denied even read-only. They hold credentials, devices, or sockets, which a read-only mount does not protect.
 #[rustfmt::skip]
 const DENIED: &[&str] = &[
-    // The kernel, and what it boots from.
+    // The kernel and boot files.
     "/", "/dev", "/proc", "/sys", "/boot", "/efi", "/sysroot", "/ostree", "/swapfile", "/swap.img",
     // Configuration and credentials.
     "/etc", "/root", "/var/backups",
     // Sockets and runtime configuration of daemons: Docker, containerd, systemd, D-Bus and so on.
     "/run", "/var/run",
-    // System logs, in which a master's first administrator key ends up.
+    // System logs, which may contain a master's initial administrator key.
     "/var/log/journal", "/var/log/syslog", "/var/log/messages", "/var/log/daemon.log", "/var/log/auth.log",
     "/var/log/secure", "/var/log/audit",
     // State of orchestrators, container runtimes and hypervisors.
@@ -40,7 +40,8 @@ const DATA_DIRECTORY_MARKERS: [&[&str]; 2] = [&["raft/node.json"], &["checkpoint
 const SEARCH_DEPTH_MAX: usize = 4;
 const SEARCH_ENTRIES_MAX: usize = 4096;
 
-/// The paths that may not be mounted at all, including those that only a look at the canonical `path` reveals.
+/// Returns the paths that may not be mounted at all, including those found by inspecting the canonical
+/// `path`.
 pub(super) fn denied(path: &Path) -> Vec<PathBuf> {
     let mut denied: Vec<PathBuf> = DENIED.iter().map(PathBuf::from).collect();
     denied.extend(login_files(path, &fs::read_to_string("/etc/passwd").unwrap_or_default()));
@@ -52,12 +53,13 @@ pub(super) fn denied(path: &Path) -> Vec<PathBuf> {
     denied
 }
 
-/// The paths that may only be mounted read-only, including the running executable.
+/// Returns the paths that may only be mounted read-only, including the running executable.
 pub(super) fn write_denied() -> Vec<PathBuf> {
     WRITE_DENIED.iter().map(PathBuf::from).chain(std::env::current_exe().ok()).collect()
 }
 
-/// What lets a task log in as a user, who may have `sudo`: all of root's home, and the hidden files of other homes.
+/// Returns the paths that would let a task log in as a user, who may have `sudo`: root's entire home
+/// directory and the dotfiles of other users.
 fn login_files(path: &Path, passwd: &str) -> Vec<PathBuf> {
     // Users from a directory service are not in `passwd`.
     let users = resolve_or_keep("/home");
@@ -86,7 +88,7 @@ fn first_name_below<'a>(path: &'a Path, directory: &Path) -> Option<&'a std::ffi
     path.strip_prefix(directory).ok()?.components().next().map(Component::as_os_str)
 }
 
-/// The data directory of a master or an agent that contains `path`, or else the nearest one inside it.
+/// Returns the master or agent data directory that contains `path`, or else the nearest one inside it.
 fn data_directory(path: &Path) -> Option<PathBuf> {
     let is_marked = |directory: &Path| {
         DATA_DIRECTORY_MARKERS.iter().any(|files| files.iter().all(|file| directory.join(file).is_file()))
@@ -117,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn homes_outside_the_usual_place_are_found_in_passwd() {
+    fn finds_nonstandard_homes_in_passwd() {
         let passwd = "root:x:0:0::/srv/admin:/bin/sh\n\
                       ann:x:1000:1000::/srv/ann:/bin/bash\n\
                       app:x:1001:1001::/srv/app:/usr/sbin/nologin\n";

@@ -1,22 +1,23 @@
-//! Volumes that Docker's own driver mounts as their options say.
+//! Checks the mount options of volumes that use Docker's `local` driver.
 
 use super::mount_error::MountError;
 use barque_runtime::Volume;
 use std::path::{Path, PathBuf};
 
-/// Types of file systems whose source is not on this machine.
-const FROM_ELSEWHERE: [&str; 5] = ["nfs", "nfs4", "cifs", "smb3", "tmpfs"];
+/// File system types whose source is not a path or device on this host.
+const ALLOWED_FS_TYPES: [&str; 5] = ["nfs", "nfs4", "cifs", "smb3", "tmpfs"];
 
-/// Whether a volume may be mounted as it asks to be. A path of the machine in its options is one like any other: `admit_path` says
-/// whether it may be had, and how it really is.
+/// Checks that a volume may be mounted with its options. A host path in the options is checked and resolved
+/// by `admit_path`, like any other host path.
 ///
 /// # Errors
-/// What stands against it.
+///
+/// Returns a message naming the violated rule.
 pub(super) fn admit(
     volume: &mut Volume,
     admit_path: impl Fn(&Path) -> Result<PathBuf, MountError>,
 ) -> Result<(), MountError> {
-    // The options of a plugin are between its operator and its users.
+    // Options of volume plugins are outside the scope of this policy.
     if !matches!(volume.driver.as_str(), "" | "local") {
         return Ok(());
     }
@@ -27,10 +28,10 @@ pub(super) fn admit(
         return Ok(());
     }
     let Some(device) = volume.options.get("device") else { return Ok(()) };
-    if FROM_ELSEWHERE.contains(&kind.as_str()) {
+    if ALLOWED_FS_TYPES.contains(&kind.as_str()) {
         return Ok(());
     }
-    Err(MountError::FileSystemType { device: device.clone(), kind, allowed: &FROM_ELSEWHERE })
+    Err(MountError::FileSystemType { device: device.clone(), kind, allowed: &ALLOWED_FS_TYPES })
 }
 
 #[cfg(test)]
@@ -53,13 +54,13 @@ mod tests {
         let device = admitted.map(|()| volume.options.get("device").cloned().unwrap_or_default());
         match (device, expected) {
             (Ok(device), Ok(expected)) => assert_eq!(device, expected, "{options:?}"),
-            (Err(why), Err(part)) => assert!(why.to_string().contains(part), "{options:?}: {why}"),
+            (Err(error), Err(part)) => assert!(error.to_string().contains(part), "{options:?}: {error}"),
             (other, _) => panic!("{options:?}: {other:?}"),
         }
     }
 
     #[test]
-    fn options_of_a_volume_do_not_lead_around_the_policy() {
+    fn volume_options_cannot_bypass_policy() {
         check(&[], Ok(""));
         check(&[("type", "nfs"), ("o", "addr=10.0.0.1,rw"), ("device", ":/export")], Ok(":/export"));
         check(&[("type", "tmpfs"), ("device", "tmpfs"), ("o", "size=1m")], Ok("tmpfs"));
@@ -71,9 +72,11 @@ mod tests {
     }
 
     #[test]
-    fn the_options_of_a_plugin_are_its_own() {
+    fn ignores_plugin_options() {
         let options = [("device".to_owned(), "/etc".to_owned())].into();
-        admit(&mut Volume { driver: "sshfs".into(), options, ..Volume::default() }, |_| panic!("not asked"))
-            .unwrap();
+        admit(&mut Volume { driver: "sshfs".into(), options, ..Volume::default() }, |_| {
+            panic!("plugin options should not be checked")
+        })
+        .unwrap();
     }
 }

@@ -1,12 +1,12 @@
-//! One session over one connection.
+//! Runs a single session over a single connection to a master.
 
-use super::{Ended, Session};
-use crate::assignment::Verdict;
+use super::{Session, SessionEnd};
+use crate::assignment::Decision;
 use crate::clock::{since_boot, wall_ms};
 use crate::endpoint::connect_for_calls;
 use crate::engine::Command;
 use crate::error::AgentError;
-use crate::session_view::{Connections, Way};
+use crate::session_view::{Connections, MasterConnector};
 use crate::{security_groups, task_network};
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::{
@@ -39,103 +39,103 @@ enum OpenError {
     Timeout,
 }
 
-/// Masters of earlier releases send all assignments of an instance in one message.
+/// Maximum gRPC message size. Masters of earlier releases send all assignments of an instance in one message.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of one stream that may be under way: images of hundreds of megabytes come in through one.
+/// HTTP/2 flow control window per stream, sized for receiving images of hundreds of megabytes.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
-/// How far apart pings on the connection of a stream are, and how long one may take.
+/// Keepalive interval and timeout for the connection of an attached stream.
 const STREAM_KEEPALIVE: Duration = Duration::from_secs(5);
-/// Messages that may wait for the connection.
-const UP_MAX: usize = 64;
-/// Heartbeats remembered until they are acknowledged.
+/// Capacity of the outbound message queue.
+const OUTBOUND_QUEUE_CAPACITY: usize = 64;
+/// Maximum number of unacknowledged heartbeats that are tracked.
 const UNACKED_MAX: usize = 64;
-/// Pause before a COMPLETE set is asked for, so that a master that is behind can catch up.
-const RESYNC_PAUSE: Duration = Duration::from_millis(200);
-/// What happens within so long is reported together in any case.
-const TOGETHER: Duration = Duration::from_millis(1);
-/// Clocks further apart than this are worth a warning.
-const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
+/// Delay before requesting a COMPLETE set, so that a lagging master can catch up.
+const RESYNC_DELAY: Duration = Duration::from_millis(200);
+/// Minimum time for which status reports are batched.
+const BATCH_DELAY_MIN: Duration = Duration::from_millis(1);
+/// Clock skew above which a warning is logged.
+const CLOCK_SKEW_MAX_MS: u64 = 60_000;
 
-/// To the master. Boxed, or each heartbeat would take the room of a hello.
-type Up = mpsc::Sender<Box<agent_message::Message>>;
+/// Sender of messages to the master. Boxed, or every heartbeat would occupy as much memory as a `Hello`.
+type OutboundSender = mpsc::Sender<Box<agent_message::Message>>;
 
-/// A running session.
-struct Live<'a> {
+/// An established session.
+struct ActiveSession<'a> {
     session: &'a mut Session,
-    /// To the same master, for streams.
-    way: Way,
-    up: Up,
-    down: Streaming<MasterMessage>,
+    /// Connector for attaching streams to the same master.
+    connector: MasterConnector,
+    outbound: OutboundSender,
+    inbound: Streaming<MasterMessage>,
     heartbeat_interval: Duration,
-    lease_lasts: Duration,
+    lease_duration: Duration,
     heartbeat: u64,
-    /// Heartbeats that were not acknowledged: number, and when sent on the boot clock.
+    /// Unacknowledged heartbeats: the number, and the send time on the boot clock.
     unacked: VecDeque<(u64, Duration)>,
     resync_at: Option<Instant>,
     flush_at: Option<Instant>,
-    /// Until when reports gather, because others have just been sent.
-    gathers_until: Instant,
+    /// End of the batching delay that follows the previous status batch.
+    batch_deadline: Instant,
     security_group_parts: Vec<SecurityGroups>,
 }
 
-/// Why a session cannot go on.
-enum Over {
-    Ended(Ended),
+/// The reason a session cannot continue.
+enum Exit {
+    Ended(SessionEnd),
     Fatal(AgentError),
 }
 
-impl From<AgentError> for Over {
+impl From<AgentError> for Exit {
     fn from(error: AgentError) -> Self {
         Self::Fatal(error)
     }
 }
 
-fn lost(reason: impl Into<String>) -> Over {
-    Over::Ended(Ended::Lost(reason.into()))
+fn lost(reason: impl Into<String>) -> Exit {
+    Exit::Ended(SessionEnd::Lost(reason.into()))
 }
 
-/// Connects, says hello, and serves the session to its end.
-pub(super) async fn hold(session: &mut Session, master: &str) -> Result<Ended, AgentError> {
+/// Connects to `master`, performs the handshake and serves the session until it ends.
+pub(super) async fn run_session(session: &mut Session, master: &str) -> Result<SessionEnd, AgentError> {
     let stop = session.shared.stop.clone();
     let opened = tokio::select! {
-        () = stop.cancelled() => return Ok(Ended::Stopping),
+        () = stop.cancelled() => return Ok(SessionEnd::Stopping),
         opened = open(session, master) => opened?,
     };
-    let (channel, way, up, down, welcome) = match opened {
+    let (channel, connector, outbound, inbound, welcome) = match opened {
         Ok(opened) => opened,
-        Err(error) => return Ok(Ended::Refused(error.to_string())),
+        Err(error) => return Ok(SessionEnd::Failed(error.to_string())),
     };
-    if let Some(refused) = welcomed(session, master, &welcome).await? {
-        return Ok(refused);
+    if let Some(rejection) = handle_welcome(session, master, &welcome).await? {
+        return Ok(rejection);
     }
-    let connections = Connections { session: channel, calls: connect_for_calls(&way) };
+    let connections = Connections { session: channel, calls: connect_for_calls(&connector) };
     session.connections.send_replace(Some(connections));
-    tracing::info!(%master, instance = %welcome.instance, session = session.identity.session_number, "in session");
+    tracing::info!(%master, instance = %welcome.instance, session = session.identity.session_number, "session established");
     let heartbeat_interval = Duration::from_millis(u64::from(welcome.heartbeat_interval_ms.max(10)));
-    let lease_lasts = Duration::from_millis(u64::from(welcome.lost_after_ms));
-    let live = Live {
+    let lease_duration = Duration::from_millis(u64::from(welcome.lost_after_ms));
+    let active = ActiveSession {
         session,
-        way,
-        up,
-        down,
+        connector,
+        outbound,
+        inbound,
         heartbeat_interval,
-        lease_lasts,
+        lease_duration,
         heartbeat: 0,
         unacked: VecDeque::new(),
         resync_at: None,
         flush_at: None,
-        gathers_until: Instant::now(),
+        batch_deadline: Instant::now(),
         security_group_parts: Vec::new(),
     };
-    match live.serve().await {
-        Over::Ended(ended) => Ok(ended),
-        Over::Fatal(error) => Err(error),
+    match active.serve().await {
+        Exit::Ended(ended) => Ok(ended),
+        Exit::Fatal(error) => Err(error),
     }
 }
 
-type Opened = (Channel, Way, Up, Streaming<MasterMessage>, Welcome);
+type Opened = (Channel, MasterConnector, OutboundSender, Streaming<MasterMessage>, Welcome);
 
-/// Connects and exchanges hello and welcome; the reason if that does not succeed.
+/// Connects and exchanges `Hello` and `Welcome`. The inner error is the reason the handshake failed.
 async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, OpenError>, AgentError> {
     let timing = session.timing;
     let endpoint = match Endpoint::from_shared(format!("http://{master}")) {
@@ -152,77 +152,77 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Open
         Ok(channel) => channel,
         Err(error) => return Ok(Err(OpenError::Connect(error))),
     };
-    let number = session.next_number().await?;
+    let number = session.next_session_number().await?;
     let mut client = AgentServiceClient::new(channel.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let (up, rx) = mpsc::channel(UP_MAX);
+    let (outbound, rx) = mpsc::channel(OUTBOUND_QUEUE_CAPACITY);
     let hello = Hello {
         instance: session.identity.instance.map(|id| id.to_string()).unwrap_or_default(),
         generation: session.fence.seen(),
         session_number: number,
         ..session.hello.clone()
     };
-    // Cannot be full: it is the first.
-    let _ = up.try_send(Box::new(agent_message::Message::Hello(hello)));
-    let said = ReceiverStream::new(rx).map(|message| AgentMessage { message: Some(*message) });
+    // The queue cannot be full: this is the first message.
+    let _ = outbound.try_send(Box::new(agent_message::Message::Hello(hello)));
+    let requests = ReceiverStream::new(rx).map(|message| AgentMessage { message: Some(*message) });
     let welcome = async {
-        let mut down = client.session(said).await?.into_inner();
-        match down.message().await? {
+        let mut inbound = client.session(requests).await?.into_inner();
+        match inbound.message().await? {
             Some(MasterMessage { message: Some(master_message::Message::Welcome(welcome)) }) => {
-                Ok(Some((down, welcome)))
+                Ok(Some((inbound, welcome)))
             }
             Some(MasterMessage { message: Some(master_message::Message::Goodbye(goodbye)) }) => {
                 Err(tonic::Status::unavailable(goodbye.reason))
             }
             Some(MasterMessage { message: Some(master_message::Message::DuplicateAgent(_)) }) => Ok(None),
-            _ => Err(tonic::Status::internal("the first message was no welcome")),
+            _ => Err(tonic::Status::internal("the first message was not a Welcome")),
         }
     };
     match tokio::time::timeout(timing.welcome_timeout, welcome).await {
-        Ok(Ok(None)) => Err(session.refused_as_duplicate().await),
-        Ok(Ok(Some((down, welcome)))) => {
-            // There a ping waits behind much else.
+        Ok(Ok(None)) => Err(session.handle_duplicate_rejection().await),
+        Ok(Ok(Some((inbound, welcome)))) => {
+            // On a stream's connection, pings queue behind bulk data.
             let endpoint =
                 endpoint.http2_keep_alive_interval(STREAM_KEEPALIVE).keep_alive_timeout(STREAM_KEEPALIVE);
-            let way = Way { security: session.security.clone(), endpoint };
-            Ok(Ok((channel, way, up, down, welcome)))
+            let connector = MasterConnector { security: session.security.clone(), endpoint };
+            Ok(Ok((channel, connector, outbound, inbound, welcome)))
         }
         Ok(Err(status)) => Ok(Err(OpenError::Rpc(status))),
         Err(_) => Ok(Err(OpenError::Timeout)),
     }
 }
 
-/// Takes the welcome in; what ends the session at once, if anything.
-async fn welcomed(
+/// Processes the `Welcome`. Returns `Some` if the session must end immediately.
+async fn handle_welcome(
     session: &mut Session,
     master: &str,
     welcome: &Welcome,
-) -> Result<Option<Ended>, AgentError> {
-    let ours = session.identity.cluster_id.clone();
-    if welcome.former_cluster_ids.contains(&ours) {
-        tracing::warn!(%master, %ours, theirs = %welcome.cluster_id, "the masters were brought back from an earlier state: following them");
-        session.identity.recovered_at = session.fence.recovered();
-    } else if !ours.is_empty() && ours != welcome.cluster_id {
+) -> Result<Option<SessionEnd>, AgentError> {
+    let local_cluster_id = session.identity.cluster_id.clone();
+    if welcome.former_cluster_ids.contains(&local_cluster_id) {
+        tracing::warn!(%master, %local_cluster_id, theirs = %welcome.cluster_id, "the masters were recovered from an earlier state; adopting their cluster ID");
+        session.identity.recovered_at = session.fence.record_recovery();
+    } else if !local_cluster_id.is_empty() && local_cluster_id != welcome.cluster_id {
         let error = AgentError::ForeignCluster {
             master: master.to_owned(),
-            ours,
-            theirs: welcome.cluster_id.clone(),
+            agent_cluster_id: local_cluster_id,
+            master_cluster_id: welcome.cluster_id.clone(),
         };
-        if !session.was_welcome {
+        if !session.was_accepted {
             return Err(error);
         }
         tracing::error!(%error);
-        return Ok(Some(Ended::Refused("it belongs to another installation".to_owned())));
+        return Ok(Some(SessionEnd::Failed("the master belongs to another installation".to_owned())));
     }
     let Ok(instance) = welcome.instance.parse() else {
-        return Ok(Some(Ended::Refused(format!(
-            "it gave an instance id that is none: {}",
+        return Ok(Some(SessionEnd::Failed(format!(
+            "the master sent an invalid instance ID: {}",
             welcome.instance
         ))));
     };
     let masters = welcome.masters.clone().unwrap_or_default().grpc;
-    session.masters.learn(&masters);
+    session.masters.set_discovered(&masters);
     session.security.prefetch(&masters);
     let identity = &mut session.identity;
     identity.instance = Some(instance);
@@ -231,9 +231,9 @@ async fn welcomed(
     welcome.cluster.clone_into(&mut identity.cluster);
     welcome.region.clone_into(&mut identity.region);
     welcome.account.clone_into(&mut identity.account);
-    identity.masters = session.masters.learnt().to_vec();
-    // Before the first order: a restarted agent must be the same instance.
-    session.checkpoint.put_identity(&session.identity).await?;
+    identity.masters = session.masters.discovered().to_vec();
+    // Persist before the first assignment: a restarted agent must be the same instance.
+    session.checkpoint.persist_identity(&session.identity).await?;
     session.origin.record(instance).await;
     session.shared.admitted.cancel();
     *session.shared.scope.lock() =
@@ -244,80 +244,84 @@ async fn welcomed(
         view.master = Some(master.to_owned());
     }
     let difference_ms = wall_ms().abs_diff(welcome.now_ms);
-    if difference_ms > CLOCK_DIFFERENCE_MAX_MS {
-        tracing::warn!(%master, difference_ms, "the clocks of this machine and the master are far apart");
+    if difference_ms > CLOCK_SKEW_MAX_MS {
+        tracing::warn!(%master, difference_ms, "large clock skew between this host and the master");
     }
-    session.was_welcome = true;
-    session.welcomed.cancel();
-    session.fence.session_began();
+    session.was_accepted = true;
+    session.accepted.cancel();
+    session.fence.start_session();
     Ok(None)
 }
 
-impl Live<'_> {
-    async fn serve(mut self) -> Over {
+impl ActiveSession<'_> {
+    async fn serve(mut self) -> Exit {
         let stop = self.session.shared.stop.clone();
         let outbox = Arc::clone(&self.session.shared.outbox);
         let status_timeout = self.session.timing.status_timeout;
-        // Agents that began together should not beat together.
+        // Jitter keeps agents that started together from sending heartbeats together.
         let first = Instant::now() + self.heartbeat_interval.mul_f64(rand::random::<f64>() / 2.0);
-        let mut beats = tokio::time::interval_at(first, self.heartbeat_interval);
-        beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut heartbeats = tokio::time::interval_at(first, self.heartbeat_interval);
+        heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.flush_at = Some(Instant::now());
         let mut usage = self.session.shared.usage.subscribe();
         if !usage.borrow().is_empty() {
-            // This master has not heard it.
+            // This master has not received the current usage yet.
             usage.mark_changed();
         }
         let mut stopped = pin!(stop.cancelled());
         loop {
             let flush_at = self.flush_at;
             let expires_at = outbox.expires_at(status_timeout);
-            let done = tokio::select! {
-                () = &mut stopped => Err(Over::Ended(Ended::Stopping)),
-                message = self.down.message() => match message {
-                    Ok(Some(MasterMessage { message: Some(message) })) => self.hear(message).await,
-                    // A message of a later release, which old agents may pass over.
+            let result = tokio::select! {
+                () = &mut stopped => Err(Exit::Ended(SessionEnd::Stopping)),
+                message = self.inbound.message() => match message {
+                    Ok(Some(MasterMessage { message: Some(message) })) => self.handle_message(message).await,
+                    // An unknown message from a newer release, which older agents may ignore.
                     Ok(Some(MasterMessage { message: None })) => Ok(()),
-                    Ok(None) => Err(lost("the master closed it")),
+                    Ok(None) => Err(lost("the master closed the session")),
                     Err(status) => Err(lost(status.message())),
                 },
-                _ = beats.tick() => self.beat().and_then(|()| self.flush()),
+                _ = heartbeats.tick() => self.send_heartbeat().and_then(|()| self.flush()),
                 Ok(()) = usage.changed() => {
                     let tasks = usage.borrow_and_update().clone();
-                    self.say(agent_message::Message::Usage(UsageReport { tasks }))
+                    self.send(agent_message::Message::Usage(UsageReport { tasks }))
                 }
                 () = outbox.changed(), if flush_at.is_none() => {
-                    self.flush_at = Some(self.gathers_until.max(Instant::now() + TOGETHER));
+                    self.flush_at = Some(self.batch_deadline.max(Instant::now() + BATCH_DELAY_MIN));
                     Ok(())
                 }
-                () = until(flush_at) => self.flush(),
-                () = until(expires_at) => {
+                () = sleep_until_some(flush_at) => self.flush(),
+                () = sleep_until_some(expires_at) => {
                     outbox.expire(Instant::now(), status_timeout);
                     Ok(())
                 }
-                () = until(self.resync_at) => {
+                () = sleep_until_some(self.resync_at) => {
                     self.resync_at = None;
-                    self.say(agent_message::Message::Resync(Resync {}))
+                    self.send(agent_message::Message::Resync(Resync {}))
                 }
                 Some(task) = self.session.forgotten.recv() => {
-                    self.session.fence.forget(task);
+                    self.session.fence.remove_task(task);
                     Ok(())
                 }
             };
-            if let Err(over) = done {
-                return over;
+            if let Err(exit) = result {
+                return exit;
             }
         }
     }
 
-    fn say(&self, message: agent_message::Message) -> Result<(), Over> {
-        self.up.try_send(Box::new(message)).map_err(|_| lost("the master does not read what the agent sends"))
+    fn send(&self, message: agent_message::Message) -> Result<(), Exit> {
+        self.outbound
+            .try_send(Box::new(message))
+            .map_err(|_| lost("the master is not reading the agent's messages"))
     }
 
-    fn beat(&mut self) -> Result<(), Over> {
+    fn send_heartbeat(&mut self) -> Result<(), Exit> {
         if self.unacked.len() >= self.session.timing.missed_acks_max as usize {
-            if !self.session.lease.holds(since_boot()) {
-                tracing::warn!("no master has vouched for this agent for as long as its lease lasts");
+            if !self.session.lease.is_valid(since_boot()) {
+                tracing::warn!(
+                    "the agent's lease expired without a heartbeat acknowledgement from any master"
+                );
             }
             return Err(lost(format!("{} heartbeats were not acknowledged", self.unacked.len())));
         }
@@ -325,50 +329,54 @@ impl Live<'_> {
         if self.unacked.len() < UNACKED_MAX {
             self.unacked.push_back((self.heartbeat, since_boot()));
         }
-        self.say(agent_message::Message::Heartbeat(Heartbeat { number: self.heartbeat }))
+        self.send(agent_message::Message::Heartbeat(Heartbeat { number: self.heartbeat }))
     }
 
-    /// Sends the reports that have gathered.
-    fn flush(&mut self) -> Result<(), Over> {
+    /// Sends the pending status reports.
+    fn flush(&mut self) -> Result<(), Exit> {
         self.flush_at = None;
         while let Some((number, reports)) = self.session.shared.outbox.take(Instant::now()) {
-            self.say(agent_message::Message::StatusBatch(StatusBatch { number, reports }))?;
-            self.gathers_until = Instant::now() + self.session.timing.flush_delay;
+            self.send(agent_message::Message::StatusBatch(StatusBatch { number, reports }))?;
+            self.batch_deadline = Instant::now() + self.session.timing.flush_delay;
         }
         Ok(())
     }
 
-    async fn hear(&mut self, message: master_message::Message) -> Result<(), Over> {
+    async fn handle_message(&mut self, message: master_message::Message) -> Result<(), Exit> {
         match message {
-            master_message::Message::Assignments(set) => self.follow(set).await,
+            master_message::Message::Assignments(set) => self.handle_assignments(set).await,
             master_message::Message::HeartbeatAck(ack) => {
                 while let Some((_, sent)) = self.unacked.pop_front_if(|(number, _)| *number <= ack.number) {
-                    self.session.lease.renew(sent, self.lease_lasts);
-                    self.session.shared.contact.renew(sent);
+                    self.session.lease.renew(sent, self.lease_duration);
+                    self.session.shared.last_contact.renew(sent);
                     if self.session.shared.is_fenced.load(Ordering::Relaxed) {
-                        self.session.checkpoint.note_heard(sent)?;
+                        self.session.checkpoint.put_last_contact(sent)?;
                     }
                 }
                 Ok(())
             }
             master_message::Message::StatusAck(ack) => {
-                let ended = self.session.shared.outbox.acknowledged(ack.number);
-                if ended.is_empty() { Ok(()) } else { self.command(Command::EndsCommitted(ended)).await }
+                let ended = self.session.shared.outbox.acknowledge(ack.number);
+                if ended.is_empty() {
+                    Ok(())
+                } else {
+                    self.send_command(Command::StopsCommitted(ended)).await
+                }
             }
             master_message::Message::OpenStream(open) => {
                 if let Some(open) = open.open {
-                    self.session.streams.open(self.way.clone(), open);
+                    self.session.streams.open(self.connector.clone(), open);
                 }
                 Ok(())
             }
             master_message::Message::Masters(masters) => {
-                self.session.masters.learn(&masters.grpc);
+                self.session.masters.set_discovered(&masters.grpc);
                 self.session.security.prefetch(&masters.grpc);
-                self.session.identity.masters = self.session.masters.learnt().to_vec();
-                Ok(self.session.checkpoint.note_identity(&self.session.identity)?)
+                self.session.identity.masters = self.session.masters.discovered().to_vec();
+                Ok(self.session.checkpoint.put_identity_deferred(&self.session.identity)?)
             }
-            master_message::Message::TaskNetwork(told) => {
-                if let Some(network) = task_network::read(&told) {
+            master_message::Message::TaskNetwork(update) => {
+                if let Some(network) = task_network::from_proto(&update) {
                     self.session.shared.task_network.send_replace(Some(network));
                 }
                 Ok(())
@@ -377,17 +385,18 @@ impl Live<'_> {
                 self.apply_security_groups(part);
                 Ok(())
             }
-            master_message::Message::Goodbye(Goodbye { reason, come_back: true }) => Err(lost(reason)),
-            master_message::Message::Goodbye(Goodbye { reason, come_back: false }) => {
-                Err(Over::Fatal(AgentError::Dismissed(reason)))
+            master_message::Message::Goodbye(Goodbye { reason, may_reconnect: true }) => Err(lost(reason)),
+            master_message::Message::Goodbye(Goodbye { reason, may_reconnect: false }) => {
+                Err(Exit::Fatal(AgentError::Dismissed(reason)))
             }
             master_message::Message::Welcome(_) | master_message::Message::DuplicateAgent(_) => {
-                Err(lost("the master answered the hello twice"))
+                Err(lost("the master sent a second handshake response"))
             }
         }
     }
 
-    /// Applies an update when its last part has arrived: half of the rules would cut off running tasks.
+    /// Applies an update once its last part has arrived, because a partial rule set would cut off running
+    /// tasks.
     fn apply_security_groups(&mut self, part: SecurityGroups) {
         let is_partial = part.is_partial;
         self.security_group_parts.push(part);
@@ -397,37 +406,38 @@ impl Live<'_> {
         let parts = std::mem::take(&mut self.security_group_parts);
         self.session.shared.security_groups.send_modify(|known| {
             let known = Arc::make_mut(known.get_or_insert_default());
-            parts.into_iter().for_each(|part| security_groups::learn(known, part));
+            parts.into_iter().for_each(|part| security_groups::apply_update(known, part));
         });
     }
 
-    async fn follow(&mut self, set: AssignmentSet) -> Result<(), Over> {
-        match self.session.fence.judge(set) {
-            Verdict::Follow(orders) => {
+    async fn handle_assignments(&mut self, set: AssignmentSet) -> Result<(), Exit> {
+        match self.session.fence.evaluate(set) {
+            Decision::Apply(orders) => {
                 self.session.identity.generation = orders.generation;
-                // Before anything is done: an older master must not undo it after a restart.
-                self.session.checkpoint.note_identity(&self.session.identity)?;
-                self.command(Command::Orders(orders)).await
+                // Record the generation before acting, so that a stale master cannot undo the assignments
+                // after a restart.
+                self.session.checkpoint.put_identity_deferred(&self.session.identity)?;
+                self.send_command(Command::Assignments(orders)).await
             }
-            Verdict::Resync(why) => {
-                tracing::info!(%why, "asking for a complete set of assignments");
+            Decision::Resync(reason) => {
+                tracing::info!(%reason, "requesting a complete set of assignments");
                 self.resync_at
-                    .get_or_insert(Instant::now() + RESYNC_PAUSE.mul_f64(0.5 + rand::random::<f64>()));
+                    .get_or_insert(Instant::now() + RESYNC_DELAY.mul_f64(0.5 + rand::random::<f64>()));
                 Ok(())
             }
         }
     }
 
-    async fn command(&mut self, command: Command) -> Result<(), Over> {
+    async fn send_command(&mut self, command: Command) -> Result<(), Exit> {
         self.session
             .commands
             .send(command)
             .await
-            .map_err(|_| Over::Fatal(AgentError::Broken("the supervisor of tasks is gone".to_owned())))
+            .map_err(|_| Exit::Fatal(AgentError::Internal("the task supervisor has exited".to_owned())))
     }
 }
 
-async fn until(at: Option<Instant>) {
+async fn sleep_until_some(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
         None => pending().await,

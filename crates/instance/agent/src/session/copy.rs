@@ -6,7 +6,7 @@ use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::{AgentMessage, Hello, agent_message};
 use tonic::transport::Endpoint;
 
-/// Tries each configured master once, until one has taken the report. The agent exits afterwards either way.
+/// Tries each configured master once, until one accepts the report. The agent exits afterwards either way.
 pub(crate) async fn report_copy(config: &AgentConfig, instance: InstanceId) {
     let hello = Hello {
         instance: instance.to_string(),

@@ -1,42 +1,42 @@
-//! Which master to try next.
+//! Selects the order in which masters are tried.
 
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-/// The masters that the agent knows.
+/// The masters known to the agent.
 #[derive(Debug, Clone)]
 pub(crate) struct MasterList {
     configured: Vec<String>,
-    learnt: Vec<String>,
-    /// The one that failed last is tried last.
-    failed: Option<String>,
+    discovered: Vec<String>,
+    /// The master that failed most recently, which is tried last.
+    mark_failed: Option<String>,
 }
 
 impl MasterList {
-    /// Begins with those of the configuration and those remembered.
-    pub(crate) fn new(configured: Vec<String>, learnt: Vec<String>) -> Self {
-        Self { configured, learnt, failed: None }
+    /// Creates a list from the configured and the previously discovered addresses.
+    pub(crate) fn new(configured: Vec<String>, discovered: Vec<String>) -> Self {
+        Self { configured, discovered, mark_failed: None }
     }
 
-    /// A master told where all are.
-    pub(crate) fn learn(&mut self, masters: &[String]) {
+    /// Replaces the discovered addresses with a list from a master, unless that list is empty.
+    pub(crate) fn set_discovered(&mut self, masters: &[String]) {
         if !masters.is_empty() {
-            self.learnt = masters.to_vec();
+            self.discovered = masters.to_vec();
         }
     }
 
-    /// Those learnt, as they were told.
-    pub(crate) fn learnt(&self) -> &[String] {
-        &self.learnt
+    /// Returns the discovered addresses in the order received.
+    pub(crate) fn discovered(&self) -> &[String] {
+        &self.discovered
     }
 
-    /// A session with this one could not be had, or was lost.
-    pub(crate) fn failed(&mut self, master: &str) {
-        self.failed = Some(master.to_owned());
+    /// Records that a session with `master` was lost or could not be established.
+    pub(crate) fn mark_failed(&mut self, master: &str) {
+        self.mark_failed = Some(master.to_owned());
     }
 
-    /// All of them, each once: shuffled, so that agents spread over the masters; those learnt before those only configured,
-    /// which may be old; the one that failed last at the end.
+    /// Returns each master once, shuffled so that agents spread across masters. Discovered addresses precede
+    /// configured ones, which may be stale. The master that failed most recently is last.
     pub(crate) fn order(&self, rng: &mut impl Rng) -> Vec<String> {
         let shuffled = |masters: &[String], rng: &mut _| {
             let mut masters = masters.to_vec();
@@ -44,16 +44,18 @@ impl MasterList {
             masters
         };
         let mut order = Vec::new();
-        for master in [shuffled(&self.learnt, rng), shuffled(&self.configured, rng)].concat() {
+        for master in [shuffled(&self.discovered, rng), shuffled(&self.configured, rng)].concat() {
             if !order.contains(&master) {
                 order.push(master);
             }
         }
-        if let Some(at) =
-            self.failed.as_ref().and_then(|failed| order.iter().position(|master| master == failed))
+        if let Some(index) = self
+            .mark_failed
+            .as_ref()
+            .and_then(|mark_failed| order.iter().position(|master| master == mark_failed))
         {
-            let failed = order.remove(at);
-            order.push(failed);
+            let mark_failed = order.remove(index);
+            order.push(mark_failed);
         }
         order
     }
@@ -64,10 +66,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_tried_once_and_the_failed_one_last() {
+    fn order_lists_each_master_once_and_failed_master_last() {
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let mut masters = MasterList::new(words("a b"), words("b c d"));
-        masters.failed("c");
+        masters.mark_failed("c");
         for _ in 0..50 {
             let order = masters.order(&mut rand::rng());
             assert_eq!(order.last().map(String::as_str), Some("c"));
@@ -75,7 +77,7 @@ mod tests {
             sorted.sort();
             assert_eq!(sorted, words("a b c d"));
         }
-        masters.learn(&[]);
-        assert_eq!(masters.learnt(), words("b c d"), "a master that knows nobody teaches nothing");
+        masters.set_discovered(&[]);
+        assert_eq!(masters.discovered(), words("b c d"), "an empty list should be ignored");
     }
 }

@@ -1,4 +1,4 @@
-//! The container that a caller wants to reach into, for as long as it runs.
+//! Resolves the running container that a stream targets.
 
 use super::error::StreamError;
 use crate::engine::{ContainerView, Shared, container_id};
@@ -6,37 +6,37 @@ use barque_model::TaskId;
 use barque_runtime::ContainerId;
 
 /// A running container.
-pub(super) struct Running<'a> {
+pub(super) struct RunningContainer<'a> {
     shared: &'a Shared,
     task: TaskId,
     name: String,
 }
 
-impl<'a> Running<'a> {
-    /// The container that is meant: the one named, else the only one, else the first essential one.
-    pub(super) fn find(shared: &'a Shared, task: &str, named: &str) -> Result<Self, StreamError> {
+impl<'a> RunningContainer<'a> {
+    /// Selects the named container or, if the name is empty, the only container or the first essential one.
+    pub(super) fn find(shared: &'a Shared, task: &str, requested_name: &str) -> Result<Self, StreamError> {
         let task: TaskId = task.parse().map_err(|_| StreamError::InvalidTaskId(task.to_owned()))?;
         let view = shared.views.get(task);
         let view = view.ok_or(StreamError::TaskNotFound(task))?;
-        Ok(Self { shared, task, name: choose(&view.containers, named)? })
+        Ok(Self { shared, task, name: select_container(&view.containers, requested_name)? })
     }
 
     pub(super) fn id(&self) -> ContainerId {
         container_id(self.task, &self.name)
     }
 
-    pub(super) async fn until_ended(&self) {
-        self.shared.views.until_ended(self.task, &self.name).await;
+    pub(super) async fn wait_for_exit(&self) {
+        self.shared.views.wait_for_exit(self.task, &self.name).await;
     }
 
-    /// What is said to whoever is still inside when it ends.
-    pub(super) fn has_ended(&self) -> StreamError {
+    /// Returns the error message for streams that are still open when the container exits.
+    pub(super) fn exit_message(&self) -> StreamError {
         StreamError::ContainerExited { task: self.task, name: self.name.clone() }
     }
 }
 
-fn choose(containers: &[ContainerView], named: &str) -> Result<String, StreamError> {
-    let found = match (named, containers) {
+fn select_container(containers: &[ContainerView], requested_name: &str) -> Result<String, StreamError> {
+    let found = match (requested_name, containers) {
         ("", [only]) => Some(only),
         ("", _) => containers.iter().find(|container| container.essential),
         (name, _) => containers.iter().find(|container| container.name == name),
@@ -46,7 +46,7 @@ fn choose(containers: &[ContainerView], named: &str) -> Result<String, StreamErr
         Some(container) => Err(StreamError::ContainerNotRunning(container.name.clone())),
         None => {
             let known = containers.iter().map(|container| container.name.clone()).collect();
-            Err(StreamError::ContainerNotFound { name: named.to_owned(), known })
+            Err(StreamError::ContainerNotFound { name: requested_name.to_owned(), known })
         }
     }
 }

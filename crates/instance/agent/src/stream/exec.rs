@@ -1,67 +1,71 @@
-//! A command in a container: input and signals one way, output and the exit code the other.
+//! Runs a command in a container, forwarding input and signals to it and returning its output and exit code.
 
-use super::container::Running;
+use super::container::RunningContainer;
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller};
+use super::frames::{CallerSender, Outcome};
 use crate::engine::Shared;
-use barque_proto::agent::v1::{ExecWanted, Output, StreamFrame, stream_frame::Frame};
+use barque_proto::agent::v1::{ContainerExecRequest, Output, StreamFrame, stream_frame::Frame};
 use barque_runtime::{ExecInput, ExecOutput, ExecSpec};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// How long the exit code of a command may take after its container has ended.
+/// Time to wait for a command's exit code after its container has exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn serve(
     shared: &Shared,
-    wanted: ExecWanted,
+    request: ContainerExecRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
-    let container = Running::find(shared, &wanted.task, &wanted.container)?;
-    if wanted.command.is_empty() {
+    let container = RunningContainer::find(shared, &request.task, &request.container)?;
+    if request.command.is_empty() {
         return Err(StreamError::EmptyCommand);
     }
     let spec = ExecSpec {
-        command: wanted.command,
-        tty: wanted.tty,
-        columns: size(wanted.columns),
-        rows: size(wanted.rows),
+        command: request.command,
+        tty: request.tty,
+        columns: terminal_dimension(request.columns),
+        rows: terminal_dimension(request.rows),
         ..ExecSpec::default()
     };
     let session = shared.runtime.exec(&container.id(), spec).await?;
-    // It dies with its container, and its exit code says so. Should it not, its session ends all the same.
-    let outlived = async {
-        container.until_ended().await;
+    // The command normally dies with its container and reports an exit code. End the session even if it does
+    // not.
+    let exit_timeout = async {
+        container.wait_for_exit().await;
         tokio::time::sleep(EXIT_TIMEOUT).await;
     };
-    // Both directions at once: a command may refuse input until its output is read.
+    // Forward both directions concurrently: a command may block input until its output is read.
     tokio::select! {
-        outcome = outputs(session.output, caller) => outcome,
-        broken = inputs(input, session.input) => Err(broken),
-        () = outlived => Err(container.has_ended()),
-        () = caller.gone() => Err(StreamError::CallerDisconnected),
+        outcome = forward_output(session.output, caller) => outcome,
+        error = forward_input(input, session.input) => Err(error),
+        () = exit_timeout => Err(container.exit_message()),
+        () = caller.closed() => Err(StreamError::CallerDisconnected),
     }
 }
 
-async fn outputs(mut from_command: mpsc::Receiver<ExecOutput>, caller: &ToCaller) -> Outcome {
+async fn forward_output(mut from_command: mpsc::Receiver<ExecOutput>, caller: &CallerSender) -> Outcome {
     while let Some(output) = from_command.recv().await {
         match output {
-            ExecOutput::Stdout(data) => say(caller, data, false).await?,
-            ExecOutput::Stderr(data) => say(caller, data, true).await?,
+            ExecOutput::Stdout(data) => send_output(caller, data, false).await?,
+            ExecOutput::Stderr(data) => send_output(caller, data, true).await?,
             ExecOutput::Exited { exit_code } => return Ok(exit_code),
         }
     }
     Err(StreamError::NoExitCode)
 }
 
-/// Passes input on until the caller breaks off: that is the only end it has.
-async fn inputs(input: &mut Streaming<StreamFrame>, to_command: mpsc::Sender<ExecInput>) -> StreamError {
+/// Forwards input to the command. Returns only if the caller aborts the stream.
+async fn forward_input(
+    input: &mut Streaming<StreamFrame>,
+    to_command: mpsc::Sender<ExecInput>,
+) -> StreamError {
     loop {
         match input.message().await {
-            Ok(Some(frame)) => pass(frame, &to_command).await,
-            // The caller has no more to say, but may still listen.
+            Ok(Some(frame)) => forward_frame(frame, &to_command).await,
+            // The caller closed its sending side, but may still be reading.
             Ok(None) => {
                 drop(to_command);
                 return std::future::pending().await;
@@ -71,12 +75,13 @@ async fn inputs(input: &mut Streaming<StreamFrame>, to_command: mpsc::Sender<Exe
     }
 }
 
-async fn pass(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>) {
+async fn forward_frame(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>) {
     let input = match frame.frame {
         Some(Frame::Input(data)) => ExecInput::Stdin(data.to_vec()),
-        Some(Frame::Resize(resize)) => {
-            ExecInput::Resize { columns: size(resize.columns), rows: size(resize.rows) }
-        }
+        Some(Frame::Resize(resize)) => ExecInput::Resize {
+            columns: terminal_dimension(resize.columns),
+            rows: terminal_dimension(resize.rows),
+        },
         Some(Frame::Signal(signal)) => ExecInput::Signal(signal),
         Some(Frame::InputEnd(_)) => ExecInput::StdinEnd,
         Some(
@@ -91,14 +96,14 @@ async fn pass(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>) {
         )
         | None => return,
     };
-    // A command that has ended takes no input; its exit code is on its way.
+    // Sending fails if the command has exited; its exit code is reported separately.
     let _ = to_command.send(input).await;
 }
 
-async fn say(caller: &ToCaller, data: Vec<u8>, stderr: bool) -> Result<(), StreamError> {
+async fn send_output(caller: &CallerSender, data: Vec<u8>, stderr: bool) -> Result<(), StreamError> {
     Ok(caller.send(Frame::Output(Output { data: data.into(), stderr })).await?)
 }
 
-fn size(characters: u32) -> u16 {
+fn terminal_dimension(characters: u32) -> u16 {
     u16::try_from(characters).unwrap_or(u16::MAX)
 }

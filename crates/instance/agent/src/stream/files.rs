@@ -1,44 +1,44 @@
-//! Files of a container: looked at, sent out and taken in as archives.
+//! Inspects files in a container and copies them in and out as archives.
 
-use super::container::Running;
+use super::container::RunningContainer;
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller};
+use super::frames::{CallerSender, Outcome};
 use crate::engine::Shared;
-use barque_files::{Archive, BYTES_MAX, FileKind, FileStat, FilesError, Piece, archive};
+use barque_files::{Archive, BYTES_MAX, Chunk, FileKind, FileStat, FilesError, archive};
 use barque_proto::agent::v1::file::Kind;
-use barque_proto::agent::v1::files_wanted::Action;
-use barque_proto::agent::v1::{File, FilesWanted, Output, StreamFrame, stream_frame::Frame};
+use barque_proto::agent::v1::files_request::Action;
+use barque_proto::agent::v1::{File, FilesRequest, Output, StreamFrame, stream_frame::Frame};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// How long either side may keep the other waiting.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Maximum time that either side may stall the transfer.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn serve(
     shared: &Shared,
-    wanted: FilesWanted,
+    request: FilesRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
-    let container = Running::find(shared, &wanted.task, &wanted.container)?;
-    let (id, path) = (container.id(), wanted.path.as_str());
+    let container = RunningContainer::find(shared, &request.task, &request.container)?;
+    let (id, path) = (container.id(), request.path.as_str());
 
     let work = async {
-        match wanted.action() {
+        match request.action() {
             Action::Look => {
                 if let Some(stat) = shared.runtime.stat_file(&id, path).await? {
-                    caller.send(Frame::File(file(stat))).await?;
+                    caller.send(Frame::File(stat_to_proto(stat))).await?;
                 }
                 Ok(0)
             }
-            Action::Read => send(shared.runtime.read_files(&id, path).await?, caller).await,
+            Action::Read => send_archive(shared.runtime.read_files(&id, path).await?, caller).await,
             Action::Write => {
-                let (pieces, archive) = mpsc::channel(archive::PIECES_MAX);
+                let (chunks, archive) = mpsc::channel(archive::CHUNKS_MAX);
                 tokio::select! {
                     written = shared.runtime.write_files(&id, path, archive) => written.map(|()| 0).map_err(StreamError::Files),
-                    broken = take(input, pieces) => Err(broken),
+                    error = receive_archive(input, chunks) => Err(error),
                 }
             }
             Action::Unspecified => Err(StreamError::Unsupported),
@@ -46,64 +46,68 @@ pub(super) async fn serve(
     };
     tokio::select! {
         outcome = work => outcome,
-        () = container.until_ended() => Err(container.has_ended()),
-        () = caller.gone() => Err(StreamError::CallerDisconnected),
+        () = container.wait_for_exit() => Err(container.exit_message()),
+        () = caller.closed() => Err(StreamError::CallerDisconnected),
     }
 }
 
-/// Sends an archive for as long as it comes and is taken.
-async fn send(mut archive: Archive, caller: &ToCaller) -> Outcome {
-    let mut left = BYTES_MAX;
+/// Streams an archive to the caller until it ends or either side stalls.
+async fn send_archive(mut archive: Archive, caller: &CallerSender) -> Outcome {
+    let mut remaining_bytes = BYTES_MAX;
     loop {
-        let piece = within_pause(archive.recv(), "reading from the container").await?;
-        let mut piece = piece.unwrap_or(Err(FilesError::BrokenOff))?;
-        if piece.is_empty() {
+        let chunk = with_idle_timeout(archive.recv(), "reading from the container").await?;
+        let mut chunk = chunk.unwrap_or(Err(FilesError::Truncated))?;
+        if chunk.is_empty() {
             return Ok(0);
         }
-        left = left.checked_sub(piece.len() as u64).ok_or(FilesError::TooLarge)?;
-        while !piece.is_empty() {
-            let data = piece.split_to(piece.len().min(archive::PIECE_BYTES));
+        remaining_bytes = remaining_bytes.checked_sub(chunk.len() as u64).ok_or(FilesError::TooLarge)?;
+        while !chunk.is_empty() {
+            let data = chunk.split_to(chunk.len().min(archive::CHUNK_BYTES));
             let output = Frame::Output(Output { data, stderr: false });
-            within_pause(caller.send(output), "sending to the caller").await??;
+            with_idle_timeout(caller.send(output), "sending to the caller").await??;
         }
     }
 }
 
-/// Passes an archive on until its end. Comes back only if it breaks off: what became of it says who unpacks it.
-async fn take(input: &mut Streaming<StreamFrame>, pieces: mpsc::Sender<Piece>) -> StreamError {
-    let mut left = BYTES_MAX;
+/// Forwards an incoming archive to the extractor. Returns only if the transfer fails; otherwise the extractor
+/// reports the result.
+async fn receive_archive(input: &mut Streaming<StreamFrame>, chunks: mpsc::Sender<Chunk>) -> StreamError {
+    let mut remaining_bytes = BYTES_MAX;
     loop {
-        let frame = match within_pause(input.message(), "receiving from the caller").await {
+        let frame = match with_idle_timeout(input.message(), "receiving from the caller").await {
             Ok(Ok(Some(frame))) => frame.frame,
-            Ok(Ok(None) | Err(_)) => return FilesError::BrokenOff.into(),
-            Err(late) => return late,
+            Ok(Ok(None) | Err(_)) => return FilesError::Truncated.into(),
+            Err(timed_out) => return timed_out,
         };
-        let piece = match frame {
+        let chunk = match frame {
             Some(Frame::Input(data)) if data.is_empty() => continue,
             Some(Frame::Input(data)) => data,
             Some(Frame::InputEnd(_)) => Bytes::new(),
             _ => continue,
         };
-        let is_last = piece.is_empty();
-        let Some(less) = left.checked_sub(piece.len() as u64) else {
+        let is_last = chunk.is_empty();
+        let Some(new_remaining) = remaining_bytes.checked_sub(chunk.len() as u64) else {
             return FilesError::TooLarge.into();
         };
-        left = less;
-        match within_pause(pieces.send(Ok(piece)), "writing to the container").await {
-            // Whoever unpacks has given up and is about to say why; or has all.
+        remaining_bytes = new_remaining;
+        match with_idle_timeout(chunks.send(Ok(chunk)), "writing to the container").await {
+            // The extractor has either failed or received the whole archive, and will report the result.
             Ok(sent) if sent.is_err() || is_last => return std::future::pending().await,
             Ok(_) => {}
-            Err(late) => return late,
+            Err(timed_out) => return timed_out,
         }
     }
 }
 
-async fn within_pause<T>(wait: impl Future<Output = T>, operation: &'static str) -> Result<T, StreamError> {
-    let late = |_| StreamError::CopyTimeout { operation, seconds: PAUSE_MAX.as_secs() };
-    tokio::time::timeout(PAUSE_MAX, wait).await.map_err(late)
+async fn with_idle_timeout<T>(
+    wait: impl Future<Output = T>,
+    operation: &'static str,
+) -> Result<T, StreamError> {
+    let timed_out = |_| StreamError::CopyTimeout { operation, seconds: IDLE_TIMEOUT.as_secs() };
+    tokio::time::timeout(IDLE_TIMEOUT, wait).await.map_err(timed_out)
 }
 
-fn file(stat: FileStat) -> File {
+fn stat_to_proto(stat: FileStat) -> File {
     let kind = match stat.kind {
         FileKind::File => Kind::File,
         FileKind::Directory => Kind::Directory,

@@ -6,29 +6,29 @@ use barque_proto::agent::v1::stream_frame::Frame;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// Frames to the caller.
+/// Sender of frames to the caller.
 #[derive(Clone)]
-pub(super) struct ToCaller(pub(super) mpsc::Sender<StreamFrame>);
+pub(super) struct CallerSender(pub(super) mpsc::Sender<StreamFrame>);
 
-impl ToCaller {
-    pub(super) async fn send(&self, frame: Frame) -> Result<(), Gone> {
-        self.0.send(StreamFrame { frame: Some(frame) }).await.map_err(|_| Gone)
+impl CallerSender {
+    pub(super) async fn send(&self, frame: Frame) -> Result<(), Disconnected> {
+        self.0.send(StreamFrame { frame: Some(frame) }).await.map_err(|_| Disconnected)
     }
 
-    pub(super) async fn gone(&self) {
+    pub(super) async fn closed(&self) {
         self.0.closed().await;
     }
 }
 
-/// The caller has gone.
+/// The caller disconnected.
 #[derive(Debug)]
-pub(super) struct Gone;
+pub(super) struct Disconnected;
 
-/// How a stream ended well: with an exit code; or why it did not.
+/// The result of a stream: an exit code or an error message.
 pub(super) type Outcome = Result<i32, StreamError>;
 
-/// Waits until the caller breaks the stream off. That it has nothing to say is no reason to end.
-pub(super) async fn gone(input: &mut Streaming<StreamFrame>) {
+/// Waits until the caller aborts the stream. Closing only its sending side does not count.
+pub(super) async fn wait_for_disconnect(input: &mut Streaming<StreamFrame>) {
     loop {
         match input.message().await {
             Ok(Some(_)) => {}

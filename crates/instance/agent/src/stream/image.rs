@@ -1,8 +1,8 @@
-//! An image archive that comes in: to a file first, then into the runtime's store.
+//! Receives an image archive into a temporary file and loads it into the runtime's image store.
 
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller};
-use super::spool::receive;
+use super::frames::{CallerSender, Outcome};
+use super::spool_dir::receive;
 use crate::config::ImageLoader;
 use barque_proto::agent::v1::{ImageLoaded, StreamFrame, stream_frame::Frame};
 use std::path::Path;
@@ -12,7 +12,7 @@ pub(super) async fn serve(
     loader: Option<&dyn ImageLoader>,
     spool: &Path,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
     let loader = loader.ok_or(StreamError::ImageLoadUnsupported)?;
     let archive = receive(spool, "image-", ".tar", input).await?;

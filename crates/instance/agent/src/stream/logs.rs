@@ -1,11 +1,11 @@
-//! Log lines of a task: those of all its containers in the order of time, then, if wanted, new ones as they come.
+//! Streams the logs of a task's containers in timestamp order, optionally following new lines.
 
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller, gone};
+use super::frames::{CallerSender, Outcome, wait_for_disconnect};
 use crate::engine::{Shared, container_id};
 use barque_log_driver::Progress;
 use barque_model::TaskId;
-use barque_proto::agent::v1::{LogsWanted, StreamFrame, stream_frame::Frame};
+use barque_proto::agent::v1::{ContainerLogsRequest, StreamFrame, stream_frame::Frame};
 use barque_runtime::{LogLine, LogQuery, LogSource, RuntimeErrorKind};
 use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll};
@@ -14,61 +14,61 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-/// How often a container that is yet to start is looked for.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Poll interval for containers that have not started yet.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn serve(
     shared: &Shared,
-    wanted: LogsWanted,
+    request: ContainerLogsRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
-    let reads = read(shared, wanted, caller);
+    let reads = read(shared, request, caller);
     tokio::select! {
         outcome = reads => outcome,
-        () = gone(input) => Err(StreamError::CallerDisconnected),
-        () = caller.gone() => Err(StreamError::CallerDisconnected),
+        () = wait_for_disconnect(input) => Err(StreamError::CallerDisconnected),
+        () = caller.closed() => Err(StreamError::CallerDisconnected),
     }
 }
 
-async fn read(shared: &Shared, wanted: LogsWanted, caller: &ToCaller) -> Outcome {
-    let task: TaskId = wanted.task.parse().map_err(|_| StreamError::InvalidTaskId(wanted.task.clone()))?;
-    let containers = containers(shared, task, &wanted.container)?;
-    for note in notes(shared, task, &containers) {
+async fn read(shared: &Shared, request: ContainerLogsRequest, caller: &CallerSender) -> Outcome {
+    let task: TaskId = request.task.parse().map_err(|_| StreamError::InvalidTaskId(request.task.clone()))?;
+    let containers = containers(shared, task, &request.container)?;
+    for note in delivery_notes(shared, task, &containers) {
         caller.send(note).await?;
     }
-    let query = LogQuery { since_ms: wanted.since_ms, tail: wanted.tail, ..LogQuery::default() };
-    if wanted.follow {
+    let query = LogQuery { since_ms: request.since_ms, tail: request.tail, ..LogQuery::default() };
+    if request.follow {
         return follow(shared, task, containers, LogQuery { follow: true, ..query }, caller).await;
     }
-    let mut heads = Vec::new();
+    let mut cursors = Vec::new();
     for name in containers {
         match shared.runtime.logs(&container_id(task, &name), query).await {
-            Ok(lines) => heads.push(Head { name, line: None, lines }),
-            // A container that never came to be has said nothing.
+            Ok(lines) => cursors.push(LogCursor { name, line: None, lines }),
+            // A container that was never created has no logs.
             Err(error) if error.kind == RuntimeErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
         }
     }
-    for head in &mut heads {
-        head.line = head.lines.recv().await;
+    for cursor in &mut cursors {
+        cursor.line = cursor.lines.recv().await;
     }
-    // The earliest of all first; equal times keep the order of the definition.
-    while let Some(head) = heads
+    // Merge by timestamp; ties keep the order of the task definition.
+    while let Some(cursor) = cursors
         .iter_mut()
-        .filter(|head| head.line.is_some())
-        .min_by_key(|head| head.line.as_ref().map(|line| line.at_ms))
+        .filter(|cursor| cursor.line.is_some())
+        .min_by_key(|cursor| cursor.line.as_ref().map(|line| line.at_ms))
     {
-        if let Some(line) = head.line.take() {
-            caller.send(frame(&head.name, line)).await?;
+        if let Some(line) = cursor.line.take() {
+            caller.send(frame(&cursor.name, line)).await?;
         }
-        head.line = head.lines.recv().await;
+        cursor.line = cursor.lines.recv().await;
     }
     Ok(0)
 }
 
-/// The log of one container that is being read.
-struct Head {
+/// Read position in the log of one container.
+struct LogCursor {
     name: String,
     line: Option<LogLine>,
     lines: mpsc::Receiver<LogLine>,
@@ -89,29 +89,29 @@ async fn follow(
     task: TaskId,
     mut waiting: Vec<String>,
     query: LogQuery,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
     let mut lines: SelectAll<BoxStream<'static, (String, LogLine)>> = SelectAll::new();
-    let mut looks = tokio::time::interval(LOOK_EVERY);
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
     loop {
         tokio::select! {
             Some((name, line)) = lines.next() => caller.send(frame(&name, line)).await?,
-            _ = looks.tick(), if !waiting.is_empty() => {
-                let mut still: Vec<String> = Vec::new();
+            _ = ticker.tick(), if !waiting.is_empty() => {
+                let mut still_waiting: Vec<String> = Vec::new();
                 for name in waiting {
                     match shared.runtime.logs(&container_id(task, &name), query).await {
                         Ok(log) => {
-                            let of = name.clone();
-                            lines.push(ReceiverStream::new(log).map(move |line| (of.clone(), line)).boxed());
+                            let container_name = name.clone();
+                            lines.push(ReceiverStream::new(log).map(move |line| (container_name.clone(), line)).boxed());
                         }
                         Err(error) if error.kind == RuntimeErrorKind::NotFound => {
-                            // One that has not ended may come yet.
-                            still.extend(Some(name).filter(|name| !shared.views.has_ended(task, name)));
+                            // A container that has not exited may still start.
+                            still_waiting.extend(Some(name).filter(|name| !shared.views.has_ended(task, name)));
                         }
                         Err(error) => return Err(error.into()),
                     }
                 }
-                waiting = still;
+                waiting = still_waiting;
             }
             else => return Ok(0),
         }
@@ -124,24 +124,26 @@ fn frame(container: &str, line: LogLine) -> Frame {
         at_ms: line.at_ms,
         stderr: line.source == LogSource::Stderr,
         line: line.bytes.into(),
-        is_note: false,
+        is_agent_message: false,
     })
 }
 
-/// What keeps the logs of containers from where they should go: who looks for lines there looks here next.
-fn notes(shared: &Shared, task: TaskId, containers: &[String]) -> Vec<Frame> {
+/// Returns notes about log driver failures, for users who check here after missing lines at the driver's
+/// destination.
+fn delivery_notes(shared: &Shared, task: TaskId, containers: &[String]) -> Vec<Frame> {
     let note = |container: &String| {
-        let Progress { dropped_lines, trouble, .. } = shared.log_deliveries.progress(task, container)?;
-        let dropped = (dropped_lines > 0).then(|| format!("its log driver has lost {dropped_lines} lines"));
-        let stuck = (!trouble.is_empty()).then(|| format!("its log driver does not get on: {trouble}"));
-        let said: Vec<String> = dropped.into_iter().chain(stuck).collect();
-        (!said.is_empty()).then(|| {
+        let Progress { dropped_lines, error: trouble, .. } =
+            shared.log_deliveries.progress(task, container)?;
+        let dropped = (dropped_lines > 0).then(|| format!("the log driver dropped {dropped_lines} lines"));
+        let stuck = (!trouble.is_empty()).then(|| format!("the log driver is stalled: {trouble}"));
+        let messages: Vec<String> = dropped.into_iter().chain(stuck).collect();
+        (!messages.is_empty()).then(|| {
             Frame::LogLine(barque_proto::agent::v1::LogLine {
                 container: container.clone(),
                 at_ms: shared.clock.now().0,
                 stderr: true,
-                line: said.join("; ").into(),
-                is_note: true,
+                line: messages.join("; ").into(),
+                is_agent_message: true,
             })
         })
     };

@@ -1,28 +1,30 @@
-//! A connection to a port inside a container's network: bytes both ways, and an end for each.
+//! Forwards a connection to a port in a container's network. Each direction closes independently.
 
-use super::container::Running;
+use super::container::RunningContainer;
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller};
+use super::frames::{CallerSender, Outcome};
 use crate::engine::Shared;
-use barque_proto::agent::v1::{Connected, Output, OutputEnd, PortWanted, StreamFrame, stream_frame::Frame};
+use barque_proto::agent::v1::{
+    Connected, Output, OutputEnd, PortForwardRequest, StreamFrame, stream_frame::Frame,
+};
 use barque_runtime::PortStream;
 use std::io::ErrorKind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tonic::Streaming;
 
-/// Bytes read at once.
-const READ_BYTES: usize = 32 * 1024;
+/// Size of the read buffer.
+const READ_BUFFER_BYTES: usize = 32 * 1024;
 
 pub(super) async fn serve(
     shared: &Shared,
-    wanted: PortWanted,
+    request: PortForwardRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
-    let container = Running::find(shared, &wanted.task, &wanted.container)?;
+    let container = RunningContainer::find(shared, &request.task, &request.container)?;
     let id = container.id();
-    let port = u16::try_from(wanted.port).ok().filter(|port| *port > 0);
-    let port = port.ok_or(StreamError::InvalidPort(wanted.port))?;
+    let port = u16::try_from(request.port).ok().filter(|port| *port > 0);
+    let port = port.ok_or(StreamError::InvalidPort(request.port))?;
     let connected = shared.runtime.connect(&id, port).await.map_err(|error| {
         if error.kind() == ErrorKind::ConnectionRefused {
             return StreamError::PortClosed { port, container: id.name.clone() };
@@ -31,16 +33,19 @@ pub(super) async fn serve(
     })?;
     caller.send(Frame::Connected(Connected {})).await?;
     let (from_port, to_port) = tokio::io::split(connected);
-    let both = async { tokio::try_join!(outputs(from_port, caller), inputs(input, to_port)) };
+    let both = async { tokio::try_join!(forward_output(from_port, caller), forward_input(input, to_port)) };
     tokio::select! {
         ended = both => ended.map(|_| 0),
-        () = container.until_ended() => Err(container.has_ended()),
-        () = caller.gone() => Err(StreamError::CallerDisconnected),
+        () = container.wait_for_exit() => Err(container.exit_message()),
+        () = caller.closed() => Err(StreamError::CallerDisconnected),
     }
 }
 
-async fn outputs(mut from_port: ReadHalf<PortStream>, caller: &ToCaller) -> Result<(), StreamError> {
-    let mut buffer = vec![0; READ_BYTES];
+async fn forward_output(
+    mut from_port: ReadHalf<PortStream>,
+    caller: &CallerSender,
+) -> Result<(), StreamError> {
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
         let count = from_port.read(&mut buffer).await.map_err(StreamError::PortRead)?;
         if count == 0 {
@@ -51,7 +56,7 @@ async fn outputs(mut from_port: ReadHalf<PortStream>, caller: &ToCaller) -> Resu
     }
 }
 
-async fn inputs(
+async fn forward_input(
     input: &mut Streaming<StreamFrame>,
     mut to_port: WriteHalf<PortStream>,
 ) -> Result<(), StreamError> {
@@ -59,12 +64,12 @@ async fn inputs(
         match input.message().await {
             Ok(Some(StreamFrame { frame: Some(Frame::Input(data)) })) => {
                 if to_port.write_all(&data).await.is_err() {
-                    // It listens no more; what it has said is still on its way.
+                    // The container stopped reading, but its output may still be in flight.
                     return Ok(());
                 }
             }
             Ok(Some(StreamFrame { frame: Some(Frame::InputEnd(_)) })) => {
-                // Where nobody listens, nobody needs to hear of the end.
+                // The container may have closed the connection already.
                 let _ = to_port.shutdown().await;
                 return Ok(());
             }

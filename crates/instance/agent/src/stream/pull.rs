@@ -1,26 +1,26 @@
-//! An image that somebody wants here before a task does.
+//! Pulls an image on request, before any task needs it.
 
 use super::error::StreamError;
-use super::frames::{Outcome, ToCaller, gone};
+use super::frames::{CallerSender, Outcome, wait_for_disconnect};
 use crate::engine::Shared;
-use barque_proto::agent::v1::{ImageLoaded, ImagePullWanted, StreamFrame, stream_frame::Frame};
+use barque_proto::agent::v1::{ImageLoaded, ImagePullRequest, StreamFrame, stream_frame::Frame};
 use tonic::Streaming;
 
 pub(super) async fn serve(
     shared: &Shared,
-    wanted: ImagePullWanted,
+    request: ImagePullRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
+    caller: &CallerSender,
 ) -> Outcome {
-    let reference = wanted.reference;
+    let reference = request.reference;
     let pull = async {
-        let _turn = shared.pulls.turn(&reference).await;
-        let credentials = shared.registry_users.of_image(&reference);
+        let _permit = shared.pulls.permit(&reference).await;
+        let credentials = shared.registry_auth.for_image(&reference);
         shared.runtime.pull(&reference, shared.pull_behavior, credentials).await
     };
     let image = tokio::select! {
         image = pull => image?,
-        () = gone(input) => return Err(StreamError::CallerDisconnected),
+        () = wait_for_disconnect(input) => return Err(StreamError::CallerDisconnected),
     };
     caller.send(Frame::ImageLoaded(ImageLoaded { reference, image_id: image.image_id })).await?;
     Ok(0)

@@ -1,9 +1,10 @@
-//! A runtime that counts what it is asked to start: its own idempotence would hide a second start.
+//! A runtime wrapper that counts calls. The runtime is idempotent, so a duplicate start would otherwise go
+//! unnoticed.
 
 use barque_files::{Archive, FileStat, FilesError};
 use barque_runtime::{
-    ContainerId, ContainerSpec, ContainerStats, Disk, Door, ExecSession, ExecSpec, ImageInfo, KeptImage,
-    LogLine, LogQuery, ObservedContainer, PortStream, PullBehavior, RegistryCredentials, Runtime,
+    ContainerId, ContainerSpec, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo, LogLine, LogQuery,
+    MetadataListener, ObservedContainer, PortStream, PullBehavior, PulledImage, RegistryCredentials, Runtime,
     RuntimeError, RuntimeEvent, SandboxSpec, StartedContainer, TaskKey,
 };
 use barque_runtime_sim::SimRuntime;
@@ -14,31 +15,31 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-/// How often each container was asked to be created or started, by all agents of a bench.
+/// Create or start calls per container, across all agents of a fixture.
 pub(crate) type Counts = Arc<Mutex<BTreeMap<String, u32>>>;
 
 /// The environment that each container was created with.
 pub(crate) type Environments = Arc<Mutex<BTreeMap<String, BTreeMap<String, String>>>>;
 
-/// Images that were asked for, and as whom: `IMAGE` or `IMAGE as USER`.
+/// The requested image pulls, as `IMAGE` or `IMAGE as USER`.
 pub(crate) type Pulls = Arc<Mutex<Vec<String>>>;
 
-pub(crate) struct Counting {
+pub(crate) struct CountingRuntime {
     pub(crate) inner: SimRuntime,
     pub(crate) creates: Counts,
     pub(crate) starts: Counts,
     pub(crate) environments: Environments,
     pub(crate) pulls: Pulls,
-    /// Tasks of whose shared things it was asked to let go.
+    /// The tasks for which `disconnect` was called.
     pub(crate) disconnects: Arc<Mutex<Vec<TaskKey>>>,
-    /// Who takes the only permit keeps it from letting go of them.
-    pub(crate) may_disconnect: Arc<Semaphore>,
-    /// How many images there were, each time that somebody asked.
-    pub(crate) kept_images: Arc<Mutex<Vec<usize>>>,
-    /// How often the list was read.
+    /// Holding the only permit blocks `disconnect`.
+    pub(crate) disconnect_gate: Arc<Semaphore>,
+    /// The number of images returned by each `images` call.
+    pub(crate) image_counts: Arc<Mutex<Vec<usize>>>,
+    /// Number of `list` calls.
     pub(crate) lists: Arc<AtomicU32>,
-    /// How long it takes until it is answered that a container was started.
-    pub(crate) start_answers_after: Duration,
+    /// Delay before `start_container` returns.
+    pub(crate) start_delay: Duration,
 }
 
 fn count(counts: &Counts, id: &ContainerId) {
@@ -46,7 +47,7 @@ fn count(counts: &Counts, id: &ContainerId) {
 }
 
 #[async_trait::async_trait]
-impl Runtime for Counting {
+impl Runtime for CountingRuntime {
     fn name(&self) -> &'static str {
         self.inner.name()
     }
@@ -61,14 +62,14 @@ impl Runtime for Counting {
         behavior: PullBehavior,
         credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError> {
-        let user = credentials.map(|known| format!(" as {}", known.user)).unwrap_or_default();
+        let user = credentials.map(|login| format!(" as {}", login.user)).unwrap_or_default();
         self.pulls.lock().push(format!("{image}{user}"));
         self.inner.pull(image, behavior, credentials).await
     }
 
-    async fn images(&self) -> Result<Vec<KeptImage>, RuntimeError> {
+    async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError> {
         let images = self.inner.images().await?;
-        self.kept_images.lock().push(images.len());
+        self.image_counts.lock().push(images.len());
         Ok(images)
     }
 
@@ -86,7 +87,7 @@ impl Runtime for Counting {
 
     async fn disconnect(&self, task: &TaskKey) -> Result<(), RuntimeError> {
         self.disconnects.lock().push(task.clone());
-        let _permit = self.may_disconnect.acquire().await;
+        let _permit = self.disconnect_gate.acquire().await;
         self.inner.disconnect(task).await
     }
 
@@ -99,7 +100,7 @@ impl Runtime for Counting {
     async fn start_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
         count(&self.starts, id);
         let started = self.inner.start_container(id).await;
-        let _ = tokio::time::timeout(self.start_answers_after, std::future::pending::<()>()).await;
+        let _ = tokio::time::timeout(self.start_delay, std::future::pending::<()>()).await;
         started
     }
 
@@ -129,12 +130,12 @@ impl Runtime for Counting {
         self.inner.events()
     }
 
-    fn doors(&self) -> Option<mpsc::Receiver<Door>> {
-        self.inner.doors()
+    fn metadata_listeners(&self) -> Option<mpsc::Receiver<MetadataListener>> {
+        self.inner.metadata_listeners()
     }
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
-        // What is simulated uses nothing.
+        // Simulated containers use no memory, so report a fixed amount.
         let stats = self.inner.stats(id).await?;
         Ok(ContainerStats { memory_usage_bytes: 1 << 20, ..stats })
     }

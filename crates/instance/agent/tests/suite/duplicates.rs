@@ -1,6 +1,6 @@
-//! Copies of an agent's data directory, and clones of its machine.
+//! Tests of copied data directories and cloned hosts.
 
-use crate::fixture::{Bench, assignment};
+use crate::fixture::{Fixture, assignment};
 use barque_agent::{AgentConfig, AgentError, Host, StateLocation};
 use barque_model::TaskId;
 use std::path::Path;
@@ -8,96 +8,96 @@ use std::process::Command;
 
 const TASK: TaskId = TaskId(1);
 
-/// An agent that has run one task from `dir` and has exited.
-async fn used(dir: &Path) -> Bench {
-    let mut bench = Bench::new(1);
-    bench.config.state = StateLocation::Directory(dir.to_owned());
-    bench.config.host = Host { boot_id: "boot-1".into(), hardware_id: "board-1".into() };
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    agent.stop().await.expect("ends well");
-    bench
+/// Runs one task with an agent whose state is in `dir`, then stops the agent.
+async fn with_used_state(dir: &Path) -> Fixture {
+    let mut fixture = Fixture::new(1);
+    fixture.config.state = StateLocation::Directory(dir.to_owned());
+    fixture.config.host = Host { boot_id: "boot-1".into(), hardware_id: "board-1".into() };
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    agent.stop().await.expect("agent stops cleanly");
+    fixture
 }
 
-async fn assert_refused(bench: &Bench, config: AgentConfig) {
-    let ended = bench.start_with(config).end().await;
-    assert!(matches!(ended, Err(AgentError::Duplicate { .. })), "{ended:?}");
-    bench.each_started_once(&[TASK]);
+async fn assert_rejected(fixture: &Fixture, config: AgentConfig) {
+    let result = fixture.start_with(config).wait_for_exit().await;
+    assert!(matches!(result, Err(AgentError::Duplicate { .. })), "{result:?}");
+    fixture.assert_started_once(&[TASK]);
 }
 
-fn last_hello_reported_a_copy(bench: &Bench) -> bool {
-    bench.control.look(|state| state.hellos.last().is_some_and(|(_, hello)| hello.is_copy))
+fn last_hello_reported_a_copy(fixture: &Fixture) -> bool {
+    fixture.control.read(|state| state.hellos.last().is_some_and(|(_, hello)| hello.is_copy))
 }
 
 #[tokio::test]
-async fn a_copied_directory_is_refused_even_while_the_original_is_down() {
-    let dir = tempfile::tempdir().expect("a directory");
+async fn rejects_copied_directory_while_original_is_down() {
+    let dir = tempfile::tempdir().expect("temporary directory is created");
     let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
-    let bench = used(&original).await;
+    let fixture = with_used_state(&original).await;
     assert!(Command::new("cp").arg("-a").args([&original, &copy]).status().expect("cp runs").success());
     let state = StateLocation::Directory(copy);
-    assert_refused(&bench, AgentConfig { name: "i-2".into(), state, ..bench.config.clone() }).await;
-    assert!(last_hello_reported_a_copy(&bench));
+    assert_rejected(&fixture, AgentConfig { name: "i-2".into(), state, ..fixture.config.clone() }).await;
+    assert!(last_hello_reported_a_copy(&fixture));
 }
 
 #[tokio::test]
-async fn the_same_disk_on_other_hardware_is_refused_until_the_origin_file_is_deleted() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut bench = used(dir.path()).await;
-    bench.config.host = Host { boot_id: "boot-2".into(), hardware_id: "board-2".into() };
-    assert_refused(&bench, bench.config.clone()).await;
-    std::fs::remove_file(dir.path().join("origin")).expect("it exists");
-    let _agent = bench.start();
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
+async fn rejects_disk_on_other_hardware_until_origin_file_is_deleted() {
+    let dir = tempfile::tempdir().expect("temporary directory is created");
+    let mut fixture = with_used_state(dir.path()).await;
+    fixture.config.host = Host { boot_id: "boot-2".into(), hardware_id: "board-2".into() };
+    assert_rejected(&fixture, fixture.config.clone()).await;
+    std::fs::remove_file(dir.path().join("origin")).expect("origin file exists");
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
 }
 
 #[tokio::test]
-async fn a_refusal_by_the_masters_outlasts_a_restart() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut bench = used(dir.path()).await;
-    bench.config.host.boot_id = "boot-2".into();
-    bench.control.change(|state| state.refuses_as_duplicate = true);
-    assert_refused(&bench, bench.config.clone()).await;
-    assert!(!last_hello_reported_a_copy(&bench), "a reboot looks the same");
-    bench.control.change(|state| state.refuses_as_duplicate = false);
-    assert_refused(&bench, bench.config.clone()).await;
-    assert!(last_hello_reported_a_copy(&bench));
+async fn duplicate_rejection_persists_across_restart() {
+    let dir = tempfile::tempdir().expect("temporary directory is created");
+    let mut fixture = with_used_state(dir.path()).await;
+    fixture.config.host.boot_id = "boot-2".into();
+    fixture.control.change(|state| state.rejects_as_duplicate = true);
+    assert_rejected(&fixture, fixture.config.clone()).await;
+    assert!(!last_hello_reported_a_copy(&fixture), "a clone is indistinguishable from a rebooted host");
+    fixture.control.change(|state| state.rejects_as_duplicate = false);
+    assert_rejected(&fixture, fixture.config.clone()).await;
+    assert!(last_hello_reported_a_copy(&fixture));
 }
 
 #[tokio::test]
-async fn after_a_reboot_remembered_tasks_wait_until_a_master_accepts_the_agent() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    agent.stop().await.expect("ends well");
+async fn checkpointed_tasks_wait_for_admission_after_reboot() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    agent.stop().await.expect("agent stops cleanly");
 
-    // An unadmitted worker would find no container, and record that the task has ended.
+    // A worker started before admission would find no container and record the task as stopped.
     let host = Host { boot_id: "boot-2".into(), ..Host::default() };
-    bench.control.change(|state| state.lost_welcomes = usize::MAX);
-    let rebooted = bench.start_with(AgentConfig { name: "i-2".into(), host, ..bench.config.clone() });
-    let hellos = bench.control.look(|state| state.hellos.len());
-    bench.control.until("it has retried", |state| state.hellos.len() >= hellos + 2).await;
-    rebooted.stop().await.expect("ends well");
+    fixture.control.change(|state| state.lost_welcomes = usize::MAX);
+    let rebooted = fixture.start_with(AgentConfig { name: "i-2".into(), host, ..fixture.config.clone() });
+    let hellos = fixture.control.read(|state| state.hellos.len());
+    fixture.control.until("the agent has retried", |state| state.hellos.len() >= hellos + 2).await;
+    rebooted.stop().await.expect("agent stops cleanly");
 
-    bench.control.change(|state| (state.lost_welcomes, state.reports) = (0, Vec::new()));
-    let _agent = bench.start();
-    bench.control.until("the task is reported", |state| state.report(TASK).is_some()).await;
-    bench.each_started_once(&[TASK]);
+    fixture.control.change(|state| (state.lost_welcomes, state.reports) = (0, Vec::new()));
+    let _agent = fixture.start();
+    fixture.control.until("the task is reported", |state| state.report(TASK).is_some()).await;
+    fixture.assert_started_once(&[TASK]);
 }
 
 #[tokio::test]
-async fn a_task_that_has_run_is_not_started_again_by_an_agent_without_a_trace_of_it() {
-    let bench = Bench::new(1);
+async fn does_not_restart_started_task_without_local_state() {
+    let fixture = Fixture::new(1);
     let mut started = assignment(TASK, "serve");
-    started.task.as_mut().expect("a task").started_at_ms = 5;
-    bench.control.assign(started);
-    let _agent = bench.start();
-    bench
+    started.task.as_mut().expect("assignment has a task").started_at_ms = 5;
+    fixture.control.assign(started);
+    let _agent = fixture.start();
+    fixture
         .control
         .until("the task is reported", |state| ["RUNNING", "STOPPED"].contains(&state.status(TASK)))
         .await;
-    assert_eq!(bench.created(), []);
+    assert_eq!(fixture.created(), []);
 }

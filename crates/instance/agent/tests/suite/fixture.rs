@@ -1,6 +1,6 @@
-//! An agent on a simulated machine, and tasks for it.
+//! A test fixture that runs an agent on a simulated host, and builders for its assignments.
 
-use crate::counting::{Counting, Counts, Environments, Pulls};
+use crate::counting::{CountingRuntime, Counts, Environments, Pulls};
 use crate::master::{Control, Master};
 use barque_agent::{Agent, AgentConfig, AgentError, MemoryCheckpoint, StateLocation, Timing};
 use barque_model::task::TaskTimes;
@@ -13,7 +13,7 @@ use barque_model::{
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Assignment;
 use barque_runtime::TaskKey;
-use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld, Span};
+use barque_runtime_sim::{LatencyRange, SimConfig, SimRuntime, SimWorld};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) const MACHINE: &str = "i-1";
 
-/// A machine with what an agent on it remembers, and masters.
-pub(crate) struct Bench {
+/// A simulated host, the agent's persistent state, and fake masters.
+pub(crate) struct Fixture {
     pub(crate) control: Control,
     pub(crate) masters: Vec<Master>,
     pub(crate) world: SimWorld,
@@ -36,20 +36,20 @@ pub(crate) struct Bench {
     environments: Environments,
     pulls: Pulls,
     pub(crate) disconnects: Arc<Mutex<Vec<TaskKey>>>,
-    pub(crate) may_disconnect: Arc<Semaphore>,
-    pub(crate) kept_images: Arc<Mutex<Vec<usize>>>,
+    pub(crate) disconnect_gate: Arc<Semaphore>,
+    pub(crate) image_counts: Arc<Mutex<Vec<usize>>>,
     pub(crate) lists: Arc<AtomicU32>,
-    pub(crate) start_answers_after: Duration,
+    pub(crate) start_delay: Duration,
 }
 
-/// An agent that runs.
-pub(crate) struct Running {
+/// A running agent.
+pub(crate) struct RunningAgent {
     handle: JoinHandle<Result<(), AgentError>>,
     stop: CancellationToken,
 }
 
-impl Bench {
-    /// As many masters, and a machine.
+impl Fixture {
+    /// Creates a fixture with this many masters and one host.
     pub(crate) fn new(masters: usize) -> Self {
         let control = Control::new();
         let masters: Vec<Master> = (0..masters).map(|_| Master::start(&control)).collect();
@@ -73,21 +73,21 @@ impl Bench {
             environments: Environments::default(),
             pulls: Pulls::default(),
             disconnects: Arc::default(),
-            may_disconnect: Arc::new(Semaphore::new(1)),
-            kept_images: Arc::default(),
+            disconnect_gate: Arc::new(Semaphore::new(1)),
+            image_counts: Arc::default(),
             lists: Arc::default(),
-            start_answers_after: Duration::ZERO,
+            start_delay: Duration::ZERO,
         }
     }
 
-    /// Starts the agent on what its machine and its memory hold.
-    pub(crate) fn start(&self) -> Running {
+    /// Starts the agent on the fixture's host, with its existing checkpoint.
+    pub(crate) fn start(&self) -> RunningAgent {
         self.start_with(self.config.clone())
     }
 
-    /// Starts an agent on the machine that its configuration names.
-    pub(crate) fn start_with(&self, config: AgentConfig) -> Running {
-        let quick = Span { min: 0, max: 5 };
+    /// Starts an agent on the host named in `config`.
+    pub(crate) fn start_with(&self, config: AgentConfig) -> RunningAgent {
+        let quick = LatencyRange { min: 0, max: 5 };
         let sim = SimConfig {
             instance: config.name.clone(),
             pull_ms: quick,
@@ -95,49 +95,49 @@ impl Bench {
             stop_ms: quick,
             ..SimConfig::default()
         };
-        let runtime = Arc::new(Counting {
+        let runtime = Arc::new(CountingRuntime {
             inner: SimRuntime::in_world(sim, &self.world),
             creates: Arc::clone(&self.creates),
             starts: Arc::clone(&self.starts),
             environments: Arc::clone(&self.environments),
             pulls: Arc::clone(&self.pulls),
             disconnects: Arc::clone(&self.disconnects),
-            may_disconnect: Arc::clone(&self.may_disconnect),
-            kept_images: Arc::clone(&self.kept_images),
+            disconnect_gate: Arc::clone(&self.disconnect_gate),
+            image_counts: Arc::clone(&self.image_counts),
             lists: Arc::clone(&self.lists),
-            start_answers_after: self.start_answers_after,
+            start_delay: self.start_delay,
         });
         let stop = CancellationToken::new();
         let handle = tokio::spawn(Agent::run(config, runtime, stop.clone()));
-        Running { handle, stop }
+        RunningAgent { handle, stop }
     }
 
-    /// Checks that each of these tasks runs and was created and started exactly once, by whichever agent.
-    pub(crate) fn each_started_once(&self, tasks: &[TaskId]) {
+    /// Asserts that each task is running and was created and started exactly once, across all agents.
+    pub(crate) fn assert_started_once(&self, tasks: &[TaskId]) {
         let once: BTreeMap<String, u32> = tasks.iter().map(|task| (format!("{task}/app"), 1)).collect();
         assert_eq!(*self.creates.lock(), once, "creates");
         assert_eq!(*self.starts.lock(), once, "starts");
         assert_eq!(self.world.running_count(), tasks.len());
         for task in tasks {
-            assert_eq!(self.control.look(|state| state.status(*task).to_owned()), "RUNNING", "{task}");
+            assert_eq!(self.control.read(|state| state.status(*task).to_owned()), "RUNNING", "{task}");
         }
     }
 
-    /// Tasks whose container was created, each only once.
+    /// Returns the tasks whose container was created, asserting that none was created twice.
     pub(crate) fn created(&self) -> Vec<TaskId> {
         let creates = self.creates.lock();
         assert!(creates.values().all(|count| *count == 1), "{creates:?}");
         creates.keys().filter_map(|id| id.split('/').next()?.parse().ok()).collect()
     }
 
-    /// Every image that was asked for, and as whom, in order of their names.
+    /// Returns the requested image pulls, sorted.
     pub(crate) fn pulls(&self) -> Vec<String> {
         let mut pulls = self.pulls.lock().clone();
         pulls.sort_unstable();
         pulls
     }
 
-    /// A variable of a container's environment.
+    /// Returns an environment variable of a container.
     pub(crate) fn variable(&self, task: TaskId, container: &str, name: &str) -> Option<String> {
         self.environments.lock().get(&format!("{task}/{container}"))?.get(name).cloned()
     }
@@ -150,40 +150,41 @@ impl Bench {
         self.control.until("the task is STOPPED", |state| state.status(task) == "STOPPED").await;
     }
 
-    /// Waits until a condition of the machine holds.
-    pub(crate) async fn machine(&self, what: &str, holds: impl Fn(&SimWorld) -> bool) {
+    /// Waits until a condition holds on the simulated host.
+    pub(crate) async fn wait_for_host(&self, description: &str, condition: impl Fn(&SimWorld) -> bool) {
         let wait = async {
-            while !holds(&self.world) {
-                // polls: the simulated machine tells nobody of removals.
+            while !condition(&self.world) {
+                // polls: the simulated host emits no events for removals.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
         let waited = tokio::time::timeout(Duration::from_secs(30), wait).await;
-        assert!(waited.is_ok(), "waited in vain for: {what}");
+        assert!(waited.is_ok(), "timed out waiting for: {description}");
     }
 }
 
-impl Running {
-    /// Ends it as a service manager would.
+impl RunningAgent {
+    /// Stops the agent gracefully, as a service manager would.
     pub(crate) async fn stop(self) -> Result<(), AgentError> {
         self.stop.cancel();
-        self.end().await
+        self.wait_for_exit().await
     }
 
-    /// Waits until it ends by itself.
-    pub(crate) async fn end(self) -> Result<(), AgentError> {
-        let ended = tokio::time::timeout(Duration::from_secs(30), self.handle).await;
-        ended.expect("it ends").expect("it does not panic")
+    /// Waits for the agent to exit.
+    pub(crate) async fn wait_for_exit(self) -> Result<(), AgentError> {
+        let result = tokio::time::timeout(Duration::from_secs(30), self.handle).await;
+        result.expect("agent exits before the timeout").expect("agent does not panic")
     }
 
-    /// Ends it as `kill -9` would: wherever it is, without a word.
+    /// Aborts the agent without cleanup, like `kill -9`.
     pub(crate) async fn kill(self) {
         self.handle.abort();
-        assert!(self.handle.await.expect_err("it was aborted").is_cancelled());
+        assert!(self.handle.await.expect_err("agent task was aborted").is_cancelled());
     }
 }
 
-/// An assignment of a task with one essential container that runs `command`. Its generation is drawn when it is committed.
+/// Builds an assignment with one essential container that runs `command`. Its generation is set when it is
+/// committed.
 pub(crate) fn assignment(id: TaskId, command: &str) -> Assignment {
     let app = ContainerDefinition {
         name: "app".into(),
@@ -197,9 +198,9 @@ pub(crate) fn assignment(id: TaskId, command: &str) -> Assignment {
     with_containers(id, vec![app])
 }
 
-/// An assignment of a task with these containers.
+/// Builds an assignment with these containers.
 pub(crate) fn with_containers(id: TaskId, containers: Vec<ContainerDefinition>) -> Assignment {
-    let family = Family::new("web").expect("a name");
+    let family = Family::new("web").expect("name is valid");
     let definition_id = TaskDefinitionId { family: family.clone(), revision: 3 };
     let spec = TaskDefinitionSpec::new(family, containers);
     let definition = TaskDefinition {
@@ -215,7 +216,7 @@ pub(crate) fn with_containers(id: TaskId, containers: Vec<ContainerDefinition>) 
     };
     let task = Task {
         id,
-        cluster: ClusterName::new("default").expect("a name"),
+        cluster: ClusterName::new("default").expect("name is valid"),
         instance: Some(InstanceId(77)),
         definition: definition_id,
         overrides: TaskOverride::default(),
@@ -224,7 +225,7 @@ pub(crate) fn with_containers(id: TaskId, containers: Vec<ContainerDefinition>) 
         service: None,
         launch_type: LaunchType::Ec2,
         capacity_provider: None,
-        placement: barque_model::PlacementWish::default(),
+        placement: barque_model::PlacementRules::default(),
         tags: Vec::new(),
         enable_execute_command: false,
         reserved: Resources::default(),
@@ -253,7 +254,7 @@ pub(crate) fn with_containers(id: TaskId, containers: Vec<ContainerDefinition>) 
     }
 }
 
-/// The same assignment, to be stopped.
+/// Sets an assignment's desired status to STOPPED.
 pub(crate) fn stop(mut assignment: Assignment) -> Assignment {
     if let Some(task) = &mut assignment.task {
         task.desired_status = DesiredStatus::Stopped.as_str().to_owned();

@@ -1,6 +1,6 @@
-//! By which name images are asked for, and as whom.
+//! Tests of the references and credentials used for image pulls.
 
-use crate::fixture::{Bench, assignment, with_containers};
+use crate::fixture::{Fixture, assignment, with_containers};
 use barque_model::{ContainerDefinition, TaskId};
 use barque_runtime::RegistryCredentials;
 
@@ -18,56 +18,56 @@ fn container(name: &str, image: &str, secret: &str) -> ContainerDefinition {
 }
 
 #[tokio::test]
-async fn a_registry_is_asked_as_the_user_of_the_secret_or_of_the_machine() {
-    let mut bench = Bench::new(1);
+async fn pulls_with_secret_or_host_credentials() {
+    let mut fixture = Fixture::new(1);
     let secret = r#"{"username":"ann","password":"p"}"#;
-    bench.config.secrets.values.insert("registry".into(), secret.into());
-    let machine = RegistryCredentials { user: "machine".into(), password: "p".into() };
-    bench.config.registry_users.insert("r.example", machine);
-    let _agent = bench.start();
+    fixture.config.secrets.values.insert("registry".into(), secret.into());
+    let host_credentials = RegistryCredentials { user: "machine".into(), password: "p".into() };
+    fixture.config.registry_auth.insert("r.example", host_credentials);
+    let _agent = fixture.start();
     let containers = [
         container("app", "r.example/app:1", "registry"),
         container("side", "r.example/side:1", ""),
         container("more", "other.example/more:1", ""),
     ];
-    bench.control.assign(with_containers(TASK, containers.into()));
-    bench.running(TASK).await;
+    fixture.control.assign(with_containers(TASK, containers.into()));
+    fixture.running(TASK).await;
     assert_eq!(
-        bench.pulls(),
+        fixture.pulls(),
         ["other.example/more:1", "r.example/app:1 as ann", "r.example/side:1 as machine"]
     );
 }
 
 #[tokio::test]
-async fn a_secret_that_is_not_here_is_the_reason_of_the_container() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
-    bench.control.assign(with_containers(TASK, vec![container("app", "r.example/app:1", "registry")]));
-    bench.stopped(TASK).await;
-    let report = bench.control.look(|state| state.report(TASK).cloned()).expect("a report");
+async fn missing_secret_becomes_container_reason() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+    fixture.control.assign(with_containers(TASK, vec![container("app", "r.example/app:1", "registry")]));
+    fixture.stopped(TASK).await;
+    let report = fixture.control.read(|state| state.report(TASK).cloned()).expect("task has a report");
     let reason = "CannotPullContainerError: unable to pull secrets: secret registry was not found on this container instance";
     assert_eq!(report.containers[0].reason, reason);
 }
 
 #[tokio::test]
-async fn what_a_revision_has_pinned_is_asked_for_by_its_digest() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
+async fn pulls_pinned_image_by_digest() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
     let digest = format!("sha256:{}", "1".repeat(64));
     let mut pinned = assignment(TASK, "serve");
     pinned.image_digests.insert("app".into(), digest.clone());
-    bench.control.assign(pinned);
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TASK).await;
-    bench.running(TaskId(2)).await;
+    fixture.control.assign(pinned);
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TASK).await;
+    fixture.running(TaskId(2)).await;
     assert_eq!(
-        bench.pulls(),
+        fixture.pulls(),
         ["registry.example/app:1".to_owned(), format!("registry.example/app@{digest}")]
     );
-    let told = |task| {
-        let report = bench.control.look(|state| state.report(task).cloned()).expect("a report");
+    let reported = |task| {
+        let report = fixture.control.read(|state| state.report(task).cloned()).expect("task has a report");
         (report.containers[0].image_digest.clone(), report.containers[0].is_from_registry)
     };
-    assert_eq!(told(TASK), (digest.clone(), true));
-    assert!(told(TaskId(2)).1 && told(TaskId(2)).0 != digest);
+    assert_eq!(reported(TASK), (digest.clone(), true));
+    assert!(reported(TaskId(2)).1 && reported(TaskId(2)).0 != digest);
 }

@@ -1,15 +1,15 @@
-//! Logs that the agent delivers because its runtime does not.
+//! Tests of log delivery by the agent, for runtimes that do not deliver logs themselves.
 
-use crate::fixture::{Bench, MACHINE, with_containers};
-use crate::master::PATIENCE;
+use crate::fixture::{Fixture, MACHINE, with_containers};
+use crate::master::TIMEOUT;
 use barque_model::container_definition::{LogConfiguration, LogDriver};
 use barque_model::{ContainerDefinition, TaskId};
 use std::collections::BTreeMap;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 
-/// A container that says something and ends, with a log that goes to a syslog at an address.
-fn says_last_words(address: &str) -> ContainerDefinition {
+/// Builds a container that prints one line and exits, logging to the syslog server at `address`.
+fn syslog_container(address: &str) -> ContainerDefinition {
     let log = LogConfiguration {
         driver: LogDriver::Syslog,
         options: BTreeMap::from([("syslog-address".to_owned(), format!("tcp://{address}"))]),
@@ -25,44 +25,46 @@ fn says_last_words(address: &str) -> ContainerDefinition {
     }
 }
 
-async fn hear_last_words(listener: &TcpListener) {
-    let mut said = String::new();
-    while !said.ends_with(": last words\n") {
-        let (mut stream, _) = listener.accept().await.expect("somebody connects");
+async fn receive_last_line(listener: &TcpListener) {
+    let mut received = String::new();
+    while !received.ends_with(": last words\n") {
+        let (mut stream, _) = listener.accept().await.expect("the agent connects");
         let mut bytes = [0; 1000];
-        let read = stream.read(&mut bytes).await.expect("he speaks");
-        said.push_str(&String::from_utf8_lossy(&bytes[..read]));
+        let read = stream.read(&mut bytes).await.expect("log data is read");
+        received.push_str(&String::from_utf8_lossy(&bytes[..read]));
     }
 }
 
 #[tokio::test]
-async fn what_a_task_left_waits_for_its_last_lines_also_while_the_agent_is_dead() {
-    let mut bench = Bench::new(1);
-    bench.config.cleanup.task_wait = std::time::Duration::ZERO;
-    // An address where nobody listens yet, and nobody else can.
+async fn cleanup_waits_for_log_delivery_across_agent_crash() {
+    let mut fixture = Fixture::new(1);
+    fixture.config.cleanup.task_wait = std::time::Duration::ZERO;
+    // Bind without listening, which reserves the address but refuses connections.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let address = socket.local_addr().unwrap();
-    let agent = bench.start();
-    bench.control.assign(with_containers(TaskId(1), vec![says_last_words(&address.to_string())]));
-    bench.stopped(TaskId(1)).await;
+    let agent = fixture.start();
+    fixture.control.assign(with_containers(TaskId(1), vec![syslog_container(&address.to_string())]));
+    fixture.stopped(TaskId(1)).await;
     agent.kill().await;
 
-    let _agent = bench.start();
+    let _agent = fixture.start();
     let listener = socket.listen(16).unwrap();
-    hear_last_words(&listener).await;
-    bench.machine("what the task left goes then", |world| world.containers(MACHINE).is_empty()).await;
+    receive_last_line(&listener).await;
+    fixture
+        .wait_for_host("the task is removed after delivery", |world| world.containers(MACHINE).is_empty())
+        .await;
 }
 
 #[tokio::test]
-async fn a_container_whose_end_is_told_before_its_start_is_heard() {
-    let mut bench = Bench::new(1);
-    // Long after it has ended.
-    bench.start_answers_after = std::time::Duration::from_secs(1);
+async fn delivers_log_when_exit_precedes_start_response() {
+    let mut fixture = Fixture::new(1);
+    // The start call returns long after the container has exited.
+    fixture.start_delay = std::time::Duration::from_secs(1);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let _agent = bench.start();
-    bench.control.assign(with_containers(TaskId(1), vec![says_last_words(&address)]));
-    let heard = tokio::time::timeout(PATIENCE, hear_last_words(&listener)).await;
-    heard.expect("its log is delivered");
+    let _agent = fixture.start();
+    fixture.control.assign(with_containers(TaskId(1), vec![syslog_container(&address)]));
+    let received = tokio::time::timeout(TIMEOUT, receive_last_line(&listener)).await;
+    received.expect("the log is delivered");
 }

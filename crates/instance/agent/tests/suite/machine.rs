@@ -1,14 +1,14 @@
-//! What operators want of the machine itself.
+//! Tests of operator commands, image management and agent updates on the host.
 
-use crate::fixture::{Bench, assignment};
-use crate::streams::{all, text};
+use crate::fixture::{Fixture, assignment};
+use crate::streams::{collect_frames, text};
 use barque_agent::ProviderError;
-use barque_agent::{Candidate, OperatorPolicy, Program};
+use barque_agent::{AgentBinary, Candidate, OperatorPolicy};
 use barque_model::TaskId;
 use barque_proto::agent::v1::machine_command::Action;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{
-    AgentUpdateWanted, ImagePullWanted, InputEnd, MachineCommand, MachineCommandWanted, StreamFrame,
+    AgentUpdateRequest, ImagePullRequest, InputEnd, MachineCommand, MachineCommandRequest, StreamFrame,
     stream_frame::Frame,
 };
 use std::path::Path;
@@ -17,16 +17,19 @@ use std::time::Duration;
 use tempfile::{TempDir, TempPath};
 use tokio::sync::Notify;
 
-/// A machine whose owner lets operators do everything.
-fn open() -> Bench {
-    let mut bench = Bench::new(1);
-    bench.config.operators = OperatorPolicy { commands: true, updates: true };
-    bench.config.cleanup.image_age_min = Duration::ZERO;
-    bench
+/// Creates a fixture that allows operator commands and updates.
+fn permissive_fixture() -> Fixture {
+    let mut fixture = Fixture::new(1);
+    fixture.config.operators = OperatorPolicy { commands: true, updates: true };
+    fixture.config.cleanup.image_age_min = Duration::ZERO;
+    fixture
 }
 
-fn wanted(command: MachineCommand) -> Want {
-    Want::MachineCommand(MachineCommandWanted { caller: "operator/ann".into(), command: Some(command) })
+fn command_request(command: MachineCommand) -> StreamRequest {
+    StreamRequest::MachineCommand(MachineCommandRequest {
+        caller: "operator/ann".into(),
+        command: Some(command),
+    })
 }
 
 fn shell(script: &str) -> MachineCommand {
@@ -34,108 +37,111 @@ fn shell(script: &str) -> MachineCommand {
     MachineCommand { command, time_limit_s: 60, ..MachineCommand::default() }
 }
 
-async fn gone(pid: &str) {
+async fn wait_for_exit(pid: &str) {
     let stat = Path::new("/proc").join(pid).join("stat");
-    // Some containers have no init that would collect the dead.
-    let lives = || std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));
+    // Some containers have no init process to reap zombies.
+    let is_alive = || std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));
     let wait = async {
-        while lives() {
-            // polls: the kernel tells nobody.
+        while is_alive() {
+            // polls: the kernel does not report the exit of a process that is not a child.
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    assert!(tokio::time::timeout(Duration::from_secs(30), wait).await.is_ok(), "{pid} lives on");
+    assert!(
+        tokio::time::timeout(Duration::from_secs(30), wait).await.is_ok(),
+        "process {pid} is still running"
+    );
 }
 
 #[tokio::test]
-async fn commands_are_refused_until_the_owner_lets_them() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
-    let (from, _to) = bench.control.open(wanted(shell("echo no"))).await;
-    let (frames, end) = all(from).await;
+async fn rejects_commands_and_updates_unless_enabled() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
+    let (from, _to) = fixture.control.open(command_request(shell("echo no"))).await;
+    let (frames, end) = collect_frames(from).await;
     assert!(frames.is_empty() && end.error.contains("`commands = true` under `[operators]`"), "{end:?}");
-    let (from, _to) = bench.control.open(Want::AgentUpdate(AgentUpdateWanted::default())).await;
-    assert!(all(from).await.1.error.contains("`updates = true`"));
+    let (from, _to) = fixture.control.open(StreamRequest::AgentUpdate(AgentUpdateRequest::default())).await;
+    assert!(collect_frames(from).await.1.error.contains("`updates = true`"));
 }
 
 #[tokio::test]
-async fn a_command_has_its_input_and_gives_its_output_and_code() {
-    let bench = open();
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
+async fn command_receives_input_and_returns_output_and_exit_code() {
+    let fixture = permissive_fixture();
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
     let input = vec![b'x'; 300_000];
     let command = MachineCommand { input: input.clone().into(), ..shell("cat; echo done >&2; exit 7") };
-    let (from, _to) = bench.control.open(wanted(command)).await;
-    let (frames, end) = all(from).await;
-    let said = text(&frames);
-    assert_eq!((said.len(), end.exit_code), (input.len() + 5, 7));
-    // Of the agent's environment it sees no more than it needs.
-    let (from, _to) = bench.control.open(wanted(shell("echo $PATH:$CARGO_MANIFEST_DIR:"))).await;
-    let said = text(&all(from).await.0);
-    assert!(said.contains("/bin") && said.ends_with("::\n"), "{said}");
+    let (from, _to) = fixture.control.open(command_request(command)).await;
+    let (frames, end) = collect_frames(from).await;
+    let output_text = text(&frames);
+    assert_eq!((output_text.len(), end.exit_code), (input.len() + 5, 7));
+    // The command does not inherit the agent's other environment variables.
+    let (from, _to) = fixture.control.open(command_request(shell("echo $PATH:$CARGO_MANIFEST_DIR:"))).await;
+    let output_text = text(&collect_frames(from).await.0);
+    assert!(output_text.contains("/bin") && output_text.ends_with("::\n"), "{output_text}");
     let missing = MachineCommand { command: vec!["/no/such/program".into()], ..shell("") };
-    let (from, _to) = bench.control.open(wanted(missing)).await;
-    assert!(all(from).await.1.error.contains("failed to run /no/such/program"));
+    let (from, _to) = fixture.control.open(command_request(missing)).await;
+    assert!(collect_frames(from).await.1.error.contains("failed to run /no/such/program"));
 }
 
 #[tokio::test]
-async fn a_command_ends_with_all_that_it_has_started() {
-    let bench = open();
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
-    // Its time is up.
+async fn kills_child_processes_when_command_ends() {
+    let fixture = permissive_fixture();
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
+    // The command times out.
     let command = MachineCommand { time_limit_s: 5, ..shell("sleep 1000 & echo $!; wait") };
-    let (from, _to) = bench.control.open(wanted(command)).await;
-    let (frames, end) = all(from).await;
+    let (from, _to) = fixture.control.open(command_request(command)).await;
+    let (frames, end) = collect_frames(from).await;
     assert!(end.error.contains("time limit of 5 s"), "{end:?}");
-    gone(text(&frames).trim()).await;
+    wait_for_exit(text(&frames).trim()).await;
 
-    // It is done, and leaves something behind that holds its output.
-    let (from, _to) = bench.control.open(wanted(shell("sleep 1000 & echo $!"))).await;
-    let (frames, end) = all(from).await;
+    // The command exits, leaving a child that holds its output open.
+    let (from, _to) = fixture.control.open(command_request(shell("sleep 1000 & echo $!"))).await;
+    let (frames, end) = collect_frames(from).await;
     assert_eq!((end.exit_code, end.error.as_str()), (0, ""));
-    gone(text(&frames).trim()).await;
+    wait_for_exit(text(&frames).trim()).await;
 
-    // Its caller goes.
-    let (mut from, to) = bench.control.open(wanted(shell("sleep 1000 & echo $!; wait"))).await;
+    // The caller disconnects.
+    let (mut from, to) = fixture.control.open(command_request(shell("sleep 1000 & echo $!; wait"))).await;
     let first = from.message().await.unwrap().unwrap().frame.unwrap();
     let pid = text(std::slice::from_ref(&first)).trim().to_owned();
     assert!(Path::new("/proc").join(&pid).exists());
     drop((from, to));
-    gone(&pid).await;
+    wait_for_exit(&pid).await;
 }
 
 #[tokio::test]
-async fn images_come_ahead_and_go_when_no_task_needs_them() {
-    let bench = open();
-    let _agent = bench.start();
+async fn prepulls_and_prunes_images() {
+    let fixture = permissive_fixture();
+    let _agent = fixture.start();
     let task = TaskId(1);
-    bench.control.assign(assignment(task, "serve"));
-    bench.running(task).await;
-    let pull = ImagePullWanted { reference: "registry.example/later:1".into() };
-    let (from, _to) = bench.control.open(Want::ImagePull(pull)).await;
-    let (frames, end) = all(from).await;
+    fixture.control.assign(assignment(task, "serve"));
+    fixture.running(task).await;
+    let pull = ImagePullRequest { reference: "registry.example/later:1".into() };
+    let (from, _to) = fixture.control.open(StreamRequest::ImagePull(pull)).await;
+    let (frames, end) = collect_frames(from).await;
     assert!(
         text(&frames).starts_with("registry.example/later:1 ") && end.error.is_empty(),
         "{frames:?} {end:?}"
     );
 
     let prune = MachineCommand { action: Action::PruneImages.into(), ..MachineCommand::default() };
-    let (from, _to) = bench.control.open(wanted(prune)).await;
-    let said = text(&all(from).await.0);
-    assert!(said.starts_with("removed registry.example/later:1\n1 images removed, "), "{said}");
+    let (from, _to) = fixture.control.open(command_request(prune)).await;
+    let output_text = text(&collect_frames(from).await.0);
+    assert!(output_text.starts_with("removed registry.example/later:1\n1 images removed, "), "{output_text}");
 }
 
-/// A program that takes any other in its place, and tells who is asked for a report.
+/// A fake agent binary that accepts any replacement and returns a fixed diagnostic report.
 #[derive(Debug)]
-struct Pretender {
+struct FakeBinary {
     dir: TempDir,
     replaced: Arc<Notify>,
 }
 
 #[async_trait::async_trait]
-impl Program for Pretender {
+impl AgentBinary for FakeBinary {
     async fn report(&self) -> Vec<(String, Vec<u8>)> {
         vec![("agent.log".into(), b"a line\n".into())]
     }
@@ -144,7 +150,7 @@ impl Program for Pretender {
         self.dir.path()
     }
 
-    async fn examine(&self, file: &Path) -> Result<Candidate, ProviderError> {
+    async fn validate(&self, file: &Path) -> Result<Candidate, ProviderError> {
         let version = std::fs::read_to_string(file)?;
         Ok(Candidate { is_same: version == "1", version })
     }
@@ -157,34 +163,34 @@ impl Program for Pretender {
 }
 
 #[tokio::test]
-async fn an_agent_makes_way_once_its_answer_is_through() {
-    let mut bench = open();
+async fn replaces_binary_after_responding() {
+    let mut fixture = permissive_fixture();
     let replaced = Arc::new(Notify::new());
     let dir = tempfile::tempdir().unwrap();
-    bench.config.program = Some(Arc::new(Pretender { dir, replaced: Arc::clone(&replaced) }));
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
-    for (program, exit_code) in [("1", 1), ("2", 0)] {
-        let update = AgentUpdateWanted { caller: "operator/ann".into(), update: "u".into() };
-        let (from, to) = bench.control.open(Want::AgentUpdate(update)).await;
-        for frame in [Frame::Input(program.into()), Frame::InputEnd(InputEnd {})] {
+    fixture.config.program = Some(Arc::new(FakeBinary { dir, replaced: Arc::clone(&replaced) }));
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
+    for (binary, exit_code) in [("1", 1), ("2", 0)] {
+        let update = AgentUpdateRequest { caller: "operator/ann".into(), update: "u".into() };
+        let (from, to) = fixture.control.open(StreamRequest::AgentUpdate(update)).await;
+        for frame in [Frame::Input(binary.into()), Frame::InputEnd(InputEnd {})] {
             to.send(Ok(StreamFrame { frame: Some(frame) })).await.unwrap();
         }
-        let (frames, end) = all(from).await;
-        assert_eq!((text(&frames).as_str(), end.exit_code, end.error.as_str()), (program, exit_code, ""));
+        let (frames, end) = collect_frames(from).await;
+        assert_eq!((text(&frames).as_str(), end.exit_code, end.error.as_str()), (binary, exit_code, ""));
     }
-    let (from, _to) = bench.control.open(Want::AgentUpdate(AgentUpdateWanted::default())).await;
-    assert_eq!(all(from).await.1.exit_code, 2, "one at a time");
+    let (from, _to) = fixture.control.open(StreamRequest::AgentUpdate(AgentUpdateRequest::default())).await;
+    assert_eq!(collect_frames(from).await.1.exit_code, 2, "a concurrent update is rejected");
     tokio::time::timeout(Duration::from_secs(30), replaced.notified()).await.unwrap();
 
     let collect = MachineCommand { action: Action::CollectLogs.into(), ..MachineCommand::default() };
-    let (from, _to) = bench.control.open(wanted(collect)).await;
-    let pieces = all(from)
+    let (from, _to) = fixture.control.open(command_request(collect)).await;
+    let chunks = collect_frames(from)
         .await
         .0
         .into_iter()
         .filter_map(|frame| if let Frame::Output(output) = frame { Some(output.data) } else { None });
-    let archive: Vec<u8> = pieces.flatten().collect();
+    let archive: Vec<u8> = chunks.flatten().collect();
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive.as_slice()));
     let names = archive.entries().unwrap().map(|entry| entry.unwrap().path().unwrap().display().to_string());
     assert_eq!(names.collect::<Vec<_>>(), ["agent.log", "state.json"]);

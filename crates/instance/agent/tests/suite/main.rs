@@ -1,4 +1,4 @@
-//! An agent against masters that do as they are told, on a simulated machine.
+//! Tests of the agent against scripted masters, on a simulated host.
 
 mod cleanup;
 mod counting;

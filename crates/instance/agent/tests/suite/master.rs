@@ -1,4 +1,4 @@
-//! Masters for tests: they say what the test wants, and remember what they heard.
+//! Fake masters that send what a test specifies and record what they receive.
 
 use barque_model::TaskId;
 use barque_proto::agent::v1::agent_service_server::{AgentService, AgentServiceServer};
@@ -19,13 +19,13 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream, UnboundedReceive
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
-/// Long enough for a slow machine; nobody waits for it when all is well.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for waits. It is long enough for a slow host and elapses only when a test fails.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A stream that the agent attached: from it and to it.
+/// The receiving and sending halves of a stream that the agent attached.
 pub(crate) type Attached = (Streaming<StreamFrame>, mpsc::Sender<Result<StreamFrame, Status>>);
 
-/// What all masters of a test share: the committed state, as far as agents see it.
+/// The state shared by all masters of a test: the committed state as agents see it.
 #[derive(Clone)]
 pub(crate) struct Control {
     state: Arc<Mutex<State>>,
@@ -41,31 +41,31 @@ pub(crate) struct State {
     pub(crate) batches: u64,
     pub(crate) heartbeats: u64,
     pub(crate) resyncs: u64,
-    /// What containers use, as it was told last.
+    /// The most recently reported container usage.
     pub(crate) usage: Vec<TaskUsage>,
-    /// Masters that do not acknowledge heartbeats.
-    /// Hellos to come that are taken in but never answered: the connection ends.
+    /// Number of upcoming `Hello` messages that are recorded but get no response before the connection
+    /// closes.
     pub(crate) lost_welcomes: usize,
     pub(crate) leaderless: Vec<String>,
     pub(crate) commits: bool,
-    /// Hellos are answered with `DuplicateAgent`.
-    pub(crate) refuses_as_duplicate: bool,
+    /// Whether to respond to `Hello` with `DuplicateAgent`.
+    pub(crate) rejects_as_duplicate: bool,
     pub(crate) cluster_id: String,
-    /// Clusters whose place it has taken.
+    /// IDs of the Raft clusters that this one has replaced.
     pub(crate) former_cluster_ids: Vec<String>,
     masters: Vec<String>,
-    sessions: Vec<SessionHere>,
+    sessions: Vec<FakeSession>,
     attached: Vec<(StreamOpen, Attached)>,
 }
 
-/// A session, with the index of the last set it was told.
-struct SessionHere {
-    told: u64,
-    down: mpsc::UnboundedSender<Result<MasterMessage, Status>>,
+/// A session, with the index of the last assignment set sent on it.
+struct FakeSession {
+    sent_index: u64,
+    outbound: mpsc::UnboundedSender<Result<MasterMessage, Status>>,
 }
 
 impl State {
-    /// The last report of a task.
+    /// Returns the latest report of a task.
     pub(crate) fn report(&self, task: TaskId) -> Option<&TaskReport> {
         self.reports.iter().rev().find(|report| report.task == task.to_string())
     }
@@ -74,8 +74,8 @@ impl State {
         self.report(task).map_or("", |report| &report.last_status)
     }
 
-    /// Which master holds the newest session.
-    pub(crate) fn holder(&self) -> Option<&str> {
+    /// Returns the master that has the newest session.
+    pub(crate) fn session_master(&self) -> Option<&str> {
         self.hellos.last().map(|(master, _)| master.as_str())
     }
 
@@ -89,32 +89,32 @@ impl State {
         }
     }
 
-    fn tell(&mut self, message: master_message::Message) {
-        self.sessions.retain(|session| say(&session.down, message.clone()));
+    fn broadcast(&mut self, message: master_message::Message) {
+        self.sessions.retain(|session| send_message(&session.outbound, message.clone()));
     }
 
-    /// Tells every session what changed.
-    fn tell_change(&mut self, assignments: &[Assignment], removed: &[String]) {
+    /// Sends an incremental assignment set on every session.
+    fn broadcast_change(&mut self, assignments: &[Assignment], removed: &[String]) {
         let results_in = self.index;
         self.sessions.retain_mut(|session| {
             let set = AssignmentSet {
                 kind: Kind::Incremental.into(),
-                applies_to: session.told,
+                applies_to: session.sent_index,
                 results_in,
                 assignments: assignments.to_vec(),
                 removed: removed.to_vec(),
             };
-            session.told = results_in;
-            say(&session.down, master_message::Message::Assignments(set))
+            session.sent_index = results_in;
+            send_message(&session.outbound, master_message::Message::Assignments(set))
         });
     }
 }
 
-fn say(
-    down: &mpsc::UnboundedSender<Result<MasterMessage, Status>>,
+fn send_message(
+    outbound: &mpsc::UnboundedSender<Result<MasterMessage, Status>>,
     message: master_message::Message,
 ) -> bool {
-    down.send(Ok(MasterMessage { message: Some(message) })).is_ok()
+    outbound.send(Ok(MasterMessage { message: Some(message) })).is_ok()
 }
 
 impl Control {
@@ -123,8 +123,8 @@ impl Control {
         Self { state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(0) }
     }
 
-    /// Looks at the state.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    /// Reads the state.
+    pub(crate) fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         look(&self.state.lock())
     }
 
@@ -135,52 +135,61 @@ impl Control {
         changed
     }
 
-    /// Waits until a condition of the state holds.
-    pub(crate) async fn until(&self, what: &str, mut holds: impl FnMut(&State) -> bool) {
+    /// Waits until a condition holds for the state.
+    pub(crate) async fn until(&self, description: &str, mut condition: impl FnMut(&State) -> bool) {
         let mut changes = self.changes.subscribe();
         let wait = async {
-            while !self.look(&mut holds) {
-                changes.changed().await.expect("the control is here");
+            while !self.read(&mut condition) {
+                changes.changed().await.expect("the sender is still alive");
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(TIMEOUT, wait).await;
         assert!(
             waited.is_ok(),
-            "waited in vain for: {what}; reports {:#?}",
-            self.look(|state| state.reports.clone())
+            "timed out waiting for: {description}; reports {:#?}",
+            self.read(|state| state.reports.clone())
         );
     }
 
-    /// Commits an assignment and tells the agent.
+    /// Commits an assignment and sends it to the agent.
     pub(crate) fn assign(&self, mut assignment: Assignment) {
         self.change(|state| {
             state.index += 1;
             if assignment.generation == 0 {
                 assignment.generation = state.index;
             }
-            let id = assignment.task.as_ref().expect("a task").id.parse().expect("an id");
-            let known = state.tasks.get(&id).map_or(0, |known| known.generation);
-            if assignment.generation >= known {
+            let id = assignment
+                .task
+                .as_ref()
+                .expect("assignment has a task")
+                .id
+                .parse()
+                .expect("task ID is valid");
+            let current = state.tasks.get(&id).map_or(0, |current| current.generation);
+            if assignment.generation >= current {
                 state.tasks.insert(id, assignment.clone());
             }
-            state.tell_change(&[assignment], &[]);
+            state.broadcast_change(&[assignment], &[]);
         });
     }
 
-    /// Tells the agent something by itself.
-    pub(crate) fn tell(&self, message: master_message::Message) {
-        self.change(|state| state.tell(message));
+    /// Sends a message on every session without changing the committed state.
+    pub(crate) fn broadcast(&self, message: master_message::Message) {
+        self.change(|state| state.broadcast(message));
     }
 
-    /// Asks the agent for a stream and waits until it attaches.
-    pub(crate) async fn open(&self, want: barque_proto::agent::v1::stream_open::Want) -> Attached {
+    /// Requests a stream from the agent and waits until it attaches.
+    pub(crate) async fn open(
+        &self,
+        request: barque_proto::agent::v1::stream_open::StreamRequest,
+    ) -> Attached {
         let open = StreamOpen {
             stream_id: format!("{:x}", rand::random::<u64>()),
-            want: Some(want),
+            stream_request: Some(request),
             ..StreamOpen::default()
         };
         let id = open.stream_id.clone();
-        self.tell(master_message::Message::OpenStream(OpenStream { open: Some(open) }));
+        self.broadcast(master_message::Message::OpenStream(OpenStream { open: Some(open) }));
         self.until("the agent attaches", |state| state.attached.iter().any(|(open, _)| open.stream_id == id))
             .await;
         self.change(|state| {
@@ -190,7 +199,7 @@ impl Control {
     }
 }
 
-/// One master on a runtime of its own, so that it can die at once with all its connections.
+/// A fake master. It has its own runtime, so that it can be killed together with all its connections.
 pub(crate) struct Master {
     pub(crate) address: String,
     runtime: Option<tokio::runtime::Runtime>,
@@ -202,14 +211,14 @@ impl Master {
             .worker_threads(1)
             .enable_all()
             .build()
-            .expect("a runtime");
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+            .expect("runtime starts");
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
         listener.set_nonblocking(true).expect("nonblocking");
-        let address = listener.local_addr().expect("an address").to_string();
+        let address = listener.local_addr().expect("listener has an address").to_string();
         control.change(|state| state.masters.push(address.clone()));
         let service = Service { control: control.clone(), address: address.clone() };
         runtime.spawn(async move {
-            let listener = TcpListener::from_std(listener).expect("a listener");
+            let listener = TcpListener::from_std(listener).expect("listener is registered with the runtime");
             tonic::transport::Server::builder()
                 .add_service(AgentServiceServer::new(service))
                 .serve_with_incoming(TcpListenerStream::new(listener))
@@ -218,15 +227,16 @@ impl Master {
         Self { address, runtime: Some(runtime) }
     }
 
-    /// Does nothing any more, as a stopped process: its connections stay open. Until the guard is dropped.
+    /// Blocks the master until the guard is dropped. Its connections stay open, like those of a stopped
+    /// process.
     pub(crate) fn freeze(&self) -> std::sync::mpsc::Sender<()> {
         let (guard, wait) = std::sync::mpsc::channel();
-        // It has one thread.
-        self.runtime.as_ref().expect("it lives").spawn(async move { wait.recv() });
+        // This blocks the runtime's only worker thread.
+        self.runtime.as_ref().expect("master is running").spawn(async move { wait.recv() });
         guard
     }
 
-    /// Dies without a word.
+    /// Terminates the master abruptly.
     pub(crate) fn kill(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -245,23 +255,24 @@ struct Service {
     address: String,
 }
 
-type Down<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl AgentService for Service {
-    type SessionStream = Down<MasterMessage>;
-    type AttachStream = Down<StreamFrame>;
+    type SessionStream = ResponseStream<MasterMessage>;
+    type AttachStream = ResponseStream<StreamFrame>;
 
     async fn session(
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let mut up = request.into_inner();
-        let Some(Ok(AgentMessage { message: Some(agent_message::Message::Hello(hello)) })) = up.next().await
+        let mut inbound = request.into_inner();
+        let Some(Ok(AgentMessage { message: Some(agent_message::Message::Hello(hello)) })) =
+            inbound.next().await
         else {
-            return Err(Status::invalid_argument("no hello"));
+            return Err(Status::invalid_argument("expected Hello"));
         };
-        let (down, rx) = mpsc::unbounded_channel();
+        let (outbound, rx) = mpsc::unbounded_channel();
         let (control, address) = (self.control.clone(), self.address.clone());
         control.change(|state| {
             let welcome = Welcome {
@@ -280,10 +291,10 @@ impl AgentService for Service {
                 account: "000000000000".into(),
                 former_cluster_ids: state.former_cluster_ids.clone(),
             };
-            let is_duplicate = hello.is_copy || state.refuses_as_duplicate;
+            let is_duplicate = hello.is_copy || state.rejects_as_duplicate;
             state.hellos.push((address.clone(), hello));
             if is_duplicate {
-                say(&down, master_message::Message::DuplicateAgent(DuplicateAgent {}));
+                send_message(&outbound, master_message::Message::DuplicateAgent(DuplicateAgent {}));
                 return;
             }
             if state.lost_welcomes > 0 {
@@ -294,14 +305,14 @@ impl AgentService for Service {
                 master_message::Message::Welcome(welcome),
                 master_message::Message::Assignments(state.complete()),
             ] {
-                say(&down, message);
+                send_message(&outbound, message);
             }
-            let told = state.index;
-            state.sessions.push(SessionHere { told, down: down.clone() });
+            let sent_index = state.index;
+            state.sessions.push(FakeSession { sent_index, outbound: outbound.clone() });
         });
         tokio::spawn(async move {
-            while let Some(Ok(AgentMessage { message: Some(message) })) = up.next().await {
-                hear(&control, &address, &down, message);
+            while let Some(Ok(AgentMessage { message: Some(message) })) = inbound.next().await {
+                handle_message(&control, &address, &outbound, message);
             }
         });
         Ok(Response::new(Box::pin(UnboundedReceiverStream::new(rx))))
@@ -311,27 +322,31 @@ impl AgentService for Service {
         &self,
         request: Request<Streaming<StreamFrame>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
-        let mut up = request.into_inner();
-        let Some(Ok(StreamFrame { frame: Some(stream_frame::Frame::Open(open)) })) = up.next().await else {
-            return Err(Status::invalid_argument("no open"));
+        let mut inbound = request.into_inner();
+        let Some(Ok(StreamFrame { frame: Some(stream_frame::Frame::Open(open)) })) = inbound.next().await
+        else {
+            return Err(Status::invalid_argument("expected Open"));
         };
         let (to_agent, rx) = mpsc::channel(64);
-        self.control.change(|state| state.attached.push((open, (up, to_agent))));
+        self.control.change(|state| state.attached.push((open, (inbound, to_agent))));
         Ok(Response::new(Box::pin(ReceiverStream::new(rx))))
     }
 }
 
-fn hear(
+fn handle_message(
     control: &Control,
     address: &str,
-    down: &mpsc::UnboundedSender<Result<MasterMessage, Status>>,
+    outbound: &mpsc::UnboundedSender<Result<MasterMessage, Status>>,
     message: agent_message::Message,
 ) {
     control.change(|state| match message {
         agent_message::Message::Heartbeat(beat) => {
             state.heartbeats += 1;
             if !state.leaderless.iter().any(|leaderless| leaderless == address) {
-                say(down, master_message::Message::HeartbeatAck(HeartbeatAck { number: beat.number }));
+                send_message(
+                    outbound,
+                    master_message::Message::HeartbeatAck(HeartbeatAck { number: beat.number }),
+                );
             }
         }
         agent_message::Message::StatusBatch(batch) => {
@@ -343,30 +358,34 @@ fn hear(
             let mut removed = Vec::new();
             for report in batch.reports {
                 if report.last_status == "STOPPED" {
-                    let id: TaskId = report.task.parse().expect("an id");
+                    let id: TaskId = report.task.parse().expect("task ID is valid");
                     state.tasks.remove(&id);
                     removed.push(report.task.clone());
                 }
                 state.reports.push(report);
             }
-            say(down, master_message::Message::StatusAck(StatusAck { number: batch.number }));
+            send_message(outbound, master_message::Message::StatusAck(StatusAck { number: batch.number }));
             if !removed.is_empty() {
-                state.tell_change(&[], &removed);
+                state.broadcast_change(&[], &removed);
             }
         }
         agent_message::Message::Resync(_) => {
             state.resyncs += 1;
             let results_in = state.index;
-            let asker = state.sessions.iter_mut().filter(|session| session.down.same_channel(down));
-            asker.for_each(|session| session.told = results_in);
-            say(down, master_message::Message::Assignments(state.complete()));
+            let requesting =
+                state.sessions.iter_mut().filter(|session| session.outbound.same_channel(outbound));
+            requesting.for_each(|session| session.sent_index = results_in);
+            send_message(outbound, master_message::Message::Assignments(state.complete()));
         }
         agent_message::Message::Usage(report) => state.usage = report.tasks,
         agent_message::Message::Hello(_) => {}
     });
 }
 
-/// Sends the agent away.
-pub(crate) fn goodbye(come_back: bool) -> master_message::Message {
-    master_message::Message::Goodbye(Goodbye { reason: "a test says so".into(), come_back })
+/// Builds a `Goodbye` message.
+pub(crate) fn goodbye(reconnect: bool) -> master_message::Message {
+    master_message::Message::Goodbye(Goodbye {
+        reason: "requested by the test".into(),
+        may_reconnect: reconnect,
+    })
 }

@@ -1,6 +1,7 @@
-//! Masters that come back with an earlier state: from a backup, or from the one of them that was left.
+//! Tests with masters that return with an earlier state, restored from a backup or from a sole surviving
+//! master.
 
-use crate::fixture::{Bench, assignment, stop};
+use crate::fixture::{Fixture, assignment, stop};
 use barque_agent::AgentError;
 use barque_model::TaskId;
 
@@ -10,45 +11,55 @@ const STARTED_SINCE: TaskId = TaskId(3);
 const FORGOTTEN: TaskId = TaskId(4);
 
 #[tokio::test]
-async fn what_runs_runs_on_and_what_has_ended_is_not_begun_again() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
+async fn restore_keeps_running_tasks_and_does_not_restart_stopped_ones() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
     for task in [KEPT, STOPPED_SINCE] {
-        bench.control.assign(assignment(task, "serve"));
-        bench.running(task).await;
+        fixture.control.assign(assignment(task, "serve"));
+        fixture.running(task).await;
     }
-    let mut backup = bench.control.look(|state| state.tasks.clone());
-    bench.control.assign(stop(assignment(STOPPED_SINCE, "serve")));
-    bench.stopped(STOPPED_SINCE).await;
-    bench.control.assign(assignment(STARTED_SINCE, "serve"));
-    bench.running(STARTED_SINCE).await;
-    agent.stop().await.expect("ends well");
+    let mut backup = fixture.control.read(|state| state.tasks.clone());
+    fixture.control.assign(stop(assignment(STOPPED_SINCE, "serve")));
+    fixture.stopped(STOPPED_SINCE).await;
+    fixture.control.assign(assignment(STARTED_SINCE, "serve"));
+    fixture.running(STARTED_SINCE).await;
+    agent.stop().await.expect("agent stops cleanly");
 
-    // Of a time that the agent has seen, and it does not know it: its task was over long ago.
+    // A task from a generation that the agent has already seen but no longer tracks, because it ended long
+    // ago.
     let mut forgotten = assignment(FORGOTTEN, "serve");
     forgotten.generation = 3;
     backup.insert(FORGOTTEN, forgotten);
-    bench.control.change(|state| {
+    fixture.control.change(|state| {
         state.former_cluster_ids = vec!["cluster-0".into(), state.cluster_id.clone()];
         state.cluster_id = "cluster-2".into();
         state.index = 1 << 40;
         state.tasks = backup;
         state.reports.clear();
     });
-    let agent = bench.start();
-    bench.running(KEPT).await;
+    let agent = fixture.start();
+    fixture.running(KEPT).await;
     for task in [STOPPED_SINCE, FORGOTTEN] {
-        bench.stopped(task).await;
+        fixture.stopped(task).await;
     }
-    bench.machine("what the masters do not know is gone", |world| world.running_count() == 1).await;
-    assert_eq!(bench.created(), [KEPT, STOPPED_SINCE, STARTED_SINCE], "each once, before");
-    agent.stop().await.expect("ends well");
+    fixture
+        .wait_for_host("tasks unknown to the masters are stopped", |world| world.running_count() == 1)
+        .await;
+    assert_eq!(
+        fixture.created(),
+        [KEPT, STOPPED_SINCE, STARTED_SINCE],
+        "each task was created once, before the restore"
+    );
+    agent.stop().await.expect("agent stops cleanly");
 
-    // Those whose place was taken are strangers from now on.
-    bench.control.change(|state| {
+    // The replaced cluster is now treated as foreign.
+    fixture.control.change(|state| {
         state.former_cluster_ids.clear();
         state.cluster_id = "cluster-1".into();
     });
-    let error = bench.start().end().await.expect_err("it does not go back");
-    assert!(matches!(&error, AgentError::ForeignCluster { ours, .. } if ours == "cluster-2"), "{error}");
+    let error = fixture.start().wait_for_exit().await.expect_err("agent rejects the replaced cluster");
+    assert!(
+        matches!(&error, AgentError::ForeignCluster { agent_cluster_id: ours, .. } if ours == "cluster-2"),
+        "{error}"
+    );
 }

@@ -1,6 +1,6 @@
-//! Agents that end and come back.
+//! Tests of agent restarts.
 
-use crate::fixture::{Bench, MACHINE, assignment, stop};
+use crate::fixture::{Fixture, MACHINE, assignment, stop};
 use barque_agent::{MemoryCheckpoint, StateLocation};
 use barque_model::TaskId;
 use barque_runtime::{ContainerId, TaskKey};
@@ -13,51 +13,52 @@ fn app() -> ContainerId {
 }
 
 #[tokio::test]
-async fn nothing_is_started_twice_however_the_agent_ends() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    agent.stop().await.expect("ends well");
+async fn restart_never_starts_task_twice() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    agent.stop().await.expect("agent stops cleanly");
     for round in 0..3_u128 {
-        let agent = bench.start();
-        // The next task shows that the orders were followed.
+        let agent = fixture.start();
+        // A new task running shows that the agent has processed its assignments.
         let other = TaskId(10 + round);
-        bench.control.assign(assignment(other, "serve"));
-        bench.running(other).await;
+        fixture.control.assign(assignment(other, "serve"));
+        fixture.running(other).await;
         agent.kill().await;
     }
-    bench.each_started_once(&[TASK, TaskId(10), TaskId(11), TaskId(12)]);
+    fixture.assert_started_once(&[TASK, TaskId(10), TaskId(11), TaskId(12)]);
 }
 
 #[tokio::test]
-async fn a_lost_memory_loses_no_container() {
-    let mut bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
+async fn adopts_containers_after_losing_checkpoint() {
+    let mut fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
     agent.kill().await;
-    bench.config.state = StateLocation::Memory(MemoryCheckpoint::default());
-    let _agent = bench.start();
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
-    let starts =
-        bench.control.look(|state| state.reports.iter().filter(|it| it.task == TASK.to_string()).count());
-    assert!(starts >= 2, "it is reported again by the agent that found it");
+    fixture.config.state = StateLocation::Memory(MemoryCheckpoint::default());
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
+    let starts = fixture
+        .control
+        .read(|state| state.reports.iter().filter(|report| report.task == TASK.to_string()).count());
+    assert!(starts >= 2, "the agent that adopted the task reports it again");
 }
 
 #[tokio::test]
-async fn an_end_while_nobody_watched_is_reported_with_its_code() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
+async fn reports_exit_that_occurred_while_agent_was_down() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
     agent.kill().await;
-    assert!(bench.world.kill(MACHINE, &app(), 42));
-    let _agent = bench.start();
-    bench.stopped(TASK).await;
-    let report = bench.control.look(|state| state.report(TASK).cloned()).expect("a report");
+    assert!(fixture.world.kill(MACHINE, &app(), 42));
+    let _agent = fixture.start();
+    fixture.stopped(TASK).await;
+    let report = fixture.control.read(|state| state.report(TASK).cloned()).expect("task has a report");
     assert_eq!(
         (report.containers[0].exit_code, report.stop_code.as_str()),
         (Some(42), "EssentialContainerExited")
@@ -65,65 +66,71 @@ async fn an_end_while_nobody_watched_is_reported_with_its_code() {
 }
 
 #[tokio::test]
-async fn reports_are_sent_until_they_are_committed_even_by_the_next_agent() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
+async fn resends_uncommitted_reports_after_restart() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
     let web = assignment(TASK, "serve");
-    bench.control.assign(web.clone());
-    bench.running(TASK).await;
-    bench.control.change(|state| state.commits = false);
-    let before = bench.control.look(|state| state.batches);
-    bench.control.assign(stop(web));
-    bench.control.until("it is sent again and again", |state| state.batches >= before + 3).await;
-    assert_eq!(bench.control.look(|state| state.status(TASK).to_owned()), "RUNNING");
+    fixture.control.assign(web.clone());
+    fixture.running(TASK).await;
+    fixture.control.change(|state| state.commits = false);
+    let before = fixture.control.read(|state| state.batches);
+    fixture.control.assign(stop(web));
+    fixture.control.until("the report is resent repeatedly", |state| state.batches >= before + 3).await;
+    assert_eq!(fixture.control.read(|state| state.status(TASK).to_owned()), "RUNNING");
     agent.kill().await;
-    bench.control.change(|state| state.commits = true);
-    let _agent = bench.start();
-    bench.stopped(TASK).await;
-    let report = bench.control.look(|state| state.report(TASK).cloned()).expect("a report");
+    fixture.control.change(|state| state.commits = true);
+    let _agent = fixture.start();
+    fixture.stopped(TASK).await;
+    let report = fixture.control.read(|state| state.report(TASK).cloned()).expect("task has a report");
     assert_eq!(report.containers[0].exit_code, Some(143));
 }
 
 #[tokio::test]
-async fn what_nobody_knows_stays_until_the_masters_have_spoken() {
-    let mut bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
+async fn keeps_unknown_containers_until_master_responds() {
+    let mut fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
     agent.kill().await;
 
-    // An agent that remembers nothing, and masters that cannot be reached.
-    let masters = std::mem::replace(&mut bench.config.masters, vec!["127.0.0.1:1".into()]);
-    bench.config.state = StateLocation::Memory(MemoryCheckpoint::default());
-    bench.control.change(|state| state.tasks.clear());
-    let agent = bench.start();
-    let lists = bench.lists.load(Ordering::SeqCst);
-    bench.machine("it has looked around thrice", |_| bench.lists.load(Ordering::SeqCst) >= lists + 4).await;
-    agent.stop().await.expect("ends well");
-    assert_eq!(bench.world.containers(MACHINE).len(), 1, "nobody has said that it is not ours");
+    // Start an agent with an empty checkpoint and unreachable masters.
+    let masters = std::mem::replace(&mut fixture.config.masters, vec!["127.0.0.1:1".into()]);
+    fixture.config.state = StateLocation::Memory(MemoryCheckpoint::default());
+    fixture.control.change(|state| state.tasks.clear());
+    let agent = fixture.start();
+    let lists = fixture.lists.load(Ordering::SeqCst);
+    fixture
+        .wait_for_host("the agent has listed containers three more times", |_| {
+            fixture.lists.load(Ordering::SeqCst) >= lists + 4
+        })
+        .await;
+    agent.stop().await.expect("agent stops cleanly");
+    assert_eq!(fixture.world.containers(MACHINE).len(), 1, "the container is kept until a master responds");
 
-    bench.config.masters = masters;
-    let _agent = bench.start();
-    bench.machine("the remains are gone", |world| world.containers(MACHINE).is_empty()).await;
+    fixture.config.masters = masters;
+    let _agent = fixture.start();
+    fixture
+        .wait_for_host("the orphaned container is removed", |world| world.containers(MACHINE).is_empty())
+        .await;
 }
 
 #[tokio::test]
-async fn a_disk_remembers_identity_tasks_and_numbers() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut bench = Bench::new(1);
-    bench.config.state = StateLocation::Directory(dir.path().join("agent"));
-    let agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
+async fn checkpoint_persists_identity_tasks_and_session_number() {
+    let dir = tempfile::tempdir().expect("temporary directory is created");
+    let mut fixture = Fixture::new(1);
+    fixture.config.state = StateLocation::Directory(dir.path().join("agent"));
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
     agent.kill().await;
-    let agent = bench.start();
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
-    agent.stop().await.expect("ends well");
-    bench.control.look(|state| {
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
+    agent.stop().await.expect("agent stops cleanly");
+    fixture.control.read(|state| {
         let instances: Vec<_> = state.hellos.iter().map(|(_, hello)| hello.instance.as_str()).collect();
-        assert_eq!(instances[0].len(), 32, "the first session brings an id: {instances:?}");
+        assert_eq!(instances[0].len(), 32, "the first session has an instance ID: {instances:?}");
         assert!(instances.iter().all(|id| *id == instances[0]), "{instances:?}");
         let numbers: Vec<_> = state.hellos.iter().map(|(_, hello)| hello.session_number).collect();
         assert!(numbers.windows(2).all(|pair| pair[0] < pair[1]), "{numbers:?}");
@@ -131,23 +138,23 @@ async fn a_disk_remembers_identity_tasks_and_numbers() {
 }
 
 #[tokio::test]
-async fn a_container_whose_assignment_is_deferred_is_adopted_when_it_arrives() {
-    let mut bench = Bench::new(1);
-    let agent = bench.start();
+async fn adopts_container_when_deferred_assignment_arrives() {
+    let mut fixture = Fixture::new(1);
+    let agent = fixture.start();
     let mut web = assignment(TASK, "serve");
-    bench.control.assign(web.clone());
-    bench.running(TASK).await;
+    fixture.control.assign(web.clone());
+    fixture.running(TASK).await;
     agent.kill().await;
-    bench.config.state = StateLocation::Memory(MemoryCheckpoint::default());
-    bench.control.change(|state| {
+    fixture.config.state = StateLocation::Memory(MemoryCheckpoint::default());
+    fixture.control.change(|state| {
         state.reports.clear();
-        state.tasks.get_mut(&TASK).expect("it is assigned").definition = None;
+        state.tasks.get_mut(&TASK).expect("task is assigned").definition = None;
     });
-    let _agent = bench.start();
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    web.task.as_mut().expect("a task").started_at_ms = 5;
-    bench.control.assign(web);
-    bench.running(TASK).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    web.task.as_mut().expect("assignment has a task").started_at_ms = 5;
+    fixture.control.assign(web);
+    fixture.running(TASK).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
 }

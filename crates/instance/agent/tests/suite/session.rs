@@ -1,6 +1,6 @@
-//! Sessions that break, masters that lag, orders that are old.
+//! Tests of broken sessions, lagging masters and stale assignments.
 
-use crate::fixture::{Bench, assignment, stop};
+use crate::fixture::{Fixture, assignment, stop};
 use crate::master::{State, goodbye};
 use barque_agent::{MemoryCheckpoint, StateLocation};
 use barque_model::TaskId;
@@ -11,95 +11,124 @@ use std::time::Instant;
 const TASK: TaskId = TaskId(1);
 
 #[tokio::test]
-async fn the_agents_of_a_dead_master_go_to_another() {
-    let mut bench = Bench::new(3);
-    let _agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    let holder = bench.control.look(|state| state.holder().map(str::to_owned)).expect("a session");
-    let sessions = bench.control.look(|state| state.hellos.len());
-    bench.masters.iter_mut().find(|master| master.address == holder).expect("it is one of them").kill();
+async fn fails_over_from_dead_master() {
+    let mut fixture = Fixture::new(3);
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    let current_master =
+        fixture.control.read(|state| state.session_master().map(str::to_owned)).expect("a session exists");
+    let sessions = fixture.control.read(|state| state.hellos.len());
+    fixture
+        .masters
+        .iter_mut()
+        .find(|master| master.address == current_master)
+        .expect("the session's master is in the fixture")
+        .kill();
     let killed = Instant::now();
-    bench.control.until("another master has it", |state| state.hellos.len() > sessions).await;
-    println!("a killed master was left after {:?}", killed.elapsed());
-    assert_ne!(bench.control.look(|state| state.holder().map(str::to_owned)), Some(holder));
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
+    fixture
+        .control
+        .until("the agent connects to another master", |state| state.hellos.len() > sessions)
+        .await;
+    println!("failover from a killed master took {:?}", killed.elapsed());
+    assert_ne!(fixture.control.read(|state| state.session_master().map(str::to_owned)), Some(current_master));
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
 }
 
 #[tokio::test]
-async fn a_master_that_does_not_answer_is_left() {
-    let mut bench = Bench::new(2);
-    // Only a keepalive notices it.
-    bench.config.timing.missed_acks_max = u32::MAX;
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
-    let holder = bench.control.look(|state| state.holder().map(str::to_owned)).expect("a session");
-    let _frozen = bench.masters.iter().find(|master| master.address == holder).expect("one of them").freeze();
+async fn fails_over_from_frozen_master() {
+    let mut fixture = Fixture::new(2);
+    // Only the keepalive can detect the failure.
+    fixture.config.timing.missed_acks_max = u32::MAX;
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
+    let current_master =
+        fixture.control.read(|state| state.session_master().map(str::to_owned)).expect("a session exists");
+    let _frozen = fixture
+        .masters
+        .iter()
+        .find(|master| master.address == current_master)
+        .expect("the session's master is in the fixture")
+        .freeze();
     let frozen = Instant::now();
-    bench.control.until("another has it", |state| state.holder() != Some(&holder)).await;
-    println!("a frozen master was left after {:?}", frozen.elapsed());
+    fixture
+        .control
+        .until("the agent connects to another master", |state| {
+            state.session_master() != Some(&current_master)
+        })
+        .await;
+    println!("failover from a frozen master took {:?}", frozen.elapsed());
 }
 
 #[tokio::test]
-async fn a_master_that_is_not_configured_is_learnt() {
-    let mut bench = Bench::new(2);
-    bench.config.masters.truncate(1);
-    let _agent = bench.start();
-    bench.control.until("a session", |state| !state.hellos.is_empty()).await;
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    bench.masters[0].kill();
-    let second = bench.masters[1].address.clone();
-    bench.control.until("the learnt one has it", |state| state.holder() == Some(&second)).await;
+async fn discovers_unconfigured_master() {
+    let mut fixture = Fixture::new(2);
+    fixture.config.masters.truncate(1);
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| !state.hellos.is_empty()).await;
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    fixture.masters[0].kill();
+    let second = fixture.masters[1].address.clone();
+    fixture
+        .control
+        .until("the agent connects to the discovered master", |state| state.session_master() == Some(&second))
+        .await;
 }
 
 #[tokio::test]
-async fn a_master_that_knows_no_leader_is_left() {
-    let bench = Bench::new(2);
-    let _agent = bench.start();
-    bench.control.until("a session", |state| state.heartbeats > 0).await;
-    let holder = bench.control.look(|state| state.holder().map(str::to_owned)).expect("a session");
-    bench.control.change(|state| state.leaderless.push(holder.clone()));
-    bench.control.until("another has it", |state| state.holder() != Some(&holder)).await;
+async fn fails_over_from_leaderless_master() {
+    let fixture = Fixture::new(2);
+    let _agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.heartbeats > 0).await;
+    let current_master =
+        fixture.control.read(|state| state.session_master().map(str::to_owned)).expect("a session exists");
+    fixture.control.change(|state| state.leaderless.push(current_master.clone()));
+    fixture
+        .control
+        .until("the agent connects to another master", |state| {
+            state.session_master() != Some(&current_master)
+        })
+        .await;
 }
 
 #[tokio::test]
-async fn a_fenced_task_stops_when_no_master_is_heard_and_no_other_does() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
+async fn stops_only_fenced_tasks_without_heartbeat_acks() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
     let fenced = |id: TaskId| {
         let mut assignment = assignment(id, "serve");
-        assignment.task.as_mut().expect("it has one").fence_after_s = Some(1);
+        assignment.task.as_mut().expect("assignment has a task").fence_after_s = Some(1);
         assignment
     };
-    bench.control.assign(fenced(TASK));
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TASK).await;
-    bench.running(TaskId(2)).await;
-    // It still listens, but can vouch for nobody.
-    bench.control.change(|state| state.leaderless.push(bench.masters[0].address.clone()));
-    bench.stopped(TASK).await;
-    let code = bench.control.look(|state| state.report(TASK).map(|report| report.stop_code.clone()));
+    fixture.control.assign(fenced(TASK));
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TASK).await;
+    fixture.running(TaskId(2)).await;
+    // The master stays connected but no longer acknowledges heartbeats.
+    fixture.control.change(|state| state.leaderless.push(fixture.masters[0].address.clone()));
+    fixture.stopped(TASK).await;
+    let code = fixture.control.read(|state| state.report(TASK).map(|report| report.stop_code.clone()));
     assert_eq!(code.as_deref(), Some("TerminationNotice"));
-    assert_eq!(bench.world.running_count(), 1, "the other runs on");
-    // One that comes now has its own time.
-    bench.control.assign(fenced(TaskId(3)));
+    assert_eq!(fixture.world.running_count(), 1, "the unfenced task keeps running");
+    // A task assigned now gets its own full fencing delay.
+    fixture.control.assign(fenced(TaskId(3)));
     let has_run = |state: &State| {
-        let is =
+        let is_running =
             |report: &TaskReport| report.task == TaskId(3).to_string() && report.last_status == "RUNNING";
-        state.reports.iter().any(is)
+        state.reports.iter().any(is_running)
     };
-    bench.control.until("it ran for a while", has_run).await;
+    fixture.control.until("the task has been RUNNING", has_run).await;
 }
 
 #[tokio::test]
-async fn a_set_that_leaves_a_gap_is_not_followed() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
+async fn resyncs_on_gap_in_assignment_sets() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
     let set = AssignmentSet {
         kind: Kind::Incremental.into(),
         applies_to: 1_000_000,
@@ -107,70 +136,70 @@ async fn a_set_that_leaves_a_gap_is_not_followed() {
         assignments: Vec::new(),
         removed: vec![TASK.to_string()],
     };
-    bench.control.tell(master_message::Message::Assignments(set));
-    bench.control.until("a complete set is asked for", |state| state.resyncs == 1).await;
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
+    fixture.control.broadcast(master_message::Message::Assignments(set));
+    fixture.control.until("the agent requests a resync", |state| state.resyncs == 1).await;
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
 }
 
 #[tokio::test]
-async fn an_older_order_is_refused() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
+async fn ignores_stale_assignment() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
     let web = assignment(TASK, "serve");
-    bench.control.assign(web.clone());
-    bench.running(TASK).await;
+    fixture.control.assign(web.clone());
+    fixture.running(TASK).await;
     let mut stale = stop(web);
     stale.generation = 1;
-    bench.control.assign(stale);
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
+    fixture.control.assign(stale);
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
 }
 
 #[tokio::test]
-async fn a_master_that_lags_brings_nothing_back() {
-    let bench = Bench::new(1);
-    let _agent = bench.start();
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.running(TASK).await;
-    // A master whose state knows nothing of the task yet.
+async fn ignores_complete_set_from_lagging_master() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    // Simulate a lagging master that does not have the task yet.
     let set = AssignmentSet { kind: Kind::Complete.into(), results_in: 5, ..AssignmentSet::default() };
-    bench.control.tell(master_message::Message::Assignments(set));
-    bench.control.until("a complete set is asked for", |state| state.resyncs == 1).await;
-    bench.control.assign(assignment(TaskId(2), "serve"));
-    bench.running(TaskId(2)).await;
-    bench.each_started_once(&[TASK, TaskId(2)]);
+    fixture.control.broadcast(master_message::Message::Assignments(set));
+    fixture.control.until("the agent requests a resync", |state| state.resyncs == 1).await;
+    fixture.control.assign(assignment(TaskId(2), "serve"));
+    fixture.running(TaskId(2)).await;
+    fixture.assert_started_once(&[TASK, TaskId(2)]);
 }
 
 #[tokio::test]
-async fn a_fleet_lives_in_one_process() {
+async fn runs_many_agents_in_one_process() {
     const AGENTS: usize = 100;
-    let bench = Bench::new(3);
+    let fixture = Fixture::new(3);
     let fleet: Vec<_> = (0..AGENTS)
         .map(|nth| {
-            let mut config = bench.config.clone();
+            let mut config = fixture.config.clone();
             config.name = format!("i-{nth}");
             config.state = StateLocation::Memory(MemoryCheckpoint::default());
-            bench.start_with(config)
+            fixture.start_with(config)
         })
         .collect();
-    bench.control.until("all are in session", |state| state.hellos.len() >= AGENTS).await;
-    bench.control.assign(assignment(TASK, "serve"));
-    bench.machine("each runs the task", |world| world.running_count() == AGENTS).await;
+    fixture.control.until("all agents have sessions", |state| state.hellos.len() >= AGENTS).await;
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.wait_for_host("every agent runs the task", |world| world.running_count() == AGENTS).await;
     for agent in fleet {
-        agent.stop().await.expect("ends well");
+        agent.stop().await.expect("agent stops cleanly");
     }
-    assert_eq!(bench.world.running_count(), AGENTS, "containers outlive their agents");
+    assert_eq!(fixture.world.running_count(), AGENTS, "containers outlive their agents");
 }
 
 #[tokio::test]
-async fn who_is_told_to_come_back_does() {
-    let bench = Bench::new(1);
-    let agent = bench.start();
-    bench.control.until("a session", |state| state.hellos.len() == 1).await;
-    bench.control.tell(goodbye(true));
-    bench.control.until("another session", |state| state.hellos.len() == 2).await;
-    agent.stop().await.expect("ends well");
+async fn reconnects_after_goodbye_when_requested() {
+    let fixture = Fixture::new(1);
+    let agent = fixture.start();
+    fixture.control.until("a session is established", |state| state.hellos.len() == 1).await;
+    fixture.control.broadcast(goodbye(true));
+    fixture.control.until("a second session is established", |state| state.hellos.len() == 2).await;
+    agent.stop().await.expect("agent stops cleanly");
 }

@@ -1,4 +1,4 @@
-//! The bridge of this machine, and containers' ends of it.
+//! The host's bridge and the veth pairs that connect containers to it.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -9,181 +9,187 @@ use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth, Ro
 use tokio::sync::OnceCell;
 
 use super::Leases;
-use super::filter::{Filter, Place};
+use super::filter::{Filter, TaskEndpoint};
 use super::firewall::{self, RuleGroup};
-use super::interface::{hardware_address, port_name};
-use super::overlay::{self, Span};
+use super::interface::{mac_address, port_name};
+use super::overlay::{self, OverlayPeers};
 use super::switch::{self, Switch};
 use crate::NetworkError;
 use crate::netns::existing_index;
-use crate::netns::{self, addresses, exists_is_fine, index, netlink, set};
+use crate::netns::{self, addresses, ignore_exists, link_index, netlink, set_link};
 use crate::network::BridgeConfig;
 
-/// Name of a container's interface, inside.
+/// Name of the interface inside a container.
 const INTERFACE: &str = "eth0";
-/// What packets may have on an ordinary Ethernet.
-const ETHERNET_BYTES: u32 = 1500;
-/// Where clouds tell their machines of themselves.
+/// The standard Ethernet MTU.
+const ETHERNET_MTU_BYTES: u32 = 1500;
+/// Address of the cloud instance metadata service.
 const INSTANCE_METADATA: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
-/// Netlink answers at once or not at all.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// Timeout for netlink operations, which normally complete immediately.
+const NETLINK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The bridge, made when it is first needed.
+/// A bridge, created on first use.
 #[derive(Debug)]
 pub struct Bridge {
     config: BridgeConfig,
     pub leases: Leases,
-    /// Most that one packet of a container may have.
+    /// MTU of container interfaces.
     mtu_bytes: u32,
     ready: OnceCell<()>,
-    /// Where the bridge is, if it is not beside the machine's own interfaces. Then only one that leads to it has its name there.
+    /// The dedicated namespace that contains the bridge, if any. In that case, the host interface with the
+    /// bridge's name is only the uplink to it.
     switch: Option<Switch>,
     filter: Option<Filter>,
-    /// Other machines that it reaches to.
-    spanned: tokio::sync::Mutex<Span>,
+    /// The other hosts that the overlay currently reaches.
+    peers: tokio::sync::Mutex<OverlayPeers>,
 }
 
 impl Bridge {
     pub fn new(config: BridgeConfig) -> Self {
         let leases = Leases::new(config.state.join(&config.name), config.subnet);
-        let (ready, spanned) = (OnceCell::new(), tokio::sync::Mutex::default());
-        Self { config, leases, mtu_bytes: ETHERNET_BYTES, ready, switch: None, filter: None, spanned }
+        let (ready, peers) = (OnceCell::new(), tokio::sync::Mutex::default());
+        Self { config, leases, mtu_bytes: ETHERNET_MTU_BYTES, ready, switch: None, filter: None, peers }
     }
 
-    /// A bridge in a place of its own, that may reach to other machines, and keeps from tasks what they should not get.
-    pub(crate) fn spanning(config: BridgeConfig, filter: Option<Filter>) -> Self {
+    /// Creates a bridge in a dedicated namespace, which can span hosts through an overlay and enforce
+    /// security groups.
+    pub(crate) fn with_overlay(config: BridgeConfig, filter: Option<Filter>) -> Self {
         let switch = Some(Switch::new(&config.state, &config.name));
         Self { mtu_bytes: overlay::MTU_BYTES, switch, filter, ..Self::new(config) }
     }
 
-    /// Where the bridge is, if it has a place of its own and is there.
+    /// Returns the bridge's dedicated namespace, if it has one and that namespace exists.
     fn switch(&self) -> Option<&Switch> {
         self.switch.as_ref().filter(|switch| switch.namespace().is_some())
     }
 
-    /// Connects the network namespace of process `pid`: its loopback and, if it has an address, the bridge. `id` (a
-    /// runtime id, or that of a task) names the interfaces. What is connected already stays as it is.
+    /// Sets up the network namespace of process `pid`: brings up loopback and, given an address, connects it
+    /// to the bridge. The interface name is derived from `id`, a runtime ID or task ID. The call is
+    /// idempotent.
     pub async fn connect(&self, pid: u32, id: &str, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
         let connect = async {
-            let Some(ip) = ip else { return self.inside(pid, None).await };
-            self.provide().await?;
-            let (outer, mtu_bytes) = (port_name(id), self.mtu_bytes);
+            let Some(ip) = ip else { return self.configure_container(pid, None).await };
+            self.ensure().await?;
+            let (port, mtu_bytes) = (port_name(id), self.mtu_bytes);
             match &self.switch {
-                None => plug(pid, &self.config.name, &outer, (ip, mtu_bytes)).await?,
+                None => attach(pid, &self.config.name, &port, (ip, mtu_bytes)).await?,
                 Some(switch) => {
                     let plug =
-                        move || async move { plug(pid, switch::BRIDGE, &outer, (ip, mtu_bytes)).await };
-                    switch.inside(plug).await?;
+                        move || async move { attach(pid, switch::BRIDGE, &port, (ip, mtu_bytes)).await };
+                    switch.run(plug).await?;
                 }
             }
-            self.inside(pid, Some(ip)).await
+            self.configure_container(pid, Some(ip)).await
         };
-        within_deadline(connect).await
+        with_timeout(connect).await
     }
 
-    /// Connects the bridge with the same one of other machines. Without a bridge there is nobody who would need it yet.
-    pub(crate) async fn span(&self, wanted: &Span) -> Result<(), NetworkError> {
+    /// Connects the bridge to its peers on other hosts. Does nothing if the bridge does not exist yet.
+    pub(crate) async fn span(&self, desired: &OverlayPeers) -> Result<(), NetworkError> {
         let span = async {
-            let mut spanned = self.spanned.lock().await;
-            let Some((switch, namespace)) = self.switch().and_then(|it| Some((it, it.namespace()?))) else {
+            let mut peers = self.peers.lock().await;
+            let Some((switch, namespace)) =
+                self.switch().and_then(|switch| Some((switch, switch.namespace()?)))
+            else {
                 return Ok(());
             };
-            let is_there = switch.inside(|| async { overlay::is_there().await }).await?;
-            if (is_there && *wanted == *spanned) || (!is_there && wanted.others.is_empty()) {
+            let exists = switch.run(|| async { overlay::exists().await }).await?;
+            if (exists && *desired == *peers) || (!exists && desired.hosts.is_empty()) {
                 return Ok(());
             }
-            if !is_there {
-                overlay::make(&netlink()?, &namespace, overlay::vni(self.config.subnet)).await?;
+            if !exists {
+                overlay::create(&netlink()?, &namespace, overlay::vni(self.config.subnet)).await?;
             }
-            let gone: Vec<Ipv4Addr> = spanned.others.difference(&wanted.others).copied().collect();
-            let span = wanted.clone();
-            switch.inside(move || async move { overlay::reach(&span, &gone).await }).await?;
-            spanned.clone_from(wanted);
+            let removed: Vec<Ipv4Addr> = peers.hosts.difference(&desired.hosts).copied().collect();
+            let span = desired.clone();
+            switch.run(move || async move { overlay::update_peers(&span, &removed).await }).await?;
+            peers.clone_from(desired);
             Ok(())
         };
-        within_deadline(span).await
+        with_timeout(span).await
     }
 
-    /// Sees to it that nothing but what its security groups allow ever reaches a task, which is connected after this.
-    pub(crate) async fn guard(&self, task: &str, place: Place) -> Result<(), NetworkError> {
+    /// Installs a task's security group rules. Call this before connecting the task, so that it is never
+    /// reachable unfiltered.
+    pub(crate) async fn install_rules(&self, task: &str, endpoint: TaskEndpoint) -> Result<(), NetworkError> {
         let Some(filter) = &self.filter else { return Ok(()) };
-        filter.await_word(&place).await?;
+        filter.wait_for_security_groups(&endpoint).await?;
         let guard = async {
-            self.provide().await?;
-            filter.admit(self.switch().ok_or(NetworkError::MissingSwitch)?, task, place).await
+            self.ensure().await?;
+            filter.add_task(self.switch().ok_or(NetworkError::MissingSwitch)?, task, endpoint).await
         };
-        within_deadline(guard).await
+        with_timeout(guard).await
     }
 
-    /// Security groups allow something else than before.
-    pub(crate) async fn follow(&self) -> Result<(), NetworkError> {
-        // Without a switch there is nobody yet whom it concerns.
+    /// Applies changed security group rules.
+    pub(crate) async fn update_rules(&self) -> Result<(), NetworkError> {
+        // Without the namespace there are no tasks to update.
         let Some((filter, switch)) = self.filter.as_ref().zip(self.switch()) else { return Ok(()) };
-        within_deadline(filter.follow(switch)).await
+        with_timeout(filter.update(switch)).await
     }
 
-    /// Takes a task off its bridge. Nothing answers at its address any more.
+    /// Disconnects a task from the bridge, making its address unreachable.
     pub async fn disconnect(&self, task: &str) -> Result<(), NetworkError> {
-        // Where it is gone, so is all that was connected with it.
+        // If the namespace is gone, so are all interfaces in it.
         let Some(switch) = self.switch() else {
             if let Some(filter) = &self.filter {
-                filter.forget(task).await;
+                filter.discard_task(task).await;
             }
             return Ok(());
         };
-        let outer = port_name(task);
-        let unplug = async {
-            switch.inside(move || async move { remove(&netlink()?, &outer).await }).await?;
+        let port = port_name(task);
+        let detach = async {
+            switch.run(move || async move { remove(&netlink()?, &port).await }).await?;
             match &self.filter {
-                Some(filter) => filter.release(switch, task).await,
+                Some(filter) => filter.remove_task(switch, task).await,
                 None => Ok(()),
             }
         };
-        within_deadline(unplug).await
+        with_timeout(detach).await
     }
 
-    /// Makes the bridge if it is not there (any more).
-    async fn provide(&self) -> Result<(), NetworkError> {
-        self.ready.get_or_try_init(|| self.make()).await?;
-        let is_there = index(&netlink()?, &self.config.name).await?.is_some();
-        if is_there && (self.switch.is_none() || self.switch().is_some()) {
+    /// Creates the bridge if it does not exist or has been removed.
+    async fn ensure(&self) -> Result<(), NetworkError> {
+        self.ready.get_or_try_init(|| self.create()).await?;
+        let exists = link_index(&netlink()?, &self.config.name).await?.is_some();
+        if exists && (self.switch.is_none() || self.switch().is_some()) {
             Ok(())
         } else {
-            self.make().await
+            self.create().await
         }
     }
 
-    async fn make(&self) -> Result<(), NetworkError> {
+    async fn create(&self) -> Result<(), NetworkError> {
         let handle = netlink()?;
         let name = &self.config.name;
-        // Of its own, or it would take that of whichever container came last, and lose it with it.
-        let hardware = hardware_address(self.leases.gateway());
-        if index(&handle, name).await?.is_none() {
+        // Use a fixed MAC address. Otherwise the bridge would adopt a container's address and lose it when
+        // that container exits.
+        let mac = mac_address(self.leases.gateway());
+        if link_index(&handle, name).await?.is_none() {
             self.check_subnet(&handle).await?;
         }
-        // Before the interface exists, or the firewall monitor could report the rules as missing.
+        // Install the rules before the interface exists, or the firewall monitor could report them as
+        // missing.
         if self.config.outbound
             && let Err(err) = firewall::install(RuleGroup::outbound(name, self.config.subnet)).await
         {
-            tracing::warn!(bridge = name, error = %err, "containers cannot reach the world beyond this machine");
+            tracing::warn!(bridge = name, error = %err, "failed to install outbound rules; containers cannot reach destinations beyond this host");
         }
         match &self.switch {
-            Some(switch) => switch.make(name, hardware.clone()).await?,
-            // Another runtime of this machine may be making it, too.
-            None => exists_is_fine(handle.link().add(LinkBridge::new(name).build()).execute().await)
+            Some(switch) => switch.create(name, mac.clone()).await?,
+            // Another runtime on this host may be creating it concurrently.
+            None => ignore_exists(handle.link().add(LinkBridge::new(name).build()).execute().await)
                 .map_err(NetworkError::netlink(format!("create bridge {name}")))?,
         }
         let bridge = existing_index(&handle, name).await?;
         let address = IpAddr::V4(self.leases.gateway());
-        exists_is_fine(
-            handle.address().add(bridge, address, self.config.subnet.prefix_len()).execute().await,
-        )
-        .map_err(NetworkError::netlink(format!("assign an address to bridge {name}")))?;
-        set(&handle, LinkUnspec::new_with_index(bridge).address(hardware).up()).await?;
+        ignore_exists(handle.address().add(bridge, address, self.config.subnet.prefix_len()).execute().await)
+            .map_err(NetworkError::netlink(format!("assign an address to bridge {name}")))?;
+        set_link(&handle, LinkUnspec::new_with_index(bridge).address(mac).up()).await?;
         Ok(())
     }
 
-    /// Refuses a subnet of which this machine already has an address elsewhere.
+    /// Rejects the subnet if this host already has an address in it on another interface.
     async fn check_subnet(&self, handle: &Handle) -> Result<(), NetworkError> {
         let subnet = self.config.subnet;
         if let Some(ip) = addresses(handle).await?.into_iter().find(|ip| subnet.contains(ip)) {
@@ -192,99 +198,102 @@ impl Bridge {
         Ok(())
     }
 
-    /// What is to be done inside the container's network.
-    async fn inside(&self, pid: u32, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
+    /// Configures the container's side of the network.
+    async fn configure_container(&self, pid: u32, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
         let (gateway, prefix) = (self.leases.gateway(), self.config.subnet.prefix_len());
-        // As with ECS it is about tasks with interfaces of their own.
+        // As in ECS, this setting applies only to `awsvpc` tasks.
         let blocks_metadata = self.config.blocks_instance_metadata && self.switch.is_some() && ip.is_some();
         let work = move || async move {
             configure(ip, gateway, prefix).await?;
             if blocks_metadata { block_instance_metadata().await } else { Ok(()) }
         };
-        netns::inside(pid, work).await
+        netns::run_in_netns_of(pid, work).await
     }
 }
 
-async fn within_deadline(work: impl Future<Output = Result<(), NetworkError>>) -> Result<(), NetworkError> {
-    let done = tokio::time::timeout(DEADLINE, work).await;
-    done.unwrap_or(Err(NetworkError::Timeout(DEADLINE)))
+async fn with_timeout(work: impl Future<Output = Result<(), NetworkError>>) -> Result<(), NetworkError> {
+    let result = tokio::time::timeout(NETLINK_TIMEOUT, work).await;
+    result.unwrap_or(Err(NetworkError::Timeout(NETLINK_TIMEOUT)))
 }
 
 async fn has_interface(pid: u32) -> Result<bool, NetworkError> {
-    netns::inside(pid, || async { Ok(index(&netlink()?, INTERFACE).await?.is_some()) }).await
+    netns::run_in_netns_of(pid, || async { Ok(link_index(&netlink()?, INTERFACE).await?.is_some()) }).await
 }
 
-/// Removes an interface and with it its other end. One that is gone already is no error.
+/// Removes an interface and its veth peer. A missing interface is not an error.
 async fn remove(handle: &Handle, name: &str) -> Result<(), NetworkError> {
-    let Some(found) = index(handle, name).await? else { return Ok(()) };
-    let removed = handle.link().del(found).execute().await;
-    match (removed, index(handle, name).await?) {
+    let Some(link) = link_index(handle, name).await? else { return Ok(()) };
+    let removed = handle.link().del(link).execute().await;
+    match (removed, link_index(handle, name).await?) {
         (Err(err), Some(_)) => Err(NetworkError::netlink(format!("remove interface {name}"))(err)),
         (Ok(()) | Err(_), _) => Ok(()),
     }
 }
 
-/// Connects process `pid` with a bridge of this thread's namespace. What is connected stays as it is.
-async fn plug(pid: u32, bridge: &str, outer: &str, of: (Ipv4Addr, u32)) -> Result<(), NetworkError> {
+/// Connects process `pid` to a bridge in this thread's namespace, unless it is already connected.
+async fn attach(pid: u32, bridge: &str, port: &str, settings: (Ipv4Addr, u32)) -> Result<(), NetworkError> {
     let handle = netlink()?;
 
     let bridge = existing_index(&handle, bridge).await?;
-    // One that is started again may meet its own end of before: a network ends a moment after its last process.
-    if index(&handle, outer).await?.is_some() && !has_interface(pid).await? {
-        remove(&handle, outer).await?;
+    // A restarted container may find its previous veth end, because a network namespace is destroyed shortly
+    // after its last process exits.
+    if link_index(&handle, port).await?.is_some() && !has_interface(pid).await? {
+        remove(&handle, port).await?;
     }
-    if index(&handle, outer).await?.is_some() {
+    if link_index(&handle, port).await?.is_some() {
         return Ok(());
     }
-    make_pair(&handle, pid, (outer, bridge), of).await
+    create_veth_pair(&handle, pid, (port, bridge), settings).await
 }
 
-/// Makes a pair of interfaces at once in its places: one in the bridge, one in the network of process `pid`. One
-/// message, so that there is a whole pair or none, and nothing is moved between namespaces, which takes the kernel long.
-async fn make_pair(
+/// Creates a veth pair with one end in the bridge and the other in the namespace of process `pid`. A single
+/// netlink message makes this atomic and avoids moving an interface between namespaces, which is slow.
+async fn create_veth_pair(
     handle: &Handle,
     pid: u32,
-    (outer, bridge): (&str, u32),
+    (port, bridge): (&str, u32),
     (ip, mtu_bytes): (Ipv4Addr, u32),
 ) -> Result<(), NetworkError> {
-    let peer = LinkUnspec::new_with_name(INTERFACE).address(hardware_address(ip)).mtu(mtu_bytes);
+    let peer = LinkUnspec::new_with_name(INTERFACE).address(mac_address(ip)).mtu(mtu_bytes);
     let peer = peer.setns_by_pid(pid).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
-        .name(outer)
+        .name(port)
         .set_info_data(InfoData::Veth(InfoVeth::Peer(peer)))
         .controller(bridge)
         .up();
-    exists_is_fine(handle.link().add(pair.build()).execute().await)
+    ignore_exists(handle.link().add(pair.build()).execute().await)
         .map_err(NetworkError::netlink("create a veth pair"))
 }
 
-/// Runs in the container's namespace: what is sent to where clouds tell of the machine goes nowhere.
+/// Adds a blackhole route for the instance metadata service. Must run in the container's namespace.
 async fn block_instance_metadata() -> Result<(), NetworkError> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(INSTANCE_METADATA, 32);
     let added = netlink()?.route().add(route.kind(RouteType::BlackHole).build()).execute().await;
-    exists_is_fine(added).map_err(NetworkError::netlink(format!("block access to {INSTANCE_METADATA}")))
+    ignore_exists(added).map_err(NetworkError::netlink(format!("block access to {INSTANCE_METADATA}")))
 }
 
-/// Runs in the container's namespace: loopback up; the interface addressed and up; the way out.
+/// Brings up loopback and, given an address, configures the interface and default route. Must run in the
+/// container's namespace.
 async fn configure(ip: Option<Ipv4Addr>, gateway: Ipv4Addr, prefix: u8) -> Result<(), NetworkError> {
     let handle = netlink()?;
-    if let Some(loopback) = index(&handle, "lo").await? {
-        set(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
+    if let Some(loopback) = link_index(&handle, "lo").await? {
+        set_link(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
     }
     let Some(ip) = ip else { return Ok(()) };
-    let own = existing_index(&handle, INTERFACE).await?;
-    exists_is_fine(handle.address().add(own, IpAddr::V4(ip), prefix).execute().await)
+    let interface = existing_index(&handle, INTERFACE).await?;
+    ignore_exists(handle.address().add(interface, IpAddr::V4(ip), prefix).execute().await)
         .map_err(NetworkError::netlink("assign the container's address"))?;
-    set(&handle, LinkUnspec::new_with_index(own).up()).await?;
-    // Known for good, for each machine answers at this address: asking would reach the others too.
-    let known =
-        handle.neighbours().add(own, IpAddr::V4(gateway)).link_layer_address(&hardware_address(gateway));
-    known
+    set_link(&handle, LinkUnspec::new_with_index(interface).up()).await?;
+    // Add a permanent neighbour entry. Every host uses the same gateway address, so an ARP request would also
+    // reach the other hosts.
+    let neighbour =
+        handle.neighbours().add(interface, IpAddr::V4(gateway)).link_layer_address(&mac_address(gateway));
+    neighbour
         .replace()
         .execute()
         .await
         .map_err(NetworkError::netlink("add the neighbor entry of the container's gateway"))?;
     let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(gateway).build();
-    exists_is_fine(handle.route().add(route).execute().await)
+    ignore_exists(handle.route().add(route).execute().await)
         .map_err(NetworkError::netlink("add the container's default route"))
 }

@@ -5,19 +5,21 @@ use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
 
-/// The network that containers of this machine share; without root, those of a task.
+/// The bridge network shared by the containers of this host or, in rootless mode, of one task.
 #[derive(Debug, Clone)]
 pub struct BridgeConfig {
-    /// Name of the interface, at most 15 bytes. Made when the first container needs it. Without root nobody sees it.
+    /// Interface name, at most 15 bytes. The bridge is created on first use. In rootless mode it is not
+    /// visible on the host.
     pub name: String,
-    /// Addresses of the containers; the first one is the bridge's own.
+    /// Subnet for container addresses. The first address belongs to the bridge.
     pub subnet: Ipv4Net,
-    /// Who has which address, for all runtimes that use this bridge. Best where a reboot clears it.
+    /// Directory of address allocations, shared by all runtimes that use this bridge. It should be cleared on
+    /// reboot.
     pub state: PathBuf,
-    /// Let containers reach the world by masquerading, where the kernel can. Not without root.
+    /// Whether to enable outbound access by masquerading, if the kernel supports it. Requires root.
     pub outbound: bool,
-    /// Tasks with interfaces of their own cannot reach 169.254.169.254, where a cloud tells machines of themselves and gives out
-    /// their credentials.
+    /// Whether to block `awsvpc` tasks from reaching 169.254.169.254, where cloud providers serve instance
+    /// metadata and credentials.
     pub blocks_instance_metadata: bool,
 }
 

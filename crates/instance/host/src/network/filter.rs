@@ -1,13 +1,14 @@
-//! Keeps from tasks what their security groups do not allow.
+//! Enforces security groups with nftables.
 //!
-//! The rules are in the namespace of the tasks' bridge (`switch`), where no task can change them, and stay there when the agent
-//! dies. An agent that comes anew replaces them as a whole, once it has been told what they should be.
+//! The rules live in the namespace of the task bridge (`switch`), where no task can change them, and they
+//! persist if the agent dies. A restarted agent replaces all rules once it has received the current security
+//! groups.
 
-mod change;
+mod diff;
 mod ruleset;
 mod transaction;
 
-pub(crate) use ruleset::Place;
+pub(crate) use ruleset::TaskEndpoint;
 pub(crate) use transaction::{Position, Transaction, has_chain, mentions};
 
 use std::collections::BTreeMap;
@@ -26,151 +27,165 @@ use tokio::sync::{Mutex, watch};
 use super::interface::port_name;
 use super::switch::Switch;
 use crate::NetworkError;
-use crate::netns::in_new;
+use crate::netns::run_in_new_netns;
 use ruleset::Ruleset;
 
-/// There as soon as bridges ask the hooks of the Internet protocol.
+/// Exists once `br_netfilter` is loaded, which passes bridged traffic to the IP netfilter hooks.
 const BRIDGE_HOOKS: &str = "/proc/sys/net/bridge";
 
-/// A master says what security groups allow before it says what to run, so an agent knows it at once or has no master.
-const WORD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for receiving the security groups. A master sends them before any assignment, so they are missing
+/// only if the agent has no master.
+const SECURITY_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The rules for the tasks of one agent on one bridge.
+/// The rules for one agent's tasks on one bridge.
 #[derive(Debug)]
 pub(crate) struct Filter {
-    /// Name of its tables: agents that share a machine each have their own.
+    /// Name of the nftables tables. Each agent on a host has its own.
     table: String,
-    /// What groups allow; `None` until somebody has said it.
-    allowed: watch::Receiver<Option<Arc<SecurityGroups>>>,
-    kept: Mutex<Kept>,
+    /// The current security groups, or `None` until they have been received.
+    security_groups: watch::Receiver<Option<Arc<SecurityGroups>>>,
+    state: Mutex<FilterState>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
-    /// Tasks by the names of their ports.
-    places: BTreeMap<String, Place>,
-    /// What the kernel has, and in which namespace; `None` if nobody knows.
+struct FilterState {
+    /// Task endpoints by bridge port name.
+    endpoints: BTreeMap<String, TaskEndpoint>,
+    /// The namespace inode and the ruleset installed in it, or `None` if unknown.
     installed: Option<(u64, Ruleset)>,
 }
 
 impl Filter {
-    /// For the runtime in this directory, which has these tasks already.
+    /// Creates the filter for the runtime in directory `owner`, with its existing `tasks`.
     pub(crate) fn new(
         owner: &Path,
-        allowed: watch::Receiver<Option<Arc<SecurityGroups>>>,
-        tasks: impl IntoIterator<Item = (String, Place)>,
+        security_groups: watch::Receiver<Option<Arc<SecurityGroups>>>,
+        tasks: impl IntoIterator<Item = (String, TaskEndpoint)>,
     ) -> Self {
         let digest = Sha256::digest(owner.as_os_str().as_encoded_bytes());
         let table = format!("barque-{}", hex::encode(digest.get(..8).unwrap_or_default()));
-        let places = tasks.into_iter().map(|(task, place)| (port_name(&task), place)).collect();
-        Self { table, allowed, kept: Mutex::new(Kept { places, ..Kept::default() }) }
+        let endpoints = tasks.into_iter().map(|(task, endpoint)| (port_name(&task), endpoint)).collect();
+        Self {
+            table,
+            security_groups,
+            state: Mutex::new(FilterState { endpoints, ..FilterState::default() }),
+        }
     }
 
-    /// Waits until somebody has said what security groups allow, if a task is in any. One that comes before that must not meet a
-    /// network that is open, nor must those that were there before it.
-    pub(super) async fn await_word(&self, place: &Place) -> Result<(), NetworkError> {
-        let kept = self.kept.lock().await;
-        if place.groups.is_empty() && kept.places.values().all(|place| place.groups.is_empty()) {
+    /// Waits for the security groups if the new task or an existing one belongs to any. Otherwise rules would
+    /// be installed for those tasks without knowing what is allowed.
+    pub(super) async fn wait_for_security_groups(&self, endpoint: &TaskEndpoint) -> Result<(), NetworkError> {
+        let state = self.state.lock().await;
+        if endpoint.groups.is_empty() && state.endpoints.values().all(|endpoint| endpoint.groups.is_empty()) {
             return Ok(());
         }
-        drop(kept);
-        let mut allowed = self.allowed.clone();
-        let word = tokio::time::timeout(WORD_TIMEOUT, allowed.wait_for(Option::is_some)).await;
-        let is_known = word.is_ok_and(|word| word.is_ok());
+        drop(state);
+        let mut security_groups = self.security_groups.clone();
+        let received =
+            tokio::time::timeout(SECURITY_GROUPS_TIMEOUT, security_groups.wait_for(Option::is_some)).await;
+        let is_known = received.is_ok_and(|received| received.is_ok());
         is_known.then_some(()).ok_or(NetworkError::SecurityGroupsUnknown)
     }
 
-    /// Takes in a task. Its rules are there when this is done, before its port is.
-    pub(super) async fn admit(&self, switch: &Switch, task: &str, place: Place) -> Result<(), NetworkError> {
-        let mut kept = self.kept.lock().await;
-        kept.places.insert(port_name(task), place);
-        self.install(&mut kept, switch).await
+    /// Adds a task and installs its rules. Call this before creating its port.
+    pub(super) async fn add_task(
+        &self,
+        switch: &Switch,
+        task: &str,
+        endpoint: TaskEndpoint,
+    ) -> Result<(), NetworkError> {
+        let mut state = self.state.lock().await;
+        state.endpoints.insert(port_name(task), endpoint);
+        self.install(&mut state, switch).await
     }
 
-    /// Forgets a task whose port is gone.
-    pub(super) async fn release(&self, switch: &Switch, task: &str) -> Result<(), NetworkError> {
-        let mut kept = self.kept.lock().await;
-        // Without knowledge of the others nothing can be said anew; an address without its port does no harm.
-        if kept.places.remove(&port_name(task)).is_none() || kept.installed.is_none() {
+    /// Removes a task whose port has been removed.
+    pub(super) async fn remove_task(&self, switch: &Switch, task: &str) -> Result<(), NetworkError> {
+        let mut state = self.state.lock().await;
+        // The rules cannot be rebuilt before the security groups are known. A stale entry without a port is
+        // harmless.
+        if state.endpoints.remove(&port_name(task)).is_none() || state.installed.is_none() {
             return Ok(());
         }
-        self.install(&mut kept, switch).await
+        self.install(&mut state, switch).await
     }
 
-    /// Forgets a task whose whole network is gone, as after a reboot.
-    pub(super) async fn forget(&self, task: &str) {
-        self.kept.lock().await.places.remove(&port_name(task));
+    /// Removes a task whose whole network no longer exists, such as after a reboot.
+    pub(super) async fn discard_task(&self, task: &str) {
+        self.state.lock().await.endpoints.remove(&port_name(task));
     }
 
-    /// Groups allow something else than before.
-    pub(super) async fn follow(&self, switch: &Switch) -> Result<(), NetworkError> {
-        let mut kept = self.kept.lock().await;
-        self.install(&mut kept, switch).await
+    /// Applies changed security groups.
+    pub(super) async fn update(&self, switch: &Switch) -> Result<(), NetworkError> {
+        let mut state = self.state.lock().await;
+        self.install(&mut state, switch).await
     }
 
-    /// Makes the kernel's rules what they should be.
-    async fn install(&self, kept: &mut Kept, switch: &Switch) -> Result<(), NetworkError> {
+    /// Reconciles the kernel's rules with the desired ruleset.
+    async fn install(&self, state: &mut FilterState, switch: &Switch) -> Result<(), NetworkError> {
         let namespace = switch.namespace().and_then(|file| file.metadata().ok()).map(|file| file.ino());
         let namespace = namespace.ok_or(NetworkError::MissingSwitch)?;
-        let allowed = self.allowed.borrow().clone().unwrap_or_default();
-        let wanted = Ruleset::of(&kept.places, &allowed);
-        // Unknown again until the kernel has agreed.
-        let installed = kept.installed.take().filter(|(place, _)| *place == namespace);
+        let security_groups = self.security_groups.borrow().clone().unwrap_or_default();
+        let desired = Ruleset::build(&state.endpoints, &security_groups);
+        // Treat the installed rules as unknown until the commit succeeds.
+        let installed = state.installed.take().filter(|(endpoint, _)| *endpoint == namespace);
         let mut transaction = Transaction::new(&self.table);
-        change::change(&mut transaction, installed.as_ref().map(|(_, ruleset)| ruleset), &wanted);
+        diff::apply_diff(&mut transaction, installed.as_ref().map(|(_, ruleset)| ruleset), &desired);
         let rejected = NetworkError::install_rules("the rules of the security groups");
-        switch.inside(move || async move { transaction.commit().map_err(rejected) }).await?;
-        kept.installed = Some((namespace, wanted));
+        switch.run(move || async move { transaction.commit().map_err(rejected) }).await?;
+        state.installed = Some((namespace, desired));
         Ok(())
     }
 }
 
-/// Whether this machine can guard tasks with security groups, found out by trying in a namespace that nobody is in.
+/// Checks whether this host can enforce security groups, by installing sample rules in a temporary namespace.
 ///
 /// # Errors
-/// What it lacks.
+///
+/// Returns a message if `br_netfilter` is unavailable or the kernel rejects the nftables rules.
 pub fn probe() -> Result<(), NetworkError> {
     if !Path::new(BRIDGE_HOOKS).exists() {
-        // Where the kernel has it as a module, nothing else brings it.
+        // Nothing else loads the module automatically.
         let _ = Command::new("modprobe").arg("br_netfilter").status();
-        // It begins with all bridges, and the machine's firewall may forbid what goes through those of others. Ours ask by themselves.
-        let _ = leave_out_bridges(Path::new(BRIDGE_HOOKS));
+        // Loading the module enables filtering on all bridges, so the host firewall could start dropping
+        // traffic on unrelated ones. Barque's bridges opt in individually.
+        let _ = disable_global_bridge_filtering(Path::new(BRIDGE_HOOKS));
     }
     if !Path::new(BRIDGE_HOOKS).exists() {
         return Err(NetworkError::MissingBridgeNetfilter);
     }
-    let tried = in_new(|| {
+    let result = run_in_new_netns(|| {
         let mut transaction = Transaction::new("barque-probe");
-        change::change(&mut transaction, None, &sample());
+        diff::apply_diff(&mut transaction, None, &sample());
         transaction.commit()
     });
-    tried.map_err(NetworkError::install_rules("nftables test rules"))
+    result.map_err(NetworkError::install_rules("nftables test rules"))
 }
 
-/// Lets bridges ask the hooks only if each of them is to.
-fn leave_out_bridges(hooks: &Path) -> io::Result<()> {
+/// Disables netfilter for bridges by default, so that each bridge must opt in.
+fn disable_global_bridge_filtering(hooks: &Path) -> io::Result<()> {
     for family in ["arptables", "ip6tables", "iptables"] {
         fs::write(hooks.join(format!("bridge-nf-call-{family}")), "0")?;
     }
     Ok(())
 }
 
-/// Rules of every kind.
+/// Returns a ruleset that contains every kind of rule.
 fn sample() -> Ruleset {
     let peers = [TrafficPeer::Addresses([10, 0, 0, 0].into(), 8), TrafficPeer::Group("sg-0".to_owned())];
     let traffic = [Traffic::All, Traffic::Icmp, Traffic::Ports(Protocol::Tcp, 80, 90)];
     let rules = [false, true].into_iter().flat_map(|is_egress| {
-        let with = |peer: &TrafficPeer| {
+        let rules_for = |peer: &TrafficPeer| {
             traffic.map(|traffic| TrafficRule { is_egress, traffic, peer: peer.clone() })
         };
-        peers.iter().flat_map(with).collect::<Vec<_>>()
+        peers.iter().flat_map(rules_for).collect::<Vec<_>>()
     });
     let groups = SecurityGroups {
         rules: BTreeMap::from([("sg-0".to_owned(), rules.collect())]),
         ..Default::default()
     };
-    let place = Place { address: [10, 0, 0, 4].into(), groups: vec!["sg-0".to_owned()] };
-    Ruleset::of(&BTreeMap::from([("bq0".to_owned(), place)]), &groups)
+    let endpoint = TaskEndpoint { address: [10, 0, 0, 4].into(), groups: vec!["sg-0".to_owned()] };
+    Ruleset::build(&BTreeMap::from([("bq0".to_owned(), endpoint)]), &groups)
 }
 
 #[cfg(test)]

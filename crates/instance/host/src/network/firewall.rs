@@ -34,9 +34,9 @@ static CHANGES: Mutex<()> = Mutex::new(());
 /// Rules that are checked and installed together.
 #[derive(Debug)]
 pub(crate) enum RuleGroup {
-    /// Lets a bridge's traffic through the `filter` table of `iptables`.
+    /// Accepts a bridge's traffic in the `filter` table of `iptables`.
     Accept { bridge: String },
-    /// Gives a bridge's outbound traffic the host's address.
+    /// Masquerades a bridge's outbound traffic as the host.
     Masquerade { bridge: String, subnet: Ipv4Net },
     /// The `net.ipv4.ip_forward` parameter.
     IpForward,
@@ -47,7 +47,7 @@ pub(crate) enum RuleGroup {
 }
 
 impl RuleGroup {
-    /// The groups that connect a bridge to the outside.
+    /// Returns the groups that give a bridge outbound connectivity.
     pub(super) fn outbound(bridge: &str, subnet: Ipv4Net) -> [Self; 3] {
         let bridge = bridge.to_owned();
         [Self::Accept { bridge: bridge.clone() }, Self::Masquerade { bridge, subnet }, Self::IpForward]
@@ -63,7 +63,7 @@ impl RuleGroup {
         }
     }
 
-    /// Idempotent. Each table is replaced in one transaction.
+    /// Installs the group idempotently. Each table is replaced in one transaction.
     fn install(&self) -> Result<(), NetworkError> {
         let installed = match self {
             Self::Accept { bridge } => outbound::accept(bridge),
@@ -106,13 +106,13 @@ async fn change(
     work: impl FnOnce() -> Result<(), NetworkError> + Send + 'static,
 ) -> Result<(), NetworkError> {
     let changed = tokio::task::spawn_blocking(|| {
-        let _changing = CHANGES.lock();
+        let _guard = CHANGES.lock();
         work()
     });
     changed.await?
 }
 
-/// The rules that the bridges and task networks of this host need.
+/// Returns the rules that the bridges and task networks of this host need.
 pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
     // Each task network has files in the state directory that are named after its bridge.
     let entries = fs::read_dir(&config.state).into_iter().flatten().flatten();
@@ -138,10 +138,11 @@ pub struct FirewallStatus {
     pub missing: BTreeSet<String>,
 }
 
-/// Compares the host's firewall with the rules that its containers need. Changes nothing.
+/// Compares the host's firewall with the rules that its containers need, without changing it.
 ///
 /// # Errors
-/// The ruleset cannot be read, for example without `CAP_NET_ADMIN`.
+///
+/// Fails if the ruleset cannot be read, for example without `CAP_NET_ADMIN`.
 pub fn check_firewall(config: &BridgeConfig) -> io::Result<FirewallStatus> {
     let redirect = redirect::is_served().then_some(RuleGroup::EndpointRedirect);
     let mut status = FirewallStatus::default();

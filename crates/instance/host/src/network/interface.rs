@@ -7,17 +7,17 @@ use ipnet::Ipv4Net;
 /// Prefix of the host's interfaces to task networks.
 pub(super) const BRIDGE_PREFIX: &str = "bqn";
 
-/// Name of the end that is in the bridge; names of interfaces have at most 15 bytes.
+/// Returns the name of the bridge-side veth end. Interface names are limited to 15 bytes.
 pub(super) fn port_name(id: &str) -> String {
     format!("bq{}", id.get(..11).unwrap_or(id))
 }
 
-/// Follows from the address, so that whoever remembers where an address was is right about the next one who has it.
-pub(super) fn hardware_address(ip: Ipv4Addr) -> Vec<u8> {
+/// Derives a MAC address from an IP address, so that ARP caches stay valid when the address is reused.
+pub(super) fn mac_address(ip: Ipv4Addr) -> Vec<u8> {
     [&[0x0a, 0x58][..], &ip.octets()].concat()
 }
 
-/// Name of the host's interface to a task network.
+/// Returns the name of the host's interface to a task network.
 pub(super) fn bridge_name(network: Ipv4Net) -> String {
     format!("{BRIDGE_PREFIX}{:08x}{:02}", network.network().to_bits(), network.prefix_len())
 }

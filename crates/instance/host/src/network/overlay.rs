@@ -1,7 +1,8 @@
-//! The way from a bridge to the same bridge of other machines: a VXLAN interface that is told of each of them.
+//! The VXLAN overlay that connects a bridge to the same bridge on other hosts.
 //!
-//! As on any Ethernet, what goes to an address that nobody knows yet goes to all, and the kernel learns from the answer where
-//! it is. So machines know of each other, and nothing of each other's tasks: routes would have to follow every task.
+//! As on any Ethernet, frames for an unknown address are flooded to all hosts, and the kernel learns the
+//! location from the reply. Hosts therefore need to know only each other, whereas routing would have to track
+//! every task.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -20,87 +21,88 @@ use rtnetlink::{Error, Handle, LinkMessageBuilder, LinkUnspec, LinkVxlan};
 use super::switch::BRIDGE;
 use crate::NetworkError;
 use crate::netns::existing_index;
-use crate::netns::{exists_is_fine, index, netlink, set};
+use crate::netns::{ignore_exists, link_index, netlink, set_link};
 
-/// Name of the interface, beside the ports of tasks.
-const OTHERS: &str = "others";
-/// The port that IANA gave to VXLAN.
+/// Name of the VXLAN interface, in the same namespace as the tasks' ports.
+const INTERFACE: &str = "others";
+/// The IANA-assigned VXLAN port.
 pub(super) const PORT: u16 = 4789;
-/// What is left of an Ethernet frame's 1500 bytes beside the headers of a VXLAN.
+/// The Ethernet MTU of 1500 bytes minus the VXLAN overhead.
 pub(super) const MTU_BYTES: u32 = 1450;
-/// Stands for all hardware addresses that are not known.
-const UNKNOWN: [u8; 6] = [0; 6];
+/// The all-zero MAC address, which marks the default forwarding entries for unknown destinations.
+const FLOOD_MAC: [u8; 6] = [0; 6];
 
-/// The machines that a bridge is connected with.
+/// The hosts that a bridge is connected to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Span {
-    /// The source address of outgoing packets: the one that this machine registered, since the others accept no other. `None` leaves
-    /// the choice to the kernel, as needed behind NAT.
+pub(crate) struct OverlayPeers {
+    /// The source address of outgoing packets: the address that this host registered, since its peers accept
+    /// no other. `None` leaves the choice to the kernel, as needed behind NAT.
     pub(crate) source: Option<Ipv4Addr>,
-    /// The other machines.
-    pub(crate) others: BTreeSet<Ipv4Addr>,
+    /// Addresses of the other hosts.
+    pub(crate) hosts: BTreeSet<Ipv4Addr>,
 }
 
-/// The VXLAN network identifier of a task network.
+/// Returns the VXLAN network identifier of a task network.
 pub(super) fn vni(network: Ipv4Net) -> u32 {
     network.network().to_bits() >> 8
 }
 
-/// Whether this thread's namespace has the interface.
-pub(super) async fn is_there() -> Result<bool, NetworkError> {
-    Ok(index(&netlink()?, OTHERS).await?.is_some())
+/// Returns whether the VXLAN interface exists in this thread's namespace.
+pub(super) async fn exists() -> Result<bool, NetworkError> {
+    Ok(link_index(&netlink()?, INTERFACE).await?.is_some())
 }
 
-/// Makes the interface in the namespace of a switch. It sends from the one of this thread. `id` is the same on all machines.
-pub(super) async fn make(handle: &Handle, switch: &File, id: u32) -> Result<(), NetworkError> {
-    let link = LinkVxlan::new(OTHERS, id).port(PORT).learning(true).mtu(MTU_BYTES);
-    exists_is_fine(handle.link().add(link.setns_by_fd(switch.as_raw_fd()).build()).execute().await)
+/// Creates the VXLAN interface in a switch's namespace. Its UDP socket stays in this thread's namespace. `id`
+/// is the VNI, which is the same on all hosts.
+pub(super) async fn create(handle: &Handle, switch: &File, id: u32) -> Result<(), NetworkError> {
+    let link = LinkVxlan::new(INTERFACE, id).port(PORT).learning(true).mtu(MTU_BYTES);
+    ignore_exists(handle.link().add(link.setns_by_fd(switch.as_raw_fd()).build()).execute().await)
         .map_err(NetworkError::netlink("create the VXLAN interface"))
 }
 
-/// Puts the interface of this thread's namespace into its bridge, lets it reach these machines, and forgets others.
-pub(super) async fn reach(span: &Span, gone: &[Ipv4Addr]) -> Result<(), NetworkError> {
+/// Attaches the VXLAN interface in this thread's namespace to the bridge, adds the current peers and removes
+/// the stale ones.
+pub(super) async fn update_peers(peers: &OverlayPeers, stale: &[Ipv4Addr]) -> Result<(), NetworkError> {
     let mut handle = netlink()?;
     let bridge = existing_index(&handle, BRIDGE).await?;
-    let others = existing_index(&handle, OTHERS).await?;
+    let interface = existing_index(&handle, INTERFACE).await?;
     let source =
-        LinkMessageBuilder::<LinkVxlan>::new(OTHERS).local(span.source.unwrap_or(Ipv4Addr::UNSPECIFIED));
+        LinkMessageBuilder::<LinkVxlan>::new(INTERFACE).local(peers.source.unwrap_or(Ipv4Addr::UNSPECIFIED));
     let changed = handle.link().change(source.build()).execute().await;
     changed.map_err(NetworkError::netlink("set the source address of the VXLAN interface"))?;
-    set(&handle, LinkUnspec::new_with_index(others).controller(bridge).up()).await?;
-    for machine in &span.others {
-        add(&mut handle, others, *machine).await?;
+    set_link(&handle, LinkUnspec::new_with_index(interface).controller(bridge).up()).await?;
+    for host in &peers.hosts {
+        add(&mut handle, interface, *host).await?;
     }
-    for machine in gone {
-        remove(&handle, others, *machine).await;
+    for host in stale {
+        remove(&handle, interface, *host).await;
     }
     Ok(())
 }
 
-/// Lets what goes to all go to this machine too.
-async fn add(handle: &mut Handle, overlay: u32, machine: Ipv4Addr) -> Result<(), NetworkError> {
-    let mut request =
-        NetlinkMessage::from(RouteNetlinkMessage::NewNeighbour(entry(handle, overlay, machine)));
+/// Adds a host to the flood list.
+async fn add(handle: &mut Handle, overlay: u32, host: Ipv4Addr) -> Result<(), NetworkError> {
+    let mut request = NetlinkMessage::from(RouteNetlinkMessage::NewNeighbour(entry(handle, overlay, host)));
     request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND;
-    let failed = |source| NetworkError::Netlink { operation: format!("add VXLAN peer {machine}"), source };
-    let mut answers = handle.request(request).map_err(failed)?;
-    while let Some(answer) = answers.next().await {
-        if let NetlinkPayload::Error(err) = answer.payload {
-            return exists_is_fine(Err(Error::NetlinkError(err))).map_err(failed);
+    let failed = |source| NetworkError::Netlink { operation: format!("add VXLAN peer {host}"), source };
+    let mut responses = handle.request(request).map_err(failed)?;
+    while let Some(response) = responses.next().await {
+        if let NetlinkPayload::Error(err) = response.payload {
+            return ignore_exists(Err(Error::NetlinkError(err))).map_err(failed);
         }
     }
     Ok(())
 }
 
-/// Forgets a machine.
-async fn remove(handle: &Handle, overlay: u32, machine: Ipv4Addr) {
-    // What is forgotten already needs nothing more.
-    let _ = handle.neighbours().del(entry(handle, overlay, machine)).execute().await;
+/// Removes a host from the flood list.
+async fn remove(handle: &Handle, overlay: u32, host: Ipv4Addr) {
+    // The entry may already be gone.
+    let _ = handle.neighbours().del(entry(handle, overlay, host)).execute().await;
 }
 
-fn entry(handle: &Handle, overlay: u32, machine: Ipv4Addr) -> NeighbourMessage {
-    let request = handle.neighbours().add_bridge(overlay, &UNKNOWN);
-    request.flags(NeighbourFlags::Own).destination(IpAddr::V4(machine)).message_mut().clone()
+fn entry(handle: &Handle, overlay: u32, host: Ipv4Addr) -> NeighbourMessage {
+    let request = handle.neighbours().add_bridge(overlay, &FLOOD_MAC);
+    request.flags(NeighbourFlags::Own).destination(IpAddr::V4(host)).message_mut().clone()
 }
 
 #[cfg(test)]

@@ -2,37 +2,40 @@
 
 use std::io::{self, ErrorKind};
 
-use barque_runtime::DOOR;
+use barque_runtime::METADATA_ADDR;
 
 use super::filter::Transaction;
 
 pub(crate) const PORT: u16 = 80;
-/// Where the agent listens for it. Always there, so that the rules stay true when another agent comes.
-pub(crate) const LED: u16 = DOOR.port() + 1;
-/// Name of the table with the rules.
+/// The port that port 80 is redirected to. It is fixed so that the rules remain valid across agent restarts.
+pub(crate) const REDIRECT_PORT: u16 = METADATA_ADDR.port() + 1;
+/// Name of the nftables table that holds the rules.
 const TABLE: &str = "barque-door";
 
-/// Whether an agent listens for redirected connections in the network namespace of this thread.
+/// Returns whether an agent listens for redirected connections in the network namespace of this thread.
 pub(super) fn is_served() -> bool {
     // The local address, the remote address and the state `TCP_LISTEN`, as the kernel prints them.
-    let listening = format!(" {:08X}:{LED:04X} 00000000:0000 0A ", u32::from_ne_bytes(DOOR.ip().octets()));
+    let listening = format!(
+        " {:08X}:{REDIRECT_PORT:04X} 00000000:0000 0A ",
+        u32::from_ne_bytes(METADATA_ADDR.ip().octets())
+    );
     std::fs::read_to_string("/proc/thread-self/net/tcp").is_ok_and(|sockets| sockets.contains(&listening))
 }
 
-/// The transaction that installs the redirect, whatever is left of an earlier one.
+/// Returns the transaction that installs the redirect, replacing any remains of an earlier one.
 pub(super) fn replacement() -> Transaction {
     let mut rules = Transaction::new(TABLE);
-    rules.replace_port_redirect(*DOOR.ip(), PORT, LED);
+    rules.replace_port_redirect(*METADATA_ADDR.ip(), PORT, REDIRECT_PORT);
     rules
 }
 
 /// Installs the redirect in the network namespace of this thread, unless it exists.
-pub(crate) fn lead() -> io::Result<()> {
+pub(crate) fn install_redirect() -> io::Result<()> {
     let mut rules = Transaction::new(TABLE);
-    rules.lead_port(*DOOR.ip(), PORT, LED);
+    rules.redirect_port(*METADATA_ADDR.ip(), PORT, REDIRECT_PORT);
     match rules.commit() {
-        // An agent before this one has done it.
+        // A previous agent installed the rules.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        done => done,
+        result => result,
     }
 }

@@ -1,8 +1,9 @@
-//! The network namespace in which the bridge of a task network is, with one port for each task, one for the machine and one for
-//! the other machines.
+//! The network namespace that contains a task network's bridge, with one port per task, one for the host and
+//! one for the overlay.
 //!
-//! What tasks may do is said there: no task gets in, whatever it may do in its own network, and no firewall of the machine is
-//! asked or changes it. A file holds the namespace, as those of `ip netns` do, so that it outlives every agent.
+//! Security groups are enforced in this namespace. No task can enter it, whatever its privileges in its own
+//! namespace, and the host's firewall neither applies to it nor modifies it. As with `ip netns`, a bind mount
+//! keeps the namespace alive across agent restarts.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,95 +19,97 @@ use rtnetlink::{LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth};
 
 use crate::NetworkError;
 use crate::netns::existing_index;
-use crate::netns::{self, exists_is_fine, index, netlink, set};
+use crate::netns::{self, ignore_exists, link_index, netlink, set_link};
 
-/// Name of the bridge, inside.
+/// Name of the bridge inside the namespace.
 pub(super) const BRIDGE: &str = "tasks";
-/// Name of the machine's port, inside.
-const MACHINE: &str = "machine";
-/// What files that hold namespaces lie on: `NSFS_MAGIC` of Linux.
-const NAMESPACES: FsType = FsType(0x6e73_6673);
-/// The network namespace of the thread that looks.
-const OWN: &str = "/proc/thread-self/ns/net";
+/// Name of the host's port inside the namespace.
+const HOST_PORT: &str = "machine";
+/// `NSFS_MAGIC`, the file system type of namespace files.
+const NSFS_MAGIC: FsType = FsType(0x6e73_6673);
+/// The network namespace of the calling thread.
+const THREAD_NETNS: &str = "/proc/thread-self/ns/net";
 
-/// Where a switch is, if there is one.
+/// A handle to a switch namespace, which may not exist yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Switch {
-    holder: PathBuf,
+    mount_path: PathBuf,
 }
 
 impl Switch {
-    /// The switch of this name, for everybody on this machine who knows the directory.
+    /// Returns the handle for `name`. All processes on this host that use the same directory share the
+    /// switch.
     pub(super) fn new(dir: &Path, name: &str) -> Self {
-        Self { holder: dir.join(format!("{name}.netns")) }
+        Self { mount_path: dir.join(format!("{name}.netns")) }
     }
 
-    /// Its namespace, if it is there.
+    /// Opens the namespace, if it exists.
     pub(super) fn namespace(&self) -> Option<File> {
-        let file = File::open(&self.holder).ok()?;
-        fstatfs(&file).is_ok_and(|found| found.filesystem_type() == NAMESPACES).then_some(file)
+        let file = File::open(&self.mount_path).ok()?;
+        fstatfs(&file).is_ok_and(|stat| stat.filesystem_type() == NSFS_MAGIC).then_some(file)
     }
 
-    /// Runs `work` inside.
-    pub(super) async fn inside<T, F>(
-        &self,
-        work: impl FnOnce() -> F + Send + 'static,
-    ) -> Result<T, NetworkError>
+    /// Runs `work` in the namespace.
+    pub(super) async fn run<T, F>(&self, work: impl FnOnce() -> F + Send + 'static) -> Result<T, NetworkError>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, NetworkError>>,
     {
-        netns::within(self.namespace().ok_or(NetworkError::MissingSwitch)?, work).await
+        netns::run_in_netns(self.namespace().ok_or(NetworkError::MissingSwitch)?, work).await
     }
 
-    /// Makes what is missing of it. The machine's interface `outer` leads to it, with this hardware address.
-    pub(super) async fn make(&self, outer: &str, hardware: Vec<u8>) -> Result<(), NetworkError> {
-        let failed = NetworkError::write_state(&self.holder);
-        let dir = self.holder.parent().unwrap_or(Path::new("/"));
+    /// Creates any missing parts of the switch. `uplink` and `mac` are the name and MAC address of the host's
+    /// uplink interface.
+    pub(super) async fn create(&self, uplink: &str, mac: Vec<u8>) -> Result<(), NetworkError> {
+        let failed = NetworkError::write_state(&self.mount_path);
+        let dir = self.mount_path.parent().unwrap_or(Path::new("/"));
         let _locked = lock(dir.to_owned()).await.map_err(failed)?;
         let handle = netlink()?;
-        let leads_in = index(&handle, outer).await?;
+        let existing_uplink = link_index(&handle, uplink).await?;
         if self.namespace().is_none() {
-            self.hold_new().await?;
-            // It led to another one, which nobody finds any more.
-            if let Some(lost) = leads_in {
+            self.create_namespace().await?;
+            // The existing uplink leads to a previous namespace that can no longer be opened.
+            if let Some(stale) = existing_uplink {
                 handle
                     .link()
-                    .del(lost)
+                    .del(stale)
                     .execute()
                     .await
-                    .map_err(NetworkError::netlink(format!("remove interface {outer}")))?;
+                    .map_err(NetworkError::netlink(format!("remove interface {uplink}")))?;
             }
-        } else if leads_in.is_some() {
+        } else if existing_uplink.is_some() {
             return Ok(());
         }
-        let machine = File::open(OWN)
+        let host_netns = File::open(THREAD_NETNS)
             .map_err(|source| NetworkError::OpenNamespace { pid: std::process::id(), source })?;
-        let outer = outer.to_owned();
-        self.inside(move || async move { wire(&outer, hardware, machine.as_raw_fd()).await }).await
+        let uplink = uplink.to_owned();
+        self.run(move || async move { create_bridge(&uplink, mac, host_netns.as_raw_fd()).await }).await
     }
 
-    /// Makes a namespace that lives as long as the file does.
-    async fn hold_new(&self) -> Result<(), NetworkError> {
-        let holder = self.holder.clone();
+    /// Creates a namespace and pins it with a bind mount.
+    async fn create_namespace(&self) -> Result<(), NetworkError> {
+        let mount_path = self.mount_path.clone();
         let make = move || -> io::Result<()> {
-            // One that holds nothing, or something else than it says.
-            let _ = umount2(&holder, MntFlags::MNT_DETACH);
-            File::create(&holder)?;
+            // Remove any stale mount.
+            let _ = umount2(&mount_path, MntFlags::MNT_DETACH);
+            File::create(&mount_path)?;
             unshare(CloneFlags::CLONE_NEWNET)?;
-            Ok(mount(Some(OWN), &holder, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+            Ok(mount(Some(THREAD_NETNS), &mount_path, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
         };
-        let made = tokio::task::spawn_blocking(|| {
-            // The thread ends with the namespace still its own.
-            std::thread::spawn(make).join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
+        let created = tokio::task::spawn_blocking(|| {
+            // Use a dedicated thread, because it never leaves the new namespace.
+            std::thread::spawn(make)
+                .join()
+                .unwrap_or_else(|_| Err(io::Error::other("the network namespace thread panicked")))
         });
-        made.await?.map_err(NetworkError::CreateNamespace)
+        created.await?.map_err(NetworkError::CreateNamespace)
     }
 }
 
-/// Keeps other agents of this machine from a directory for as long as the file is open. Makes it if it is missing.
+/// Locks a directory against other agents on this host until the returned file is dropped. Creates the
+/// directory if necessary.
 async fn lock(dir: PathBuf) -> io::Result<File> {
-    // One of them may have it for a while.
+    // Another agent may hold the lock for a while.
     let locked = tokio::task::spawn_blocking(move || -> io::Result<File> {
         fs::create_dir_all(&dir)?;
         let file = File::options().create(true).truncate(false).write(true).open(dir.join("lock"))?;
@@ -116,30 +119,31 @@ async fn lock(dir: PathBuf) -> io::Result<File> {
     locked.await?
 }
 
-/// Makes the bridge, and the pair that connects it with the machine, whose namespace is open as `machine`.
-async fn wire(outer: &str, hardware: Vec<u8>, machine: RawFd) -> Result<(), NetworkError> {
+/// Creates the bridge and the veth pair that connects it to the host, whose namespace is `host_netns`.
+async fn create_bridge(uplink: &str, mac: Vec<u8>, host_netns: RawFd) -> Result<(), NetworkError> {
     let handle = netlink()?;
-    if let Some(loopback) = index(&handle, "lo").await? {
-        set(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
+    if let Some(loopback) = link_index(&handle, "lo").await? {
+        set_link(&handle, LinkUnspec::new_with_index(loopback).up()).await?;
     }
-    // Only what passes the hooks of the Internet protocol belongs to a connection.
+    // Connection tracking sees only traffic that passes the IP hooks.
     let hooks = InfoData::Bridge(vec![InfoBridge::NfCallIpTables(true)]);
-    exists_is_fine(handle.link().add(LinkBridge::new(BRIDGE).set_info_data(hooks).build()).execute().await)
+    ignore_exists(handle.link().add(LinkBridge::new(BRIDGE).set_info_data(hooks).build()).execute().await)
         .map_err(NetworkError::netlink("create the bridge of the task network"))?;
     let bridge = existing_index(&handle, BRIDGE).await?;
-    let peer = LinkUnspec::new_with_name(outer).address(hardware.clone()).setns_by_fd(machine).build();
+    let peer = LinkUnspec::new_with_name(uplink).address(mac.clone()).setns_by_fd(host_netns).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
-        .name(MACHINE.to_owned())
+        .name(HOST_PORT.to_owned())
         .set_info_data(InfoData::Veth(InfoVeth::Peer(peer)))
         .controller(bridge)
         .up();
-    exists_is_fine(handle.link().add(pair.build()).execute().await)
+    ignore_exists(handle.link().add(pair.build()).execute().await)
         .map_err(NetworkError::netlink("connect the task network to the host"))?;
-    let port = existing_index(&handle, MACHINE).await?;
-    // Every machine has this address: what comes from another one must not lead there.
-    let known = handle.neighbours().add_bridge(port, &hardware).state(NeighbourState::Noarp);
-    let known = known.flags(NeighbourFlags::Controller | NeighbourFlags::Sticky).replace();
-    known
+    let port = existing_index(&handle, HOST_PORT).await?;
+    // Every host uses this MAC address. Pin it to the local port so that frames from other hosts cannot move
+    // it.
+    let fdb_entry = handle.neighbours().add_bridge(port, &mac).state(NeighbourState::Noarp);
+    let fdb_entry = fdb_entry.flags(NeighbourFlags::Controller | NeighbourFlags::Sticky).replace();
+    fdb_entry
         .execute()
         .await
         .map_err(NetworkError::netlink("add the host's forwarding entry to the task network"))
@@ -152,18 +156,18 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn who_waits_for_another_agent_keeps_nobody_else_waiting() {
+    fn waiting_for_lock_does_not_block_runtime() {
         let dir = tempfile::tempdir().unwrap();
         let (done, is_done) = mpsc::channel();
-        let place = dir.path().to_owned();
-        // In a thread of its own, which a lock that blocks would never let go.
+        let path = dir.path().to_owned();
+        // Use a separate thread so that the test times out if the lock blocks the runtime.
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             runtime.block_on(async {
-                let other = lock(place.clone()).await.unwrap();
-                let ours = lock(place);
-                // The other one goes on in the same thread, and lets go of it.
-                let (locked, ()) = tokio::join!(ours, async { drop(other) });
+                let other = lock(path.clone()).await.unwrap();
+                let waiter = lock(path);
+                // The other holder runs on the same thread and releases the lock.
+                let (locked, ()) = tokio::join!(waiter, async { drop(other) });
                 done.send(locked.is_ok()).unwrap();
             });
         });

@@ -1,7 +1,8 @@
-//! The networks of tasks with interfaces of their own, as far as they are on this machine: a bridge for each, which is one unless the
-//! masters have changed the network.
+//! The local part of the `awsvpc` task networks. Each network has one bridge, and there is only one network
+//! unless the masters have changed it.
 //!
-//! Who runs the containers does not matter here: a task is a process whose network is to have the interface.
+//! This module is independent of the container runtime: a task is any process whose network namespace needs
+//! the interface.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -14,48 +15,49 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Bridge;
-use super::filter::{self, Filter, Place};
+use super::filter::{self, Filter, TaskEndpoint};
 use super::firewall::{self, FirewallMonitor};
 use super::interface::bridge_name;
-use super::overlay::Span;
+use super::overlay::OverlayPeers;
 use crate::NetworkError;
 use crate::netns::{addresses, netlink};
 use crate::network::BridgeConfig;
 
-/// What a task has in its network.
+/// A task's attachment to its network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attachment {
     pub interface: Interface,
-    /// Ids of its security groups; none lets everything through.
+    /// IDs of the task's security groups. If empty, all traffic is allowed.
     pub security_groups: Vec<String>,
 }
 
-/// The networks, and who is in them.
+/// The task networks on this host and the tasks attached to them.
 #[derive(Debug)]
 pub struct TaskNetworks {
-    /// Names the rules of these tasks in the kernel: agents that share a machine have different ones.
+    /// Identifies this agent's rules in the kernel. Each agent on a host has a different owner.
     owner: PathBuf,
-    /// What all their bridges have in common.
+    /// Settings common to all bridges.
     config: BridgeConfig,
     is_filtering: bool,
-    /// What security groups allow; `None` until somebody has said it.
-    allowed: watch::Sender<Option<Arc<SecurityGroups>>>,
+    /// The current security groups, or `None` until they have been received.
+    security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
     bridges: Mutex<BTreeMap<Ipv4Net, Arc<Bridge>>>,
-    /// The machines that have such tasks.
-    span: Mutex<Span>,
+    /// The other hosts in the overlay.
+    peers: Mutex<OverlayPeers>,
     attached: Mutex<BTreeMap<TaskKey, Attachment>>,
     /// Covers the bridge of network mode `bridge` too.
     _firewall: FirewallMonitor,
 }
 
 impl TaskNetworks {
-    /// For an owner that has these tasks already. Tries whether the kernel can keep from tasks what their security groups do not allow.
+    /// Opens the networks for an owner with the given existing tasks, and probes whether the kernel can
+    /// enforce security groups.
     pub async fn open(owner: PathBuf, config: BridgeConfig, attached: BTreeMap<TaskKey, Attachment>) -> Self {
         let probed = tokio::task::spawn_blocking(filter::probe).await;
         let probed = probed.unwrap_or_else(|err| Err(err.into()));
         if let Err(reason) = &probed {
             tracing::warn!(%reason,
-                "this machine takes no tasks whose security groups keep anything from them"
+                "security groups cannot be enforced; this host will not accept tasks that require them"
             );
         }
         let monitored = config.clone();
@@ -63,21 +65,21 @@ impl TaskNetworks {
             owner,
             config,
             is_filtering: probed.is_ok(),
-            allowed: watch::Sender::new(None),
+            security_groups: watch::Sender::new(None),
             bridges: Mutex::default(),
-            span: Mutex::default(),
+            peers: Mutex::default(),
             attached: Mutex::new(attached),
             _firewall: FirewallMonitor::start(move || firewall::expected(&monitored)),
         }
     }
 
-    /// Whether security groups hold here.
+    /// Returns whether security groups are enforced on this host.
     pub fn is_filtering(&self) -> bool {
         self.is_filtering
     }
 
-    /// Gives the network of process `pid` the interface of its task. Nothing reaches it but what its security groups allow. What is
-    /// connected stays as it is.
+    /// Adds a task's interface to the network namespace of process `pid`, with its security groups enforced
+    /// from the start. The call is idempotent.
     pub async fn connect(
         &self,
         task: &TaskKey,
@@ -87,16 +89,16 @@ impl TaskNetworks {
         let Attachment { interface, security_groups: groups } = attachment.clone();
         self.attached.lock().insert(task.clone(), attachment);
         let bridge = self.bridge(subnet(&interface)?);
-        bridge.guard(&task.0, Place { address: interface.address, groups }).await?;
+        bridge.install_rules(&task.0, TaskEndpoint { address: interface.address, groups }).await?;
         bridge.connect(pid, &task.0, Some(interface.address)).await?;
-        // What is on this machine works without the others.
-        if let Err(error) = self.span(&bridge).await {
-            tracing::warn!(%error, "tasks cannot reach those of other machines");
+        // Local traffic works without the overlay.
+        if let Err(error) = self.sync_peers(&bridge).await {
+            tracing::warn!(%error, "failed to set up the overlay; tasks cannot reach tasks on other hosts");
         }
         Ok(())
     }
 
-    /// Takes a task off its network. Nothing answers at its address any more.
+    /// Disconnects a task from its network, making its address unreachable.
     pub async fn disconnect(&self, task: &TaskKey) -> Result<(), NetworkError> {
         let attached = self.attached.lock().get(task).cloned();
         let Some(attached) = attached else { return Ok(()) };
@@ -105,17 +107,19 @@ impl TaskNetworks {
         Ok(())
     }
 
-    /// Connects this machine with the others of a network, and accepts its VXLAN packets from no other senders.
-    pub async fn join(&self, network: &TaskNetwork) -> Result<(), NetworkError> {
-        let subnet = Ipv4Net::new(network.first, network.prefix)?;
-        let own = addresses(&netlink()?).await?;
-        let machines: BTreeSet<Ipv4Addr> = network.machines.iter().copied().collect();
-        let (local, others): (BTreeSet<Ipv4Addr>, _) = machines.iter().partition(|it| own.contains(it));
-        // An installation on loopback has no addresses, and must not empty the list of another one on the same host.
-        let is_on_loopback = machines.is_empty() && *self.span.lock() == Span::default();
-        // The filter comes first, so that the port is never open without it.
+    /// Connects this host to the other hosts of a network, and accepts its VXLAN packets only from them.
+    pub async fn join_network(&self, network: &TaskNetwork) -> Result<(), NetworkError> {
+        let subnet = Ipv4Net::new(network.address, network.prefix)?;
+        let local_addresses = addresses(&netlink()?).await?;
+        let hosts: BTreeSet<Ipv4Addr> = network.hosts.iter().copied().collect();
+        let (local, others): (BTreeSet<Ipv4Addr>, _) =
+            hosts.iter().partition(|entry| local_addresses.contains(entry));
+        // An installation on loopback has no addresses, and must not clear the peer list of another
+        // installation on the same host.
+        let is_on_loopback = hosts.is_empty() && *self.peers.lock() == OverlayPeers::default();
+        // Install the filter first, so that the port is never open without it.
         if !is_on_loopback
-            && let Err(error) = firewall::peers::update(self.config.clone(), subnet, machines).await
+            && let Err(error) = firewall::peers::update(self.config.clone(), subnet, hosts).await
         {
             if self.is_filtering {
                 return Err(error);
@@ -123,53 +127,55 @@ impl TaskNetworks {
             // Such a kernel enforces no security groups either, so there are none to bypass.
             tracing::warn!(%error, "the VXLAN port accepts packets from any sender");
         }
-        *self.span.lock() = Span { source: local.first().copied(), others };
-        self.span(&self.bridge(subnet)).await
+        *self.peers.lock() = OverlayPeers { source: local.first().copied(), hosts: others };
+        self.sync_peers(&self.bridge(subnet)).await
     }
 
-    /// From now on security groups allow this.
-    pub async fn secure(&self, groups: Arc<SecurityGroups>) -> Result<(), NetworkError> {
-        self.allowed.send_replace(Some(groups));
-        // The bridges of tasks that were here before may not be known yet.
+    /// Applies new security groups.
+    pub async fn apply_security_groups(&self, groups: Arc<SecurityGroups>) -> Result<(), NetworkError> {
+        self.security_groups.send_replace(Some(groups));
+        // Bridges of tasks from before a restart may not be loaded yet.
         let subnets: BTreeSet<Ipv4Net> =
-            self.attached.lock().values().filter_map(|it| subnet(&it.interface).ok()).collect();
+            self.attached.lock().values().filter_map(|entry| subnet(&entry.interface).ok()).collect();
         for subnet in subnets {
             self.bridge(subnet);
         }
         let bridges: Vec<Arc<Bridge>> = self.bridges.lock().values().cloned().collect();
         for bridge in bridges {
-            bridge.follow().await?;
+            bridge.update_rules().await?;
         }
         Ok(())
     }
 
-    /// Connects a bridge with other machines.
-    async fn span(&self, bridge: &Bridge) -> Result<(), NetworkError> {
-        let span = self.span.lock().clone();
-        bridge.span(&span).await
+    /// Connects a bridge to the current overlay peers.
+    async fn sync_peers(&self, bridge: &Bridge) -> Result<(), NetworkError> {
+        let peers = self.peers.lock().clone();
+        bridge.span(&peers).await
     }
 
-    /// The bridge of a network. Its name follows from its addresses: every agent of this machine that serves the same network uses the
-    /// same one.
+    /// Returns the bridge of a network. Its name is derived from the subnet, so all agents on this host that
+    /// serve the network share it.
     fn bridge(&self, subnet: Ipv4Net) -> Arc<Bridge> {
-        let make = || {
+        let create = || {
             let config = BridgeConfig { name: bridge_name(subnet), subnet, ..self.config.clone() };
             let filter = self.is_filtering.then(|| {
-                let places = self.places(subnet);
-                Filter::new(&self.owner, self.allowed.subscribe(), places)
+                let places = self.endpoints(subnet);
+                Filter::new(&self.owner, self.security_groups.subscribe(), places)
             });
-            Arc::new(Bridge::spanning(config, filter))
+            Arc::new(Bridge::with_overlay(config, filter))
         };
-        Arc::clone(self.bridges.lock().entry(subnet).or_insert_with(make))
+        Arc::clone(self.bridges.lock().entry(subnet).or_insert_with(create))
     }
 
-    /// Tasks that have their interface in a network.
-    fn places(&self, subnet: Ipv4Net) -> Vec<(String, Place)> {
+    /// Returns the endpoints of the tasks attached to a network.
+    fn endpoints(&self, subnet: Ipv4Net) -> Vec<(String, TaskEndpoint)> {
         let attached = self.attached.lock();
-        let inside = attached.iter().filter(|(_, it)| it.interface.network == subnet.network());
-        let place =
-            |it: &Attachment| Place { address: it.interface.address, groups: it.security_groups.clone() };
-        inside.map(|(task, it)| (task.0.clone(), place(it))).collect()
+        let members = attached.iter().filter(|(_, entry)| entry.interface.network == subnet.network());
+        let endpoint = |entry: &Attachment| TaskEndpoint {
+            address: entry.interface.address,
+            groups: entry.security_groups.clone(),
+        };
+        members.map(|(task, entry)| (task.0.clone(), endpoint(entry))).collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Layers made entry by entry, unpacked and listed.
+//! Tests that build layers entry by entry, unpack them and list the result.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -16,7 +16,7 @@ fn layer(entries: &[&str]) -> Vec<u8> {
         header.set_mtime(1);
         header.set_uid(rustix::process::getuid().as_raw().into());
         header.set_gid(rustix::process::getgid().as_raw().into());
-        // Written raw: the crate itself refuses to write a path with `..`.
+        // Write the raw name, because the `tar` crate rejects paths that contain `..`.
         let name = &mut header.as_old_mut().name;
         name[..path.len()].copy_from_slice(path.as_bytes());
         let data = match kind {
@@ -45,15 +45,15 @@ fn layer(entries: &[&str]) -> Vec<u8> {
     builder.into_inner().unwrap()
 }
 
-fn list(root: &Path, below: &Path, out: &mut String) {
+fn list(root: &Path, relative: &Path, out: &mut String) {
     let mut names: Vec<_> =
-        std::fs::read_dir(root.join(below)).unwrap().map(|e| e.unwrap().file_name()).collect();
+        std::fs::read_dir(root.join(relative)).unwrap().map(|e| e.unwrap().file_name()).collect();
     names.sort();
     for name in names {
-        let path = below.join(name);
+        let path = relative.join(name);
         let full = root.join(&path);
         let meta = full.symlink_metadata().unwrap();
-        let shown = path.display();
+        let display_path = path.display();
         if meta.is_dir() {
             let has = |name: &str| rfs::lgetxattr(&full, name, &mut Vec::<u8>::with_capacity(8)).is_ok();
             let opaque = match (has("trusted.overlay.opaque"), has("user.overlay.opaque")) {
@@ -61,37 +61,42 @@ fn list(root: &Path, below: &Path, out: &mut String) {
                 (true, false) => " opaque",
                 (_, true) => " opaque for users",
             };
-            writeln!(out, "{shown}/{opaque}").unwrap();
+            writeln!(out, "{display_path}/{opaque}").unwrap();
             list(root, &path, out);
         } else if meta.is_symlink() {
-            writeln!(out, "{shown} -> {}", std::fs::read_link(&full).unwrap().display()).unwrap();
+            writeln!(out, "{display_path} -> {}", std::fs::read_link(&full).unwrap().display()).unwrap();
         } else if meta.file_type().is_char_device() {
-            writeln!(out, "{shown} device {}", meta.rdev()).unwrap();
+            writeln!(out, "{display_path} device {}", meta.rdev()).unwrap();
         } else {
-            writeln!(out, "{shown} {:?} links={}", std::fs::read_to_string(&full).unwrap(), meta.nlink())
-                .unwrap();
+            writeln!(
+                out,
+                "{display_path} {:?} links={}",
+                std::fs::read_to_string(&full).unwrap(),
+                meta.nlink()
+            )
+            .unwrap();
         }
     }
 }
 
 fn check(entries: &[&str], expect: Expect) {
-    check_as(Rights::ours(), entries, expect);
+    check_as(Privileges::current(), entries, expect);
 }
 
-fn check_as(rights: Rights, entries: &[&str], expect: Expect) {
+fn check_as(privileges: Privileges, entries: &[&str], expect: Expect) {
     let outside = tempfile::tempdir().unwrap();
     let root = outside.path().join("layer");
     std::fs::create_dir(&root).unwrap();
     std::fs::write(outside.path().join("victim"), "untouched").unwrap();
     let mut out = String::new();
-    match unpack(&root, layer(entries).as_slice(), rights) {
+    match unpack(&root, layer(entries).as_slice(), privileges) {
         Ok(_) => list(&root, Path::new(""), &mut out),
         Err(err) => writeln!(out, "error: {err}").unwrap(),
     }
     expect.assert_eq(&out);
     assert_eq!(std::fs::read_to_string(outside.path().join("victim")).unwrap(), "untouched");
-    let beside = std::fs::read_dir(outside.path()).unwrap().count();
-    assert_eq!(beside, 2, "nothing appears beside the layer");
+    let sibling_count = std::fs::read_dir(outside.path()).unwrap().count();
+    assert_eq!(sibling_count, 2, "nothing is created outside the layer");
 }
 
 fn is_root() -> bool {
@@ -104,7 +109,7 @@ fn is_root() -> bool {
 }
 
 #[test]
-fn files_directories_and_links() {
+fn unpacks_files_directories_and_links() {
     check(
         &["d ./", "d etc/", "f etc/hosts x", "l etc/link hosts", "h etc/hard etc/hosts", "f a/b/c deep"],
         expect![[r#"
@@ -127,16 +132,16 @@ fn blank_owners_and_times_count_as_0() {
     header.set_size(1);
     let mut builder = tar::Builder::new(Vec::new());
     builder.append_data(&mut header, "file", b"x".as_slice()).unwrap();
-    unpack(root.path(), builder.into_inner().unwrap().as_slice(), Rights::ours()).unwrap();
+    unpack(root.path(), builder.into_inner().unwrap().as_slice(), Privileges::current()).unwrap();
     let file = root.path().join("file").metadata().unwrap();
     assert_eq!((file.mtime(), file.mode() & 0o7777), (0, 0o640));
-    if Rights::ours() == Rights::Root {
+    if Privileges::current() == Privileges::Root {
         assert_eq!((file.uid(), file.gid()), (0, 0));
     }
 }
 
 #[test]
-fn whiteouts_become_what_overlayfs_reads() {
+fn converts_whiteouts_to_overlayfs_format() {
     if is_root() {
         check(
             &["d etc/", "f etc/.wh.gone ", "d var/", "f var/.wh..wh..opq ", "f var/new x"],
@@ -151,9 +156,9 @@ fn whiteouts_become_what_overlayfs_reads() {
 }
 
 #[test]
-fn a_plain_user_unpacks_what_a_plain_user_may() {
+fn unprivileged_skips_devices_and_uses_user_xattrs() {
     check_as(
-        Rights::User,
+        Privileges::User,
         &["c dev/null", "d etc/", "f etc/.wh.gone ", "d var/", "f var/.wh..wh..opq ", "f var/new x"],
         expect![[r#"
             dev/
@@ -166,7 +171,7 @@ fn a_plain_user_unpacks_what_a_plain_user_may() {
 }
 
 #[test]
-fn a_plain_user_keeps_away_from_what_only_root_can_set() {
+fn unprivileged_ignores_owners_and_keeps_directories_writable() {
     let dir = tempfile::tempdir().unwrap();
     let mut builder = tar::Builder::new(Vec::new());
     let mut append = |path: &str, kind, mode, data: &[u8]| {
@@ -180,15 +185,15 @@ fn a_plain_user_keeps_away_from_what_only_root_can_set() {
     };
     append("closed/", EntryType::Directory, 0o555, b"");
     append("closed/file", EntryType::Regular, 0o4711, b"x");
-    unpack(dir.path(), builder.into_inner().unwrap().as_slice(), Rights::User).unwrap();
+    unpack(dir.path(), builder.into_inner().unwrap().as_slice(), Privileges::User).unwrap();
     let meta = |path: &str| dir.path().join(path).symlink_metadata().unwrap();
-    let ours = rustix::process::geteuid().as_raw();
-    assert_eq!((meta("closed").uid(), meta("closed").mode() & 0o7777), (ours, 0o755));
-    assert_eq!((meta("closed/file").uid(), meta("closed/file").mode() & 0o7777), (ours, 0o4711));
+    let uid = rustix::process::geteuid().as_raw();
+    assert_eq!((meta("closed").uid(), meta("closed").mode() & 0o7777), (uid, 0o755));
+    assert_eq!((meta("closed/file").uid(), meta("closed/file").mode() & 0o7777), (uid, 0o4711));
 }
 
 #[test]
-fn an_own_entry_wins_over_a_whiteout_of_its_name() {
+fn entry_overrides_whiteout_of_same_name() {
     if is_root() {
         check(
             &["f keep x", "f .wh.keep "],
@@ -200,7 +205,7 @@ fn an_own_entry_wins_over_a_whiteout_of_its_name() {
 }
 
 #[test]
-fn a_later_entry_replaces_an_earlier_one() {
+fn later_entry_replaces_earlier_entry() {
     check(
         &["f a one", "d a/", "f a/b two", "f c x", "l c a"],
         expect![[r#"
@@ -212,7 +217,7 @@ fn a_later_entry_replaces_an_earlier_one() {
 }
 
 #[test]
-fn paths_that_go_up_are_refused() {
+fn rejects_path_traversal() {
     check(
         &["f ../victim owned"],
         expect![[r#"
@@ -272,7 +277,7 @@ fn absolute_paths_and_links_stay_inside() {
 }
 
 #[test]
-fn a_link_is_replaced_and_not_written_through() {
+fn replaces_symlink_without_following_it() {
     check(
         &["l file ../victim", "f file owned"],
         expect![[r#"
@@ -282,19 +287,19 @@ fn a_link_is_replaced_and_not_written_through() {
 }
 
 #[test]
-fn a_name_that_is_longer_than_any_is_refused() {
+fn rejects_oversized_entry_name() {
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(EntryType::GNULongName);
     header.set_size(2 << 20);
     header.set_cksum();
     let endless = header.as_bytes().chain(io::repeat(b'a').take(2 << 20));
     let root = tempfile::tempdir().unwrap();
-    let refusal = unpack(root.path(), endless, Rights::ours()).unwrap_err().to_string();
-    assert!(refusal.contains("more than 1024 KiB about one file"), "{refusal}");
+    let error = unpack(root.path(), endless, Privileges::current()).unwrap_err().to_string();
+    assert!(error.contains("1024 KiB"), "{error}");
 }
 
 #[test]
-fn every_compression_is_known_by_its_first_bytes() {
+fn detects_compression_by_magic_bytes() {
     let plain = layer(&["f a x"]);
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     io::Write::write_all(&mut gzip, &plain).unwrap();

@@ -1,4 +1,4 @@
-//! One pull's conversation with a registry, which may break off and go on.
+//! The registry session of one pull, with retries and resumable transfers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,22 +17,23 @@ use super::PullOptions;
 use super::failure::{self, Interruption};
 use crate::ImageError;
 
-/// How often a registry is asked that does not answer, and the pause after the first time; it doubles.
-const TRIES_MAX: u32 = 4;
-const PAUSE_MIN: Duration = Duration::from_millis(500);
+/// Maximum number of attempts after transient errors, and the initial retry backoff, which doubles each time.
+const ATTEMPTS_MAX: u32 = 4;
+const RETRY_BACKOFF_INITIAL: Duration = Duration::from_millis(500);
 
 pub(super) struct Session<'a> {
     client: Client,
     image: &'a Reference,
     auth: RegistryAuth,
-    /// Something else is there if the registry does not answer: it is asked only once.
-    has_alternative: bool,
+    /// Whether a cached image can be used instead. If so, the manifest request is not retried.
+    has_fallback: bool,
 }
 
-/// What a registry says of an image.
+/// The manifest and configuration of an image in a registry.
 pub(super) struct Description {
     pub(super) manifest: OciImageManifest,
-    /// Of what the image's name stands for: of the list, if there is one manifest for each kind of machine.
+    /// The digest that the reference resolves to. For a multi-platform image, this is the digest of the
+    /// manifest list.
     pub(super) digest: String,
     /// The image's configuration.
     pub(super) config: Vec<u8>,
@@ -43,32 +44,35 @@ impl<'a> Session<'a> {
         image: &'a Reference,
         credentials: Option<&RegistryCredentials>,
         options: &PullOptions,
-        has_alternative: bool,
+        has_fallback: bool,
     ) -> Result<Self, ImageError> {
-        let auth = credentials.map_or(RegistryAuth::Anonymous, |known| {
-            RegistryAuth::Basic(known.user.clone(), known.password.clone())
+        let auth = credentials.map_or(RegistryAuth::Anonymous, |credentials| {
+            RegistryAuth::Basic(credentials.user.clone(), credentials.password.clone())
         });
-        let client = options.registries.client(image, options.inactivity);
+        let client = options.registries.client(image, options.inactivity_timeout);
         let client = client.map_err(|error| failure::explain(image, &auth, &error))?;
-        Ok(Self { client, image, auth, has_alternative })
+        Ok(Self { client, image, auth, has_fallback })
     }
 
-    /// Asks for everything but the layers.
+    /// Fetches the manifest and configuration.
     pub(super) async fn describe(&self) -> Result<Description, ImageError> {
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
-            match self.ask().await {
+            match self.try_describe().await {
                 Ok(description) => return Ok(description),
-                Err(error) if !self.has_alternative && failure::may_pass(&error) && tries + 1 < TRIES_MAX => {
-                    pause(&mut tries).await;
+                Err(error)
+                    if !self.has_fallback && failure::is_transient(&error) && attempts + 1 < ATTEMPTS_MAX =>
+                {
+                    back_off(&mut attempts).await;
                 }
                 Err(error) => return Err(self.explain(&error)),
             }
         }
     }
 
-    async fn ask(&self) -> Result<Description, OciDistributionError> {
-        // The client would go on without a token that it is refused, and be told less of the reason.
+    async fn try_describe(&self) -> Result<Description, OciDistributionError> {
+        // Authenticate explicitly. Otherwise the client continues without a token if it is denied one, and
+        // later gets a less specific error.
         self.client.auth(self.image, &self.auth, RegistryOperation::Pull).await?;
         let found = self.client.pull_image_manifest_and_list_digest(self.image, &self.auth).await?;
         let (manifest, digest, list_digest) = found;
@@ -77,47 +81,49 @@ impl<'a> Session<'a> {
         Ok(Description { manifest, digest: list_digest.unwrap_or(digest), config })
     }
 
-    /// Fetches a layer into a new file. Where a transfer breaks off, the next one goes on.
+    /// Downloads a layer into a new file, resuming interrupted transfers.
     pub(super) async fn fetch(&self, layer: &OciDescriptor, path: &Path) -> Result<(), ImageError> {
-        let file = File::create(path).await.map_err(ImageError::io("cannot make", path))?;
-        let mut part = Part { path, file, length: 0, length_max: u64::try_from(layer.size).unwrap_or(0) };
-        let mut tries = 0;
+        let file = File::create(path).await.map_err(ImageError::io("failed to create", path))?;
+        let mut download =
+            Download { path, file, length: 0, length_max: u64::try_from(layer.size).unwrap_or(0) };
+        let mut attempts = 0;
         loop {
-            let length = part.length;
-            match self.go_on(layer, &mut part).await {
+            let length = download.length;
+            match self.resume(layer, &mut download).await {
                 Ok(()) => return Ok(()),
-                Err(Interruption::Here(error)) => return Err(error),
-                Err(Interruption::There(error)) => {
-                    if part.length > length {
-                        tries = 0;
+                Err(Interruption::Local(error)) => return Err(error),
+                Err(Interruption::Remote(error)) => {
+                    if download.length > length {
+                        attempts = 0;
                     }
-                    if !failure::may_pass(&error) || tries + 1 >= TRIES_MAX {
+                    if !failure::is_transient(&error) || attempts + 1 >= ATTEMPTS_MAX {
                         return Err(self.explain(&error));
                     }
-                    tracing::info!(image = %self.image, at = part.length, %error, "a transfer broke off and is taken up again");
-                    pause(&mut tries).await;
+                    tracing::info!(image = %self.image, at = download.length, %error, "layer download interrupted; resuming");
+                    back_off(&mut attempts).await;
                 }
             }
         }
     }
 
-    /// Fetches what is missing of a layer. Its content is checked when it is unpacked, for only there it is whole.
-    async fn go_on(&self, layer: &OciDescriptor, part: &mut Part<'_>) -> Result<(), Interruption> {
-        let mut stream = if part.length == 0 {
+    /// Downloads the remainder of a layer. The digest is verified during unpacking, when the whole content is
+    /// available.
+    async fn resume(&self, layer: &OciDescriptor, download: &mut Download<'_>) -> Result<(), Interruption> {
+        let mut stream = if download.length == 0 {
             self.client.pull_blob_stream(self.image, layer).await?
         } else {
-            match self.client.pull_blob_stream_partial(self.image, layer, part.length, None).await? {
+            match self.client.pull_blob_stream_partial(self.image, layer, download.length, None).await? {
                 BlobResponse::Partial(stream) => stream,
                 BlobResponse::Full(stream) => {
-                    part.begin_anew().await?;
+                    download.restart().await?;
                     stream
                 }
             }
         };
         while let Some(bytes) = stream.next().await {
-            part.append(&bytes.map_err(OciDistributionError::from)?).await?;
+            download.append(&bytes.map_err(OciDistributionError::from)?).await?;
         }
-        Ok(part.file.flush().await.map_err(ImageError::io("cannot write", part.path))?)
+        Ok(download.file.flush().await.map_err(ImageError::io("failed to write", download.path))?)
     }
 
     fn explain(&self, error: &OciDistributionError) -> ImageError {
@@ -125,34 +131,37 @@ impl<'a> Session<'a> {
     }
 }
 
-/// As much of a layer as is here.
-struct Part<'a> {
+/// A partially downloaded layer.
+struct Download<'a> {
     path: &'a Path,
     file: File,
     length: u64,
     length_max: u64,
 }
 
-impl Part<'_> {
+impl Download<'_> {
     async fn append(&mut self, bytes: &[u8]) -> Result<(), ImageError> {
         self.length += bytes.len() as u64;
         if self.length > self.length_max {
-            return Err(ImageError::malformed("layer", "the registry sends more than its manifest says"));
+            return Err(ImageError::malformed(
+                "layer",
+                "the registry sent more data than the manifest specifies",
+            ));
         }
-        self.file.write_all(bytes).await.map_err(ImageError::io("cannot write", self.path))
+        self.file.write_all(bytes).await.map_err(ImageError::io("failed to write", self.path))
     }
 
-    async fn begin_anew(&mut self) -> Result<(), ImageError> {
+    async fn restart(&mut self) -> Result<(), ImageError> {
         self.length = 0;
-        let emptied = async {
+        let truncate = async {
             self.file.set_len(0).await?;
             self.file.rewind().await.map(drop)
         };
-        emptied.await.map_err(ImageError::io("cannot write", self.path))
+        truncate.await.map_err(ImageError::io("failed to write", self.path))
     }
 }
 
-async fn pause(tries: &mut u32) {
-    tokio::time::sleep(PAUSE_MIN * (1 << *tries)).await;
-    *tries += 1;
+async fn back_off(attempts: &mut u32) {
+    tokio::time::sleep(RETRY_BACKOFF_INITIAL * (1 << *attempts)).await;
+    *attempts += 1;
 }

@@ -1,4 +1,4 @@
-//! A registry of a few lines, asked by the real client.
+//! Tests the real registry client against a minimal registry.
 
 use super::*;
 use crate::config::{ImageConfig, RootFs};
@@ -11,10 +11,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
 const MANIFEST_TYPE: &str = "application/vnd.docker.distribution.manifest.v2+json";
-/// `user:secret`.
+/// The lower-cased basic authorization header for `user:secret`.
 const BASIC: &str = "authorization: basic dxnlcjpzzwnyzxq=";
 
-/// Serves the image `web:v1`, and counts who asks for blobs.
+/// Serves the image `web:v1` and counts blob requests.
 struct Registry {
     address: String,
     blob_requests: Arc<AtomicUsize>,
@@ -34,16 +34,16 @@ impl Registry {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         gzip.write_all(&layer).unwrap();
         let packed = gzip.finish().unwrap();
-        let rootfs = RootFs { kind: "layers".into(), diff_ids: vec![digest::of(&layer)] };
+        let rootfs = RootFs { kind: "layers".into(), diff_ids: vec![digest::sha256(&layer)] };
         let config = serde_json::to_vec(&ImageConfig { rootfs, ..ImageConfig::default() }).unwrap();
         let manifest = serde_json::json!({
             "schemaVersion": 2, "mediaType": MANIFEST_TYPE,
             "config": { "mediaType": "application/vnd.docker.container.image.v1+json",
-                "digest": digest::of(&config), "size": config.len() },
+                "digest": digest::sha256(&config), "size": config.len() },
             "layers": [{ "mediaType": "application/vnd.docker.image.rootfs.diff.tar.gzip",
-                "digest": digest::of(&packed), "size": packed.len() }],
+                "digest": digest::sha256(&packed), "size": packed.len() }],
         });
-        let blob = |bytes: &[u8]| format!("/v2/team/web/blobs/{}", digest::of(bytes));
+        let blob = |bytes: &[u8]| format!("/v2/team/web/blobs/{}", digest::sha256(bytes));
         let served = if tampered { b"something else".to_vec() } else { packed.clone() };
         let files = BTreeMap::from([
             ("/v2/".to_owned(), Vec::new()),
@@ -57,7 +57,7 @@ impl Registry {
         let counter = blob_requests.clone();
         let server = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                answer(stream, &files, private, &counter).await;
+                respond(stream, &files, private, &counter).await;
             }
         });
         Self { address, blob_requests, _server: AbortOnDropHandle::new(server) }
@@ -68,7 +68,7 @@ impl Registry {
     }
 }
 
-async fn answer(
+async fn respond(
     mut stream: TcpStream,
     files: &BTreeMap<String, Vec<u8>>,
     private: bool,
@@ -102,7 +102,7 @@ async fn answer(
     }
 }
 
-fn ann(password: &str) -> RegistryCredentials {
+fn credentials(password: &str) -> RegistryCredentials {
     RegistryCredentials { user: "user".to_owned(), password: password.to_owned() }
 }
 
@@ -113,7 +113,7 @@ fn store() -> (tempfile::TempDir, ImageStore) {
 }
 
 #[tokio::test]
-async fn an_image_comes_from_its_registry_and_its_layers_only_once() {
+async fn pulls_image_and_downloads_layers_once() {
     let registry = Registry::start(false, false).await;
     let (_dir, store) = store();
     let options = PullOptions::default();
@@ -124,9 +124,13 @@ async fn an_image_comes_from_its_registry_and_its_layers_only_once() {
     assert_eq!(fs::read_to_string(file).unwrap(), "world");
     assert_eq!(registry.blob_requests.swap(0, Ordering::SeqCst), 2);
     store.pull(&registry.image(), PullBehavior::Once, None, &options).await.unwrap();
-    assert_eq!(registry.blob_requests.load(Ordering::SeqCst), 0, "the registry is not asked");
+    assert_eq!(registry.blob_requests.load(Ordering::SeqCst), 0, "the registry is not queried");
     store.pull(&registry.image(), PullBehavior::Always, None, &options).await.unwrap();
-    assert_eq!(registry.blob_requests.load(Ordering::SeqCst), 1, "the configuration again, the layer not");
+    assert_eq!(
+        registry.blob_requests.load(Ordering::SeqCst),
+        1,
+        "the configuration is fetched again, but not the layer"
+    );
     let image = registry.image();
     drop(registry);
     store.pull(&image, PullBehavior::Default, None, &options).await.unwrap();
@@ -134,7 +138,7 @@ async fn an_image_comes_from_its_registry_and_its_layers_only_once() {
 }
 
 #[tokio::test]
-async fn what_came_by_a_tag_is_here_by_its_digest_too() {
+async fn image_pulled_by_tag_is_cached_by_digest() {
     let registry = Registry::start(false, false).await;
     let (_dir, store) = store();
     let options = PullOptions::default();
@@ -145,20 +149,20 @@ async fn what_came_by_a_tag_is_here_by_its_digest_too() {
     let same = store.pull(&by_digest, PullBehavior::Default, None, &options).await.unwrap();
     assert_eq!((same.image_id, same.digest), (tagged.image_id, tagged.digest.clone()));
     store.remove(&image).unwrap();
-    assert!(store.get(&by_digest).unwrap().is_some(), "it has a name of its own");
-    let elsewhere = by_digest.replace("/team/", "/others/");
-    store.pull(&elsewhere, PullBehavior::Default, None, &options).await.unwrap_err();
+    assert!(store.get(&by_digest).unwrap().is_some(), "the digest reference is stored separately");
+    let other_repository = by_digest.replace("/team/", "/others/");
+    store.pull(&other_repository, PullBehavior::Default, None, &options).await.unwrap_err();
 }
 
 #[tokio::test]
-async fn a_private_registry_wants_to_know_who_asks() {
+async fn private_registry_requires_credentials() {
     let registry = Registry::start(true, false).await;
     let (_dir, store) = store();
     let options = PullOptions::default();
     let anonymous = store.pull(&registry.image(), PullBehavior::Default, None, &options).await.unwrap_err();
     assert!(anonymous.to_string().contains("needs credentials"), "{anonymous}");
     let pull = async |password| {
-        store.pull(&registry.image(), PullBehavior::Default, Some(&ann(password)), &options).await
+        store.pull(&registry.image(), PullBehavior::Default, Some(&credentials(password)), &options).await
     };
     let wrong = pull("wrong").await.unwrap_err();
     assert!(wrong.to_string().contains("the password of \"user\" may be wrong"), "{wrong}");
@@ -166,7 +170,7 @@ async fn a_private_registry_wants_to_know_who_asks() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_or_not_what_it_says_is_an_error_that_says_so() {
+async fn reports_missing_and_tampered_images() {
     let registry = Registry::start(false, true).await;
     let (_dir, store) = store();
     let options = PullOptions::default();
@@ -179,11 +183,11 @@ async fn what_is_not_there_or_not_what_it_says_is_an_error_that_says_so() {
 }
 
 #[tokio::test]
-async fn a_registry_that_does_not_answer_is_given_up_on() {
+async fn pull_times_out_on_unresponsive_registry() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let image = format!("{}/web", silent.local_addr().unwrap());
     let (_dir, store) = store();
-    let options = PullOptions { deadline: Duration::from_millis(100), ..PullOptions::default() };
+    let options = PullOptions { timeout: Duration::from_millis(100), ..PullOptions::default() };
     let err = store.pull(&image, PullBehavior::Default, None, &options).await.unwrap_err();
     assert!(matches!(err, ImageError::TimedOut { .. }), "{err}");
 }

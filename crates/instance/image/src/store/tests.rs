@@ -1,4 +1,4 @@
-//! Archives in, images out.
+//! Tests for building, loading and removing images.
 
 use barque_runtime::PullBehavior;
 
@@ -50,7 +50,7 @@ fn one_file_layer(name: &str, contents: &str) -> Vec<u8> {
 }
 
 fn config(layers: &[&[u8]]) -> Vec<u8> {
-    let diff_ids: Vec<String> = layers.iter().map(|layer| digest::of(layer)).collect();
+    let diff_ids: Vec<String> = layers.iter().map(|layer| digest::sha256(layer)).collect();
     let config = ImageConfig {
         rootfs: super::super::RootFs { kind: "layers".into(), diff_ids },
         ..ImageConfig::default()
@@ -59,7 +59,7 @@ fn config(layers: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn equal_recipes_give_equal_images_and_share_their_layer() {
+fn equal_recipes_share_image_id_and_layer() {
     let (_dir, store) = store();
     let one = store.build("one", &recipe("x")).unwrap();
     let two = store.build("two", &recipe("x")).unwrap();
@@ -72,7 +72,7 @@ fn equal_recipes_give_equal_images_and_share_their_layer() {
 }
 
 #[test]
-fn a_docker_archive_with_a_linked_layer_loads() {
+fn loads_docker_archive_with_linked_layer() {
     let (dir, store) = store();
     let (base, top) = (one_file_layer("a", "1"), one_file_layer("b", "2"));
     let config = config(&[&base, &top, &base]);
@@ -84,31 +84,34 @@ fn a_docker_archive_with_a_linked_layer_loads() {
     archive(&file, &files, &[("l3/layer.tar", "../l1/layer.tar")]);
     let loaded = store.load_archive(&file, None).unwrap();
     assert_eq!(loaded.iter().map(|i| i.reference.as_str()).collect::<Vec<_>>(), ["web:v1", "web:v2"]);
-    assert_eq!(loaded[0].image_id, digest::of(&config));
+    assert_eq!(loaded[0].image_id, digest::sha256(&config));
     let image = store.get("docker.io/library/web:v2").unwrap().unwrap();
-    assert_eq!(image.layers.len(), 2, "a layer that comes twice is mounted once");
-    assert!(store.layers_dir().join(&image.layers[1]).join("a").exists(), "and where it comes last");
+    assert_eq!(image.layers.len(), 2, "a repeated layer is mounted once");
+    assert!(
+        store.layers_dir().join(&image.layers[1]).join("a").exists(),
+        "a repeated layer keeps its last position"
+    );
 }
 
 #[test]
-fn an_oci_layout_picks_this_machine_and_takes_a_name() {
+fn loads_oci_layout_for_host_platform_with_given_name() {
     let (dir, store) = store();
     let layer = one_file_layer("a", "1");
     let packed = zstd::encode_all(layer.as_slice(), 1).unwrap();
     let config = config(&[&layer]);
-    let blob = |bytes: &[u8]| format!("blobs/sha256/{}", digest::of(bytes).trim_start_matches("sha256:"));
+    let blob = |bytes: &[u8]| format!("blobs/sha256/{}", digest::sha256(bytes).trim_start_matches("sha256:"));
     let manifest = format!(
         r#"{{"config":{{"digest":"{}"}},"layers":[{{"digest":"{}"}}]}}"#,
-        digest::of(&config),
-        digest::of(&packed)
+        digest::sha256(&config),
+        digest::sha256(&packed)
     );
     let inner = format!(
         r#"{{"manifests":[{{"digest":"sha256:{}","platform":{{"os":"plan9","architecture":"mips"}}}},
             {{"digest":"{}"}}]}}"#,
         "0".repeat(64),
-        digest::of(manifest.as_bytes())
+        digest::sha256(manifest.as_bytes())
     );
-    let index = format!(r#"{{"manifests":[{{"digest":"{}"}}]}}"#, digest::of(inner.as_bytes()));
+    let index = format!(r#"{{"manifests":[{{"digest":"{}"}}]}}"#, digest::sha256(inner.as_bytes()));
     let file = dir.path().join("oci.tar");
     let files: [(&str, &[u8]); 5] = [
         ("./index.json", index.as_bytes()),
@@ -119,28 +122,28 @@ fn an_oci_layout_picks_this_machine_and_takes_a_name() {
     ];
     archive(&file, &files, &[]);
     let unnamed = store.load_archive(&file, None).unwrap_err();
-    assert!(unnamed.to_string().contains("say which name"), "{unnamed}");
+    assert!(unnamed.to_string().contains("specify a name"), "{unnamed}");
     let loaded = store.load_archive(&file, Some("mine:v1")).unwrap();
-    assert_eq!(loaded[0].digest, "", "no registry has it");
+    assert_eq!(loaded[0].digest, "", "a loaded image has no registry digest");
     assert!(store.get("mine:v1").unwrap().is_some());
 }
 
 #[test]
-fn content_that_is_not_what_it_says_is_refused_and_leaves_nothing() {
+fn rejects_digest_mismatch_and_cleans_up() {
     let (dir, store) = store();
-    let (said, given) = (one_file_layer("a", "1"), one_file_layer("a", "2"));
-    let config = config(&[&said]);
+    let (declared, actual) = (one_file_layer("a", "1"), one_file_layer("a", "2"));
+    let config = config(&[&declared]);
     let file = dir.path().join("bad.tar");
     let manifest = br#"[{"Config":"c","RepoTags":["bad:1"],"Layers":["l"]}]"#;
-    archive(&file, &[("manifest.json", manifest), ("c", &config), ("l", &given)], &[]);
-    let refused = store.load_archive(&file, None).unwrap_err();
-    assert!(refused.to_string().contains("its content is"), "{refused}");
+    archive(&file, &[("manifest.json", manifest), ("c", &config), ("l", &actual)], &[]);
+    let error = store.load_archive(&file, None).unwrap_err();
+    assert!(error.to_string().contains("content digest is"), "{error}");
     assert_eq!(store.list().unwrap(), []);
     assert_eq!(fs::read_dir(store.layers_dir()).unwrap().count(), 0);
 }
 
 #[test]
-fn layers_in_use_outlive_their_name() {
+fn leased_layers_outlive_their_reference() {
     let (dir, store) = store();
     store.build("used", &recipe("used")).unwrap();
     store.build("unused", &recipe("unused")).unwrap();
@@ -151,29 +154,29 @@ fn layers_in_use_outlive_their_name() {
     assert!(store.remove("used").unwrap());
     assert!(store.remove("unused").unwrap());
     assert!(!store.remove("unused").unwrap());
-    let left: Vec<_> = read_dir(&store.layers_dir()).unwrap();
-    assert_eq!(left, [store.layers_dir().join(&image.layers[0])]);
+    let remaining: Vec<_> = read_dir(&store.layers_dir()).unwrap();
+    assert_eq!(remaining, [store.layers_dir().join(&image.layers[0])]);
     fs::remove_dir(&owner).unwrap();
     store.remove("used").unwrap();
-    assert_eq!(fs::read_dir(store.layers_dir()).unwrap().count(), 0, "a lease ends with its owner");
+    assert_eq!(fs::read_dir(store.layers_dir()).unwrap().count(), 0, "a lease expires with its owner");
 }
 
 #[test]
-fn what_a_crash_left_is_cleared_unless_somebody_is_at_it() {
+fn open_removes_staging_dirs_unless_locked() {
     let (dir, store) = store();
-    let half = store.staging().unwrap();
-    let hold = store.hold().unwrap();
+    let partial = store.create_staging_dir().unwrap();
+    let lock = store.lock_shared().unwrap();
     ImageStore::open(dir.path().join("images")).unwrap();
-    assert!(half.exists());
-    drop(hold);
+    assert!(partial.exists());
+    drop(lock);
     ImageStore::open(dir.path().join("images")).unwrap();
-    assert!(!half.exists());
+    assert!(!partial.exists());
 }
 
 #[tokio::test]
-async fn who_asks_the_registry() {
+async fn pull_behavior_determines_registry_access() {
     let (_dir, store) = store();
-    // Nobody listens on port 1 of this machine, so whoever asks gets an error.
+    // Nothing listens on port 1, so any request to the registry fails.
     let name = "127.0.0.1:1/web:v1";
     let options = PullOptions::default();
     for behavior in

@@ -1,4 +1,4 @@
-//! Whole deliveries, to real sockets.
+//! End-to-end delivery tests with real sockets.
 
 use super::*;
 use crate::destination::Limits;
@@ -10,15 +10,15 @@ use tokio::net::{TcpListener, UdpSocket};
 
 mod endpoint;
 
-fn options(given: &[(&str, &str)]) -> BTreeMap<String, String> {
-    given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+fn options(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
 fn container() -> Container {
     Container {
         id: "0123456789abcdef".into(),
         name: "main".into(),
-        machine_name: "ecs-web-1-main".into(),
+        docker_name: "ecs-web-1-main".into(),
         task: "f00d".into(),
         labels: options(&[("team", "crew")]),
         ..Container::default()
@@ -35,43 +35,44 @@ fn line(number: u64, text: &str) -> LogLine {
     }
 }
 
-/// Delivers lines until all is done. Gives the progress at the end.
+/// Delivers all lines and returns the final progress.
 async fn deliver(delivery: Delivery, lines: impl IntoIterator<Item = LogLine>) -> Progress {
     let (sender, receiver) = mpsc::channel(64);
     let progress = watch::Sender::default();
-    let give = async move {
+    let produce = async move {
         for line in lines {
-            sender.send(line).await.expect("somebody takes lines");
+            sender.send(line).await.expect("the delivery is receiving");
         }
     };
-    tokio::join!(give, delivery.run(receiver, &progress));
+    tokio::join!(produce, delivery.run(receiver, &progress));
     progress.borrow().clone()
 }
 
-fn awslogs(endpoint: &Endpoint, more: &[(&str, &str)]) -> Delivery {
-    awslogs_of(endpoint, &container(), more)
+fn awslogs(endpoint: &Endpoint, extra: &[(&str, &str)]) -> Delivery {
+    awslogs_of(endpoint, &container(), extra)
 }
 
-fn awslogs_of(endpoint: &Endpoint, container: &Container, more: &[(&str, &str)]) -> Delivery {
+fn awslogs_of(endpoint: &Endpoint, container: &Container, extra: &[(&str, &str)]) -> Delivery {
     let access = CloudWatch {
         endpoint: Some(endpoint.url()),
         access_key_id: "AKIA".into(),
         secret_access_key: "secret".into(),
         session_token: String::new(),
     };
-    let own = [("awslogs-group", "app"), ("awslogs-region", "us-east-1"), ("awslogs-stream-prefix", "web")];
-    let given = options(&[&own, more].concat());
-    Delivery::new("awslogs", given, container, Some(&access)).expect("options that are known")
+    let required =
+        [("awslogs-group", "app"), ("awslogs-region", "us-east-1"), ("awslogs-stream-prefix", "web")];
+    let pairs = options(&[&required, extra].concat());
+    Delivery::new("awslogs", pairs, container, Some(&access)).expect("the options are valid")
 }
 
 #[tokio::test]
-async fn every_line_arrives_whatever_the_endpoint_does() {
-    let faults = [Fault::Throttle, Fault::Broken, Fault::CutBefore, Fault::CutAfter];
+async fn delivers_every_line_despite_endpoint_faults() {
+    let faults = [Fault::Throttle, Fault::ServerError, Fault::CutBefore, Fault::CutAfter];
     let endpoint = Endpoint::start(&["app"], &faults).await;
     let lines = (1..=100).map(|number| line(number, &format!("line {number}")));
     let progress = deliver(awslogs(&endpoint, &[]), lines).await;
     assert_eq!(progress, Progress { delivered: LogPosition(100, 0), ..Progress::default() });
-    // What was taken before the answer was lost comes again.
+    // A batch whose response was lost is sent again.
     let mut events = endpoint.events("app", "web/main/f00d");
     assert_eq!(events.len(), 200);
     events.dedup();
@@ -82,7 +83,7 @@ async fn every_line_arrives_whatever_the_endpoint_does() {
 }
 
 #[tokio::test]
-async fn batches_keep_to_what_cloudwatch_logs_takes() {
+async fn batches_respect_cloudwatch_limits() {
     let endpoint = Endpoint::start(&["app"], &[]).await;
     let long = "x".repeat(600_000);
     let short = (1..=25_000).map(|number| line(number, "short"));
@@ -96,11 +97,11 @@ async fn batches_keep_to_what_cloudwatch_logs_takes() {
 }
 
 #[tokio::test]
-async fn a_group_that_is_not_there_is_a_reason_unless_it_may_be_made() {
+async fn missing_group_fails_unless_creation_is_enabled() {
     let endpoint = Endpoint::start(&[], &[]).await;
-    let refusal = awslogs(&endpoint, &[]).prepare().await.unwrap_err().to_string();
+    let error = awslogs(&endpoint, &[]).prepare().await.unwrap_err().to_string();
     let expected = "failed to create Cloudwatch log stream app/web/main/f00d: ResourceNotFoundException: ";
-    assert!(refusal.starts_with(expected), "{refusal}");
+    assert!(error.starts_with(expected), "{error}");
     let mut creating = awslogs(&endpoint, &[("awslogs-create-group", "true")]);
     creating.prepare().await.unwrap();
     creating.prepare().await.unwrap();
@@ -109,39 +110,39 @@ async fn a_group_that_is_not_there_is_a_reason_unless_it_may_be_made() {
 }
 
 #[tokio::test]
-async fn a_stream_that_bears_the_id_of_its_container_waits_for_that() {
+async fn stream_named_after_container_id_waits_for_id() {
     let endpoint = Endpoint::start(&["app"], &[]).await;
     let named = [("awslogs-stream-prefix", ""), ("tag", "web-{{.ID}}"), ("mode", "blocking")];
-    // A container that waits for its driver asks for it before it has an id.
-    let to_be = Container { id: String::new(), ..container() };
-    awslogs_of(&endpoint, &to_be, &named).prepare().await.unwrap();
+    // In blocking mode the driver is prepared before the container has an ID.
+    let without_id = Container { id: String::new(), ..container() };
+    awslogs_of(&endpoint, &without_id, &named).prepare().await.unwrap();
     deliver(awslogs(&endpoint, &named), [line(1, "ahoy")]).await;
     assert_eq!(endpoint.events("app", "web-0123456789ab"), ["ahoy"]);
 }
 
 #[tokio::test]
-async fn what_finds_no_room_is_counted_and_told() {
+async fn overflow_is_counted_and_reported() {
     let endpoint = Endpoint::start(&["app"], &[Fault::Throttle; 3]).await;
     let lines = (1..=1000).map(|number| line(number, "0123456789"));
     let progress = deliver(awslogs(&endpoint, &[("max-buffer-size", "1k")]), lines).await;
     let events = endpoint.events("app", "web/main/f00d");
     let kept = events.iter().filter(|event| *event == "0123456789").count() as u64;
-    assert!(kept >= 102, "as many as there is room for: {kept}");
+    assert!(kept >= 102, "the buffer is filled to capacity: {kept}");
     assert_eq!(progress.dropped_lines, 1000 - kept);
-    let told: u64 = events
+    let reported: u64 = events
         .iter()
         .filter_map(|event| event.strip_prefix("barque: ")?.split(' ').next())
         .map(|count| count.parse::<u64>().unwrap())
         .sum();
-    assert_eq!(told, 1000 - kept);
+    assert_eq!(reported, 1000 - kept);
     assert_eq!(progress.delivered, LogPosition(1000, 0));
 }
 
-/// Never takes anything.
-struct Closed;
+/// A destination that is always unavailable.
+struct UnavailableDestination;
 
 #[async_trait::async_trait]
-impl Destination for Closed {
+impl Destination for UnavailableDestination {
     fn limits(&self) -> Limits {
         let gather = Duration::ZERO;
         Limits {
@@ -150,7 +151,7 @@ impl Destination for Closed {
             overhead_bytes: 0,
             text_bytes_max: 100,
             span_ms_max: u64::MAX,
-            gather,
+            batch_delay: gather,
         }
     }
     async fn prepare(&mut self) -> Result<(), LogDriverError> {
@@ -162,12 +163,13 @@ impl Destination for Closed {
 }
 
 #[tokio::test]
-async fn who_must_lose_nothing_waits_and_is_told_why() {
+async fn blocking_mode_applies_backpressure_and_reports_error() {
     let buffering = Buffering { is_blocking: true, bytes_max: 1000, messages_max: usize::MAX };
-    let delivery = Delivery { destination: Box::new(Closed), buffering, begins: None };
+    let delivery =
+        Delivery { destination: Box::new(UnavailableDestination), buffering, multiline_start: None };
     let (sender, receiver) = mpsc::channel(1);
     let progress = watch::Sender::default();
-    let given = async {
+    let accepted = async {
         for number in 1.. {
             let sent =
                 tokio::time::timeout(Duration::from_millis(500), sender.send(line(number, "0123456789")));
@@ -177,20 +179,20 @@ async fn who_must_lose_nothing_waits_and_is_told_why() {
         }
         0
     };
-    let given = tokio::select! {
-        given = given => given,
+    let accepted = tokio::select! {
+        accepted = accepted => accepted,
         () = delivery.run(receiver, &progress) => 0,
     };
-    assert!((100..110).contains(&given), "{given} lines were taken into a buffer of 100");
-    assert_eq!(*progress.borrow(), Progress { trouble: "closed".into(), ..Progress::default() });
+    assert!((100..110).contains(&accepted), "{accepted} lines were accepted by a buffer of 100");
+    assert_eq!(*progress.borrow(), Progress { error: "closed".into(), ..Progress::default() });
 }
 
 #[tokio::test]
-async fn syslog_gets_a_record_for_each_message() {
+async fn syslog_sends_one_record_per_message() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = format!("udp://{}", socket.local_addr().unwrap());
-    let given = options(&[("syslog-address", &address), ("syslog-format", "rfc5424"), ("tag", "{{.Name}}")]);
-    deliver(Delivery::new("syslog", given, &container(), None).unwrap(), [line(1, "one"), line(2, "two")])
+    let pairs = options(&[("syslog-address", &address), ("syslog-format", "rfc5424"), ("tag", "{{.Name}}")]);
+    deliver(Delivery::new("syslog", pairs, &container(), None).unwrap(), [line(1, "one"), line(2, "two")])
         .await;
     let mut buffer = [0; 1000];
     for text in ["one", "two"] {
@@ -204,11 +206,11 @@ async fn syslog_gets_a_record_for_each_message() {
 }
 
 #[tokio::test]
-async fn graylog_gets_packed_json() {
+async fn gelf_sends_compressed_json() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = format!("udp://{}", socket.local_addr().unwrap());
-    let given = options(&[("gelf-address", &address), ("labels", "team,none")]);
-    deliver(Delivery::new("gelf", given, &container(), None).unwrap(), [line(1, "ahoy")]).await;
+    let pairs = options(&[("gelf-address", &address), ("labels", "team,none")]);
+    deliver(Delivery::new("gelf", pairs, &container(), None).unwrap(), [line(1, "ahoy")]).await;
     let mut buffer = [0; 2000];
     let read = socket.recv(&mut buffer).await.unwrap();
     let mut text = String::new();
@@ -219,14 +221,14 @@ async fn graylog_gets_packed_json() {
 }
 
 #[tokio::test]
-async fn fluentd_answers_for_each_batch() {
+async fn fluentd_resends_unacknowledged_batch() {
     type Batch = (String, Vec<(u64, BTreeMap<String, String>)>, BTreeMap<String, serde_json::Value>);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let given = options(&[("fluentd-address", &address), ("fluentd-request-ack", "true"), ("tag", "app")]);
-    let delivery = Delivery::new("fluentd", given, &container(), None).unwrap();
+    let pairs = options(&[("fluentd-address", &address), ("fluentd-request-ack", "true"), ("tag", "app")]);
+    let delivery = Delivery::new("fluentd", pairs, &container(), None).unwrap();
     let serve = async {
-        // The first connection is cut before anything is answered: the batch comes again.
+        // Close the first connection without an acknowledgement, so that the batch is resent.
         drop(listener.accept().await.unwrap());
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut buffer = vec![0; 10_000];
@@ -244,24 +246,24 @@ async fn fluentd_answers_for_each_batch() {
 }
 
 #[tokio::test]
-async fn fluentd_gets_fractions_of_seconds_if_it_wants_them() {
+async fn fluentd_supports_sub_second_precision() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let given = options(&[("fluentd-address", &address), ("fluentd-sub-second-precision", "true")]);
-    let delivery = Delivery::new("fluentd", given, &container(), None).unwrap();
+    let pairs = options(&[("fluentd-address", &address), ("fluentd-sub-second-precision", "true")]);
+    let delivery = Delivery::new("fluentd", pairs, &container(), None).unwrap();
     let serve = async {
         let mut bytes = Vec::new();
         listener.accept().await.unwrap().0.read_to_end(&mut bytes).await.unwrap();
         bytes
     };
     let (bytes, _) = tokio::join!(serve, deliver(delivery, [line(1, "ahoy")]));
-    // An extension of 8 bytes, of type 0: 1 796 900 000 seconds and a thousandth.
+    // An 8-byte extension of type 0: 1 796 900 000 seconds and one millisecond.
     let time = [&[0xd7, 0][..], &1_796_900_000_u32.to_be_bytes(), &1_000_000_u32.to_be_bytes()].concat();
     assert!(bytes.windows(time.len()).any(|window| window == time), "{bytes:x?}");
 }
 
 #[tokio::test]
-async fn what_waits_can_be_bounded_by_its_number() {
+async fn buffer_enforces_message_limit() {
     let buffer = Buffer::new(Buffering { is_blocking: false, bytes_max: 1000, messages_max: 2 });
     for number in 1..=4 {
         let message = Message {
@@ -281,9 +283,9 @@ async fn what_waits_can_be_bounded_by_its_number() {
         overhead_bytes: 0,
         text_bytes_max: 100,
         span_ms_max: u64::MAX,
-        gather: Duration::ZERO,
+        batch_delay: Duration::ZERO,
     };
     let texts: Vec<String> = buffer.take(&limits).await.into_iter().map(|message| message.text).collect();
-    let missing = "barque: 2 lines are missing here: more than 2 messages or 1000 bytes were waiting";
-    assert_eq!(texts, ["line 1", "line 2", missing]);
+    let marker = "barque: 2 log lines were dropped because the buffer exceeded 2 messages or 1000 bytes";
+    assert_eq!(texts, ["line 1", "line 2", marker]);
 }

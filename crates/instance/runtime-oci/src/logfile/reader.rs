@@ -1,4 +1,4 @@
-//! Reads a log, from its oldest line on, and follows it across segments.
+//! Reads a log from its oldest line and follows it across segments.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -13,13 +13,15 @@ use tokio::sync::mpsc;
 
 use super::{segment_path, segments};
 
-/// How long a follower waits at most before it asks again whether the writer is done. Lines come by inotify at once.
-const DONE_CHECK: Duration = Duration::from_millis(500);
+/// Maximum interval between checks for whether the writer has finished. New lines are signalled immediately
+/// by inotify.
+const DONE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The lines that are there now, as `query` says (its `follow` does not matter here).
+/// Returns the existing lines that match `query`, ignoring its `follow` flag.
 ///
 /// # Errors
-/// Of the file system.
+///
+/// Returns an I/O error if a segment cannot be read.
 #[cfg(test)]
 pub(super) fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
     let mut cursor = Cursor::after(dir.to_owned(), query.after)?;
@@ -35,39 +37,40 @@ pub(super) fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
     Ok(lines.into())
 }
 
-/// Sends the lines of a log to `out`, then new ones as they come, until `done` says that nothing more will be written
-/// and everything has been read, or until the receiver is gone.
+/// Sends existing and new lines to `out`. Returns when `done` reports that the writer has finished and all
+/// lines have been read, or when the receiver is dropped.
 ///
 /// # Errors
-/// Of the file system.
+///
+/// Returns an I/O error if the directory cannot be watched or a segment cannot be read.
 pub(crate) async fn follow(
     dir: &Path,
     query: LogQuery,
     out: &mpsc::Sender<LogLine>,
     done: impl Fn() -> bool + Send,
 ) -> io::Result<()> {
-    // Watched before the first look, so that nothing falls between the look and the wait.
+    // Watch before the first read so that no write between reading and waiting is missed.
     let watch = inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC)?;
     inotify::add_watch(&watch, dir, inotify::WatchFlags::MODIFY | inotify::WatchFlags::CREATE)?;
-    // To the reactor an inotify descriptor is like the end of a pipe: it becomes readable, and is read.
+    // The reactor can treat an inotify descriptor like the read end of a pipe.
     let watch = pipe::Receiver::from_owned_fd_unchecked(watch)?;
     let mut cursor = Cursor::after(dir.to_owned(), query.after)?;
-    let mut first = VecDeque::new();
+    let mut tail = VecDeque::new();
     if query.tail != 0 {
         while let Some(line) = cursor.next()? {
-            first.push_back(line);
-            if first.len() > query.tail as usize {
-                first.pop_front();
+            tail.push_back(line);
+            if tail.len() > query.tail as usize {
+                tail.pop_front();
             }
         }
     }
-    for line in first {
+    for line in tail {
         if line.at_ms >= query.since_ms && out.send(line).await.is_err() {
             return Ok(());
         }
     }
     loop {
-        // Asked before reading: what was written before it was done is read below.
+        // Check before reading, so that everything written before the writer finished is read below.
         let finished = done();
         while let Some(line) = cursor.next()? {
             if line.at_ms >= query.since_ms && out.send(line).await.is_err() {
@@ -77,31 +80,33 @@ pub(crate) async fn follow(
         if finished || out.is_closed() {
             return Ok(());
         }
-        if let Ok(ready) = tokio::time::timeout(DONE_CHECK, watch.readable()).await {
+        if let Ok(ready) = tokio::time::timeout(DONE_CHECK_INTERVAL, watch.readable()).await {
             ready?;
-            // What happened does not matter, only that something did.
+            // Drain the events; only the wakeup matters.
             while watch.try_read(&mut [0; 4096]).is_ok_and(|read| read > 0) {}
         }
     }
 }
 
-/// A place in a log. Its positions are the number of a segment and that of a byte in it.
+/// A read position in a log: a segment number and a byte offset.
 struct Cursor {
     dir: PathBuf,
     number: u64,
-    /// Bytes of the segment that were read.
+    /// Byte offset in the current segment.
     read_bytes: u64,
     segment: Option<BufReader<File>>,
-    /// A later segment exists: this one grows no more.
-    ended: bool,
-    /// Start of a line whose end has not been written yet.
+    /// Whether a later segment exists, so that this one no longer grows.
+    is_sealed: bool,
+    /// The start of a line that has not been completely written yet.
     partial: Vec<u8>,
 }
 
 impl Cursor {
-    /// Where that line ended; where the log begins now, if the line's segment has been removed.
+    /// Creates a cursor just after a position, or at the current start of the log if that segment has been
+    /// removed.
     fn after(dir: PathBuf, LogPosition(number, read_bytes): LogPosition) -> io::Result<Self> {
-        let mut cursor = Self { dir, number, read_bytes, segment: None, ended: false, partial: Vec::new() };
+        let mut cursor =
+            Self { dir, number, read_bytes, segment: None, is_sealed: false, partial: Vec::new() };
         match File::open(segment_path(&cursor.dir, number)) {
             Ok(mut file) => {
                 file.seek(SeekFrom::Start(read_bytes))?;
@@ -113,7 +118,7 @@ impl Cursor {
         Ok(cursor)
     }
 
-    /// The next whole line, or `None` if there is none yet.
+    /// Returns the next complete line, or `None` if there is none yet.
     fn next(&mut self) -> io::Result<Option<LogLine>> {
         loop {
             let Some(segment) = &mut self.segment else {
@@ -132,12 +137,12 @@ impl Cursor {
                 }
                 continue;
             }
-            if !self.ended {
-                self.ended = segments(&self.dir).last().is_some_and(|last| *last > self.number);
-                if !self.ended {
+            if !self.is_sealed {
+                self.is_sealed = segments(&self.dir).last().is_some_and(|last| *last > self.number);
+                if !self.is_sealed {
                     return Ok(None);
                 }
-                // It may have grown between the last read and the birth of its successor.
+                // The segment may have grown between the last read and the creation of its successor.
                 continue;
             }
             self.partial.clear();
@@ -147,7 +152,7 @@ impl Cursor {
         }
     }
 
-    /// Goes to the next segment there is. False if there is none.
+    /// Opens the next existing segment. Returns `false` if there is none.
     fn advance(&mut self) -> io::Result<bool> {
         for number in segments(&self.dir) {
             if number <= self.number {
@@ -157,11 +162,11 @@ impl Cursor {
                 Ok(file) => {
                     self.number = number;
                     self.read_bytes = 0;
-                    self.ended = false;
+                    self.is_sealed = false;
                     self.segment = Some(BufReader::new(file));
                     return Ok(true);
                 }
-                // Removed by rotation in this very moment.
+                // Rotation removed the segment concurrently.
                 Err(err) if err.kind() == io::ErrorKind::NotFound => {}
                 Err(err) => return Err(err),
             }

@@ -1,4 +1,4 @@
-//! A writer and its readers.
+//! Tests for the log writer and readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,14 +9,14 @@ use tokio::sync::mpsc;
 use super::reader::read;
 use super::*;
 
-const SMALL: Rotation = Rotation { segment_bytes: 100, segments: 3, keeps_undelivered: false };
+const SMALL: Rotation = Rotation { segment_bytes: 100, segments: 3, retains_undelivered: false };
 
 fn texts(lines: &[LogLine]) -> Vec<String> {
     lines.iter().map(|line| String::from_utf8_lossy(&line.bytes).into_owned()).collect()
 }
 
 #[test]
-fn lines_come_back_as_written_with_time_and_source() {
+fn round_trips_lines_with_time_and_source() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
     log.write(LogSource::Stdout, 5, b"one\ntw").unwrap();
@@ -36,23 +36,23 @@ fn lines_come_back_as_written_with_time_and_source() {
 }
 
 #[test]
-fn a_query_narrows_by_time_and_count() {
+fn query_filters_by_time_and_tail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
     for at_ms in 1..=9 {
         log.write(LogSource::Stdout, at_ms, format!("{at_ms}\n").as_bytes()).unwrap();
     }
-    let narrowed = |since_ms, tail| {
+    let query_text = |since_ms, tail| {
         texts(&read(dir.path(), LogQuery { since_ms, tail, ..LogQuery::default() }).unwrap()).join(" ")
     };
-    assert_eq!(narrowed(0, 2), "8 9");
-    assert_eq!(narrowed(7, 0), "7 8 9");
-    assert_eq!(narrowed(7, 2), "8 9");
-    assert_eq!(narrowed(0, 100), "1 2 3 4 5 6 7 8 9");
+    assert_eq!(query_text(0, 2), "8 9");
+    assert_eq!(query_text(7, 0), "7 8 9");
+    assert_eq!(query_text(7, 2), "8 9");
+    assert_eq!(query_text(0, 100), "1 2 3 4 5 6 7 8 9");
 }
 
 #[test]
-fn long_lines_are_split_and_lose_nothing() {
+fn splits_long_lines_without_loss() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = LogWriter::open(dir.path(), Rotation::default()).unwrap();
     let long = "x".repeat(3 * LINE_BYTES_MAX + 7);
@@ -64,11 +64,15 @@ fn long_lines_are_split_and_lose_nothing() {
     assert_eq!(lines.concat(), format!("{long}next{long}"));
     assert!(lines.contains(&"next".to_owned()));
     let whole = read(dir.path(), LogQuery::default()).unwrap().into_iter().filter(|line| !line.is_partial);
-    assert_eq!(whole.map(|line| line.bytes.len()).collect::<Vec<_>>(), [7, 4, 7], "the ends of three lines");
+    assert_eq!(
+        whole.map(|line| line.bytes.len()).collect::<Vec<_>>(),
+        [7, 4, 7],
+        "only the last part of each line is complete"
+    );
 }
 
 #[test]
-fn reading_goes_on_after_a_position_whatever_has_been_removed_since() {
+fn resumes_after_position_across_rotation() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = LogWriter::open(dir.path(), SMALL).unwrap();
     let mut write = |number: u32| log.write(LogSource::Stdout, 1, format!("line {number}\n").as_bytes());
@@ -79,35 +83,39 @@ fn reading_goes_on_after_a_position_whatever_has_been_removed_since() {
         assert_eq!(after(line.position), all[at + 1..]);
     }
     (30..60).for_each(|number| write(number).unwrap());
-    assert_eq!(after(all[0].position), after(LogPosition::default()), "its segment has gone");
+    assert_eq!(
+        after(all[0].position),
+        after(LogPosition::default()),
+        "reading restarts at the oldest segment"
+    );
 }
 
 #[test]
-fn a_log_that_keeps_what_was_not_delivered_fills_up() {
+fn log_retaining_undelivered_lines_becomes_full() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = LogWriter::open(dir.path(), Rotation { keeps_undelivered: true, ..SMALL }).unwrap();
+    let mut log = LogWriter::open(dir.path(), Rotation { retains_undelivered: true, ..SMALL }).unwrap();
     let mut written = 0;
     let mut fill = || {
         while !log.is_full() {
             log.write(LogSource::Stdout, 1, format!("line {written}\n").as_bytes()).unwrap();
             written += 1;
         }
-        // The last words of a container that ends are written in any case.
+        // The final output of an exiting container is written even if the log is full.
         log.write(LogSource::Stdout, 1, format!("line {written}\n").as_bytes()).unwrap();
         written += 1;
         written
     };
     let first = fill();
     let lines = read(dir.path(), LogQuery::default()).unwrap();
-    assert_eq!(lines.len(), first, "none is lost");
+    assert_eq!(lines.len(), first, "no line is lost");
     mark_delivered(dir.path(), lines[first - 1].position).unwrap();
-    assert!(fill() > first, "there is room again");
+    assert!(fill() > first, "delivery frees space");
     let rest = LogQuery { after: lines[first - 1].position, ..LogQuery::default() };
     assert_eq!(texts(&read(dir.path(), rest).unwrap())[0], format!("line {first}"));
 }
 
 #[test]
-fn old_segments_go_and_a_new_writer_goes_on() {
+fn rotates_segments_and_resumes_after_reopen() {
     let dir = tempfile::tempdir().unwrap();
     for start in [0, 100] {
         let mut log = LogWriter::open(dir.path(), SMALL).unwrap();
@@ -118,13 +126,13 @@ fn old_segments_go_and_a_new_writer_goes_on() {
     assert_eq!(segments(dir.path()).len(), SMALL.segments);
     let lines = texts(&read(dir.path(), LogQuery::default()).unwrap());
     let first: usize = lines[0].trim_start_matches("line ").parse().unwrap();
-    assert!(first > 100, "the oldest are gone: {first}");
+    assert!(first > 100, "the oldest lines are removed: {first}");
     let expect: Vec<String> = (first..200).map(|n| format!("line {n}")).collect();
     assert_eq!(lines, expect);
 }
 
 #[tokio::test]
-async fn a_follower_sees_every_line_across_segments_and_then_ends() {
+async fn follow_reads_all_segments_then_ends() {
     let dir = tempfile::tempdir().unwrap();
     let keep_all = Rotation { segment_bytes: 100, segments: 1000, ..SMALL };
     let mut log = LogWriter::open(dir.path(), keep_all).unwrap();
@@ -150,7 +158,7 @@ async fn a_follower_sees_every_line_across_segments_and_then_ends() {
 }
 
 #[tokio::test]
-async fn a_follower_ends_with_its_receiver() {
+async fn follow_ends_when_receiver_is_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let _log = LogWriter::open(dir.path(), SMALL).unwrap();
     let (sender, receiver) = mpsc::channel(1);

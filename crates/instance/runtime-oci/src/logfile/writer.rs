@@ -1,4 +1,4 @@
-//! Writes a log: splits bytes into lines, stamps them, rotates.
+//! Writes a log: splits output into lines, timestamps them and rotates segments.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -6,27 +6,27 @@ use std::path::{Path, PathBuf};
 
 use barque_runtime::LogSource;
 
-use super::{LINE_BYTES_MAX, segment_path, segments, undelivered};
+use super::{LINE_BYTES_MAX, first_undelivered, segment_path, segments};
 
-/// When to start a new segment, and how many to keep.
+/// The rotation policy of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rotation {
-    /// A segment that has grown to this is followed by a new one.
+    /// Size in bytes at which a new segment is started.
     pub segment_bytes: u64,
-    /// Segments kept, the current one included; at least 1.
+    /// Number of segments to retain, including the current one; at least 1.
     pub segments: usize,
-    /// No segment goes before all its lines are delivered ([`super::mark_delivered`]).
-    pub keeps_undelivered: bool,
+    /// Whether to retain a segment until all its lines are delivered ([`super::mark_delivered`]).
+    pub retains_undelivered: bool,
 }
 
 impl Default for Rotation {
     /// 5 segments of 10 MiB.
     fn default() -> Self {
-        Self { segment_bytes: 10 << 20, segments: 5, keeps_undelivered: false }
+        Self { segment_bytes: 10 << 20, segments: 5, retains_undelivered: false }
     }
 }
 
-/// The one writer of a log.
+/// The single writer of a log.
 #[derive(Debug)]
 pub(crate) struct LogWriter {
     dir: PathBuf,
@@ -34,15 +34,16 @@ pub(crate) struct LogWriter {
     file: File,
     number: u64,
     written: u64,
-    /// Bytes after the last line end, by source.
+    /// Bytes after the last newline, per source.
     partial: [Vec<u8>; 2],
 }
 
 impl LogWriter {
-    /// Opens the log in `dir`, making it if it is not there; goes on after what is in it.
+    /// Opens or creates the log in `dir` for appending.
     ///
     /// # Errors
-    /// Of the file system.
+    ///
+    /// Returns an I/O error if the directory or segment cannot be opened.
     pub(crate) fn open(dir: &Path, rotation: Rotation) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let number = segments(dir).last().copied().unwrap_or(1);
@@ -51,10 +52,11 @@ impl LogWriter {
         Ok(Self { dir: dir.to_owned(), rotation, file, number, written, partial: Default::default() })
     }
 
-    /// Takes bytes as they came from the container, read at `at_ms` (Unix time in milliseconds).
+    /// Appends raw container output that was read at `at_ms` (Unix time in milliseconds).
     ///
     /// # Errors
-    /// Of the file system; the lines it concerns are lost, later ones are tried again.
+    ///
+    /// Returns an I/O error if the write fails. The affected lines are lost, but later writes may succeed.
     pub(crate) fn write(&mut self, source: LogSource, at_ms: u64, mut bytes: &[u8]) -> io::Result<()> {
         let mut out = Vec::with_capacity(bytes.len() + 64);
         let mut partial = std::mem::take(&mut self.partial[index(source)]);
@@ -74,10 +76,11 @@ impl LogWriter {
         self.append(&out)
     }
 
-    /// Writes what has no line end yet; called when a source has ended.
+    /// Flushes an unterminated final line. Call this when a source is closed.
     ///
     /// # Errors
-    /// Of the file system.
+    ///
+    /// Returns an I/O error if the write fails.
     pub(crate) fn finish(&mut self, source: LogSource, at_ms: u64) -> io::Result<()> {
         let partial = std::mem::take(&mut self.partial[index(source)]);
         if partial.is_empty() {
@@ -88,14 +91,15 @@ impl LogWriter {
         self.append(&out)
     }
 
-    /// Whether it is full of lines that nobody has delivered: then whoever writes should wait. Others make room by themselves.
+    /// Returns whether the log is full of undelivered lines, in which case the caller should wait. A log that
+    /// does not retain undelivered lines is never full.
     #[must_use]
     pub(crate) fn is_full(&self) -> bool {
-        if !self.rotation.keeps_undelivered || self.written < self.rotation.segment_bytes {
+        if !self.rotation.retains_undelivered || self.written < self.rotation.segment_bytes {
             return false;
         }
         let numbers = segments(&self.dir);
-        numbers.len() >= self.rotation.segments && numbers.first() >= Some(&undelivered(&self.dir))
+        numbers.len() >= self.rotation.segments && numbers.first() >= Some(&first_undelivered(&self.dir))
     }
 
     fn append(&mut self, lines: &[u8]) -> io::Result<()> {
@@ -117,7 +121,8 @@ impl LogWriter {
         self.written = 0;
         let numbers = segments(&self.dir);
         let surplus = numbers.len().saturating_sub(self.rotation.segments.max(1));
-        let kept_from = if self.rotation.keeps_undelivered { undelivered(&self.dir) } else { u64::MAX };
+        let kept_from =
+            if self.rotation.retains_undelivered { first_undelivered(&self.dir) } else { u64::MAX };
         for number in numbers[..surplus].iter().filter(|number| **number < kept_from) {
             fs::remove_file(segment_path(&self.dir, *number))?;
         }
@@ -132,22 +137,22 @@ fn index(source: LogSource) -> usize {
     }
 }
 
-fn append_line(out: &mut Vec<u8>, source: LogSource, at_ms: u64, line: &[u8], ends: bool) {
-    // A line of 16 KiB and more that came in one piece is split here.
+fn append_line(out: &mut Vec<u8>, source: LogSource, at_ms: u64, line: &[u8], is_complete: bool) {
+    // Split a line longer than 16 KiB that arrived in a single read.
     let mut rest = line;
     loop {
-        let (part, left) = rest.split_at(rest.len().min(LINE_BYTES_MAX));
-        let letter = match (source, ends && left.is_empty()) {
+        let (part, remainder) = rest.split_at(rest.len().min(LINE_BYTES_MAX));
+        let letter = match (source, is_complete && remainder.is_empty()) {
             (LogSource::Stdout, true) => 'o',
             (LogSource::Stdout, false) => 'O',
             (LogSource::Stderr, true) => 'e',
             (LogSource::Stderr, false) => 'E',
         };
-        // Writing into memory does not fail.
+        // Writing to a `Vec` cannot fail.
         let _ = write!(out, "{at_ms} {letter} ");
         out.extend_from_slice(part);
         out.push(b'\n');
-        rest = left;
+        rest = remainder;
         if rest.is_empty() {
             return;
         }

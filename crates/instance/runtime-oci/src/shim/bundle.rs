@@ -1,4 +1,4 @@
-//! What libcontainer is told: the OCI runtime configuration, and the root file system it names.
+//! Prepares the OCI bundle for libcontainer: the runtime configuration and the root file system.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -8,29 +8,31 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
 use barque_files::open_in_root;
-use barque_host::cgroup::{self, CPU_PERIOD_US, Setup};
+use barque_host::cgroup::{self, CPU_PERIOD_US, CgroupLayout};
 use nix::mount::{MsFlags, mount};
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 use serde_json::{Value, json};
 
 use super::device::{self, Node};
 use super::error::{ShimError, failed};
-use super::together::Together;
+use super::shared::SharedResources;
 use super::user::{self, Identity};
-use super::{capabilities, device_gate, limits, mounts};
+use super::{capabilities, device_filter, limits, mounts};
 use crate::cdi::Hook;
 use crate::layout::{ContainerDir, Network};
 use crate::protocol::CreateContainer;
 
-/// Mounts the layers with a writable one on top. The mount is in the shim's own namespace and ends with it.
-pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, rootless: bool) -> io::Result<()> {
+/// Mounts the image layers with a writable layer on top. The mount is in the shim's mount namespace and
+/// disappears with it.
+pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, is_rootless: bool) -> io::Result<()> {
     let empty = dir.0.join("empty");
     let (upper, work, rootfs) = (dir.0.join("upper"), dir.0.join("work"), dir.rootfs());
     for path in [&empty, &upper, &work, &rootfs] {
         fs::create_dir_all(path)?;
         fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
     }
-    // Descriptors stand for paths here: they are short (all options share one page) and need no escaping.
+    // Refer to paths by descriptor: the names are short (all options must fit in one page) and need no
+    // escaping.
     let by_fd = |path: &Path| -> io::Result<(File, String)> {
         let file = File::open(path)?;
         let name = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -41,31 +43,33 @@ pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, rootless: b
     if lower.is_empty() {
         lower.push(&empty);
     }
-    // As layers are unpacked without root.
-    let attributes = if rootless { ",userxattr" } else { "" };
+    // Matches how layers are unpacked in rootless mode.
+    let attributes = if is_rootless { ",userxattr" } else { "" };
     let options = format!("lowerdir={},upperdir={upper},workdir={work}{attributes}", lower.join(":"));
     std::env::set_current_dir(&spec.layers_dir)?;
-    // Devices in an image must not open the host's: a container's own are in its /dev.
+    // Device nodes in an image must not give access to host devices. The container's own devices are in its
+    // `/dev`.
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::MS_NODEV, Some(options.as_str()));
     std::env::set_current_dir("/")?;
     Ok(mounted?)
 }
 
-/// Looks the user up in the mounted root and makes the working directory, as Docker does.
-pub(super) fn settle(dir: &ContainerDir, spec: &CreateContainer) -> Result<Identity, ShimError> {
+/// Resolves the user in the mounted root and creates the working directory, as Docker does.
+pub(super) fn prepare_root(dir: &ContainerDir, spec: &CreateContainer) -> Result<Identity, ShimError> {
     let root = File::open(dir.rootfs()).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
     let passwd = read_in_root(&root, "etc/passwd");
     let group = read_in_root(&root, "etc/group");
     let identity = user::resolve(&spec.user, &passwd, &group)?;
-    make_working_directory(&root, Path::new(&spec.cwd))?;
+    create_working_directory(&root, Path::new(&spec.cwd))?;
     Ok(identity)
 }
 
-/// A file of the image, links resolved inside of it; empty if there is none that can be read.
+/// Reads a file from the image, resolving symlinks within the image. Returns an empty string if it is
+/// unreadable.
 fn read_in_root(root: &OwnedFd, path: &str) -> String {
     let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    // Not to be held up by a pipe of this name.
+    // `NONBLOCK` avoids hanging if the file is a FIFO.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
     let Ok(file) = rustix::fs::openat2(root, path, flags, Mode::empty(), resolve) else {
         return String::new();
@@ -77,27 +81,27 @@ fn read_in_root(root: &OwnedFd, path: &str) -> String {
     }
 }
 
-fn make_working_directory(root: &OwnedFd, cwd: &Path) -> Result<(), ShimError> {
-    if !cwd.is_absolute() || leads_to_descriptors(cwd) {
+fn create_working_directory(root: &OwnedFd, cwd: &Path) -> Result<(), ShimError> {
+    if !cwd.is_absolute() || may_escape_root(cwd) {
         return Err(ShimError::InvalidWorkingDirectory(cwd.to_owned()));
     }
-    let mut known = PathBuf::new();
+    let mut prefix = PathBuf::new();
     for component in cwd.components() {
         let Component::Normal(name) = component else { continue };
         let failed = failed(format!("create the working directory \"{}\"", cwd.display()));
-        let parent = open_in_root(root, &known).map_err(&failed)?;
+        let parent = open_in_root(root, &prefix).map_err(&failed)?;
         match rustix::fs::mkdirat(&parent, name, Mode::from_raw_mode(0o755)) {
             Ok(()) | Err(rustix::io::Errno::EXIST) => {}
             Err(err) => return Err(failed(err)),
         }
-        known.push(name);
+        prefix.push(name);
     }
     Ok(())
 }
 
-/// Whether a path names somebody's open files, through which the host could be reached before the container has
-/// let go of them.
-fn leads_to_descriptors(cwd: &Path) -> bool {
+/// Returns whether a path may resolve through a process's open files, which could expose the host before the
+/// container has closed them.
+fn may_escape_root(cwd: &Path) -> bool {
     let parts: Vec<String> = cwd
         .components()
         .filter_map(|component| match component {
@@ -112,41 +116,43 @@ fn leads_to_descriptors(cwd: &Path) -> bool {
         || (first == Some("dev") && parts.get(1).is_some_and(|part| part == "fd"))
 }
 
-/// The OCI runtime configuration.
+/// Builds the OCI runtime configuration.
 ///
 /// # Errors
-/// In words: what the container asks for and cannot have here.
+///
+/// Returns a message if the container requests something that this host cannot provide.
 pub(super) fn config(
     dir: &ContainerDir,
     spec: &CreateContainer,
     user: &Identity,
-    setup: &Setup,
-    together: &Together,
+    cgroups: &CgroupLayout,
+    shared: &SharedResources,
 ) -> Result<Value, ShimError> {
-    let is_root = *setup != Setup::Absent;
-    let has_gate = device_gate::is_possible(setup);
-    if is_root && !has_gate && !spec.linux.devices.is_empty() {
+    let is_root = *cgroups != CgroupLayout::Unavailable;
+    let has_device_filter = device_filter::is_supported(cgroups);
+    if is_root && !has_device_filter && !spec.linux.devices.is_empty() {
         return Err(ShimError::NoDeviceControl);
     }
     let devices = device::nodes(&spec.linux.devices)?;
-    let (made, mounted): (Vec<Node>, Vec<Node>) =
-        devices.into_iter().partition(|device| device.can_be_made(is_root));
-    let others = if spec.privileged && is_root { device::others(&made) } else { Vec::new() };
-    let capabilities = capabilities::granted(spec, has_gate)?;
-    if together.first_process.is_some() && !spec.privileged {
-        keep_from_first_process(&capabilities)?;
+    let (created, mounted): (Vec<Node>, Vec<Node>) =
+        devices.into_iter().partition(|device| device.can_be_created(is_root));
+    let host_devices =
+        if spec.privileged && is_root { device::remaining_host_devices(&created) } else { Vec::new() };
+    let capabilities = capabilities::granted(spec, has_device_filter)?;
+    if shared.pause_pid.is_some() && !spec.privileged {
+        reject_ptrace(&capabilities)?;
     }
     let network = match spec.record.network {
         Network::Host => None,
         Network::Bridge | Network::None => Some(json!({ "type": "network" })),
         Network::Task => Some(json!({ "type": "network", "path": spec.network_path })),
     };
-    let mounts = mounts::all(dir, spec, setup, together, mounted.iter().map(Node::mount))?;
+    let mounts = mounts::all(dir, spec, cgroups, shared, mounted.iter().map(Node::mount))?;
     let mut linux = json!({
-        "namespaces": together.namespaces(network),
+        "namespaces": shared.namespaces(network),
         "cgroupsPath": spec.record.cgroup,
-        "devices": made.iter().chain(&others).map(Node::node).collect::<Vec<Value>>(),
-        "resources": resources(spec, setup, has_gate.then(|| made.iter().chain(&mounted)))?,
+        "devices": created.iter().chain(&host_devices).map(Node::node).collect::<Vec<Value>>(),
+        "resources": resources(spec, cgroups, has_device_filter.then(|| created.iter().chain(&mounted)))?,
         "sysctl": system_controls(spec),
     });
     if !spec.privileged {
@@ -154,8 +160,8 @@ pub(super) fn config(
         linux["readonlyPaths"] =
             json!(["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]);
     }
-    let confinement = Confinement::of(&spec.linux.security_options)?;
-    let groups: Vec<u32> = user.groups.iter().chain(&spec.of_gpus.additional_gids).copied().collect();
+    let confinement = Confinement::parse(&spec.linux.security_options)?;
+    let groups: Vec<u32> = user.groups.iter().chain(&spec.gpu_edits.additional_gids).copied().collect();
     Ok(json!({
         "ociVersion": "1.0.2",
         "process": {
@@ -164,23 +170,23 @@ pub(super) fn config(
             "args": spec.args,
             "env": environment(spec, user),
             "cwd": spec.cwd,
-            // The empty sets clear what the agent may have inherited (CVE-2022-29162).
+            // The empty sets clear capabilities that the agent may have inherited (CVE-2022-29162).
             "capabilities": { "bounding": capabilities, "effective": capabilities, "permitted": capabilities,
                 "inheritable": [], "ambient": [] },
-            "rlimits": limits::of(&spec.linux.ulimits, is_root)?,
-            "noNewPrivileges": confinement.gains_no_rights,
+            "rlimits": limits::rlimits(&spec.linux.ulimits, is_root)?,
+            "noNewPrivileges": confinement.no_new_privileges,
             "apparmorProfile": confinement.profile,
         },
         "root": { "path": dir.rootfs(), "readonly": spec.readonly_root },
         "hostname": spec.hostname,
         "mounts": mounts,
         "annotations": spec.labels,
-        "hooks": hooks(&spec.of_gpus.hooks),
+        "hooks": hooks(&spec.gpu_edits.hooks),
         "linux": linux,
     }))
 }
 
-/// Files and directories of the kernel that unprivileged containers see as empty, as with Docker.
+/// Returns the kernel paths that are masked in unprivileged containers, as in Docker.
 fn masked_paths() -> Vec<PathBuf> {
     let fixed = [
         "/proc/acpi",
@@ -201,32 +207,33 @@ fn masked_paths() -> Vec<PathBuf> {
     fixed.into_iter().map(PathBuf::from).chain(thermal).collect()
 }
 
-/// In a shared PID namespace, each new container begins as a privileged fork of the shim with the host's root directory.
-/// A container with `SYS_PTRACE` could take it over.
-fn keep_from_first_process(capabilities: &[&str]) -> Result<(), ShimError> {
+/// Rejects `SYS_PTRACE` in a shared PID namespace. Each new container there starts as a privileged fork of
+/// the shim with the host's root directory, which a container with that capability could take over.
+fn reject_ptrace(capabilities: &[&str]) -> Result<(), ShimError> {
     if capabilities.contains(&"CAP_SYS_PTRACE") {
         return Err(ShimError::PtraceWithSharedPids);
     }
     Ok(())
 }
 
-/// The OCI runtime configuration without root: no control groups, no ids but one, and the host's view of `/sys` where the
-/// network is the host's, which is not ours to show.
+/// Builds the rootless OCI runtime configuration: no cgroups and a single UID and GID. With host networking,
+/// `/sys` is bind-mounted from the host, because the user namespace may not mount sysfs for that network.
 ///
 /// # Errors
+///
 /// See [`config`].
-pub(super) fn rootless(
+pub(super) fn rootless_config(
     dir: &ContainerDir,
     spec: &CreateContainer,
     user: &Identity,
-    together: &Together,
+    shared: &SharedResources,
 ) -> Result<Value, ShimError> {
-    let mut config = config(dir, spec, user, &Setup::Absent, together)?;
+    let mut config = config(dir, spec, user, &CgroupLayout::Unavailable, shared)?;
     config["process"]["user"] = json!({ "uid": 0, "gid": 0 });
     if let Some(linux) = config["linux"].as_object_mut() {
         linux.remove("resources");
         if let Some(sysctl) = linux.get_mut("sysctl").filter(|sysctl| sysctl.get(PING_GROUPS).is_some()) {
-            // Groups beyond ours do not exist.
+            // Only one group is mapped.
             sysctl[PING_GROUPS] = json!("0 0");
         }
     }
@@ -243,10 +250,11 @@ pub(super) fn rootless(
     Ok(config)
 }
 
-/// Which groups may send pings.
+/// The sysctl that selects which groups may send ICMP echo requests.
 const PING_GROUPS: &str = "net.ipv4.ping_group_range";
 
-/// Parameters of the kernel: with a network of its own, whoever runs in the container may listen on low ports and send pings.
+/// Returns the container's sysctls. With a private network namespace, any user in the container may bind low
+/// ports and send pings.
 fn system_controls(spec: &CreateContainer) -> BTreeMap<&str, &str> {
     let mut controls = BTreeMap::new();
     if spec.record.network != Network::Host {
@@ -273,22 +281,22 @@ fn environment(spec: &CreateContainer, user: &Identity) -> Vec<String> {
     env
 }
 
-/// What the security options of a container come to.
+/// The parsed security options of a container.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Confinement {
-    /// Its programs stay without rights that their files would give them.
-    gains_no_rights: bool,
-    /// Of AppArmor.
+    /// Whether to set `no_new_privs`, which disables setuid bits and file capabilities.
+    no_new_privileges: bool,
+    /// The AppArmor profile.
     profile: Option<String>,
 }
 
 impl Confinement {
-    fn of(options: &[String]) -> Result<Self, ShimError> {
+    fn parse(options: &[String]) -> Result<Self, ShimError> {
         let mut confinement = Self::default();
         for option in options {
             match option.split_once([':', '=']).unwrap_or((option, "")) {
-                ("no-new-privileges", "" | "true") => confinement.gains_no_rights = true,
-                ("no-new-privileges", "false") => confinement.gains_no_rights = false,
+                ("no-new-privileges", "" | "true") => confinement.no_new_privileges = true,
+                ("no-new-privileges", "false") => confinement.no_new_privileges = false,
                 ("apparmor", profile) if !profile.is_empty() => {
                     confinement.profile = Some(profile.to_owned())
                 }
@@ -299,45 +307,47 @@ impl Confinement {
     }
 }
 
-/// Programs of the machine that are run while the container is made, by when. Nothing if there are none: to ask for them takes time.
+/// Groups hooks by lifecycle stage. Returns `None` if there are none, because even an empty hooks section
+/// slows down creation.
 fn hooks(hooks: &[Hook]) -> Option<BTreeMap<&str, Vec<Value>>> {
-    let mut by_time: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+    let mut by_stage: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for Hook { hook_name, path, args, env, timeout } in hooks {
         let hook = json!({ "path": path, "args": args, "env": env, "timeout": timeout });
-        by_time.entry(hook_name).or_default().push(hook);
+        by_stage.entry(hook_name).or_default().push(hook);
     }
-    (!by_time.is_empty()).then_some(by_time)
+    (!by_stage.is_empty()).then_some(by_stage)
 }
 
-/// What its control group lets it have. No `devices` where nobody can keep it from any.
+/// Builds the cgroup resource settings. `devices` is `None` if device access cannot be restricted.
 fn resources<'a>(
     spec: &CreateContainer,
-    setup: &Setup,
+    cgroups: &CgroupLayout,
     devices: Option<impl Iterator<Item = &'a Node>>,
 ) -> Result<Value, ShimError> {
     let limits = &spec.limits;
     let mut resources = json!({});
     if let Some(devices) = devices {
-        let nothing = json!({ "allow": spec.privileged, "access": "rwm" });
-        resources["devices"] = std::iter::once(nothing).chain(devices.map(Node::permission)).collect();
+        let default_rule = json!({ "allow": spec.privileged, "access": "rwm" });
+        resources["devices"] = std::iter::once(default_rule).chain(devices.map(Node::permission)).collect();
     }
-    if setup.has("cpu") {
+    if cgroups.has_controller("cpu") {
         resources["cpu"] = json!({ "shares": limits.cpu_shares });
         if limits.cpu_quota_us > 0 {
             resources["cpu"]["quota"] = json!(limits.cpu_quota_us);
             resources["cpu"]["period"] = json!(CPU_PERIOD_US);
         }
     }
-    if limits.pids > 0 && setup.has("pids") {
+    if limits.pids > 0 && cgroups.has_controller("pids") {
         resources["pids"] = json!({ "limit": limits.pids });
     }
-    if !setup.has("memory") {
+    if !cgroups.has_controller("memory") {
         return Ok(resources);
     }
     if limits.memory_bytes > 0 {
         resources["memory"]["limit"] = json!(limits.memory_bytes);
-        if cgroup::accounts_swap(setup) {
-            // Without a wish no swap beyond the limit: a container that needs more memory is ended and not slowed down.
+        if cgroup::accounts_swap(cgroups) {
+            // Swap is disabled unless requested, so a container that exceeds its memory limit is killed
+            // rather than slowed down.
             resources["memory"]["swap"] = json!(limits.memory_bytes + limits.swap_bytes.unwrap_or_default());
         }
     } else if limits.swap_bytes.is_some() {
@@ -357,22 +367,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn working_directories_that_lead_out_are_known() {
+    fn detects_escaping_working_directories() {
         for bad in
             ["/proc/self/fd/7", "/proc/1/cwd", "/proc/self/root", "/dev/fd/9", "/a/../proc/self/fd/3", "/.."]
         {
-            assert!(leads_to_descriptors(Path::new(bad)), "{bad}");
+            assert!(may_escape_root(Path::new(bad)), "{bad}");
         }
         for good in ["/", "/srv/fd", "/proc", "/root", "/home/web"] {
-            assert!(!leads_to_descriptors(Path::new(good)), "{good}");
+            assert!(!may_escape_root(Path::new(good)), "{good}");
         }
     }
 
     #[test]
-    fn security_options_are_read_as_docker_reads_them() {
+    fn parses_security_options_like_docker() {
         let of = |options: &[&str]| {
             let options: Vec<String> = options.iter().map(|option| (*option).to_owned()).collect();
-            Confinement::of(&options).map(|it| (it.gains_no_rights, it.profile.unwrap_or_default()))
+            Confinement::parse(&options)
+                .map(|confinement| (confinement.no_new_privileges, confinement.profile.unwrap_or_default()))
         };
         assert_eq!(of(&["no-new-privileges", "apparmor:web"]).unwrap(), (true, "web".to_owned()));
         assert_eq!(
@@ -385,26 +396,26 @@ mod tests {
     }
 
     #[test]
-    fn nobody_may_look_into_the_process_that_sees_the_machine() {
-        keep_from_first_process(&["CAP_CHOWN", "CAP_KILL"]).unwrap();
-        keep_from_first_process(&["CAP_CHOWN", "CAP_SYS_PTRACE"]).unwrap_err();
+    fn rejects_sys_ptrace_in_shared_pid_namespace() {
+        reject_ptrace(&["CAP_CHOWN", "CAP_KILL"]).unwrap();
+        reject_ptrace(&["CAP_CHOWN", "CAP_SYS_PTRACE"]).unwrap_err();
     }
 
     #[test]
-    fn a_working_directory_is_made_inside() {
+    fn creates_working_directory_inside_root() {
         let dir = tempfile::tempdir().unwrap();
         let rootfs = dir.path().join("rootfs");
         fs::create_dir(&rootfs).unwrap();
         fs::create_dir(rootfs.join("real")).unwrap();
         std::os::unix::fs::symlink("/real", rootfs.join("link")).unwrap();
         let root = OwnedFd::from(File::open(&rootfs).unwrap());
-        make_working_directory(&root, Path::new("/link/a/b")).unwrap();
+        create_working_directory(&root, Path::new("/link/a/b")).unwrap();
         assert!(rootfs.join("real/a/b").is_dir());
-        make_working_directory(&root, Path::new("relative")).unwrap_err();
+        create_working_directory(&root, Path::new("relative")).unwrap_err();
     }
 
     #[test]
-    fn a_password_file_of_the_host_is_out_of_reach() {
+    fn does_not_follow_symlink_to_host_passwd() {
         let dir = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("/etc/passwd", dir.path().join("passwd")).unwrap();
         let root = OwnedFd::from(File::open(dir.path()).unwrap());

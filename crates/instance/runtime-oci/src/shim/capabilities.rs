@@ -1,4 +1,4 @@
-//! Capabilities of the kernel: what a container gets by default, what it may be given, and what it may not.
+//! Determines which Linux capabilities a container is granted.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use barque_host::privileges::{CAPABILITIES, bounding_set};
 use super::error::ShimError;
 use crate::protocol::CreateContainer;
 
-/// What a container may do unless it is privileged: Docker's default.
+/// Docker's default capabilities for unprivileged containers.
 const DEFAULT_CAPABILITIES: [&str; 14] = [
     "CAP_CHOWN",
     "CAP_DAC_OVERRIDE",
@@ -25,28 +25,35 @@ const DEFAULT_CAPABILITIES: [&str; 14] = [
     "CAP_SETFCAP",
 ];
 
-/// What a container asks for if it asks for all.
+/// The name that selects all capabilities.
 const ALL: &str = "ALL";
 
-/// What to grant: Docker's default with what is added and without what is dropped, as Docker reads the two.
+/// Returns the capabilities to grant: Docker's defaults with the requested additions and removals, applied as
+/// Docker does.
 ///
 /// # Errors
-/// In words: what was added by name is not ours to give.
-pub(super) fn granted(spec: &CreateContainer, device_control: bool) -> Result<Vec<&'static str>, ShimError> {
-    let ours = bounding_set("self");
-    // Without control over devices (version 2 needs a BPF program for it), whoever can make a device node could
-    // open the host's disks.
-    let may_give = |number: usize, name: &str| {
-        ours & (1 << number) != 0 && (spec.privileged || device_control || name != "CAP_MKNOD")
+///
+/// Returns a message if an explicitly added capability cannot be granted on this host.
+pub(super) fn granted(
+    spec: &CreateContainer,
+    has_device_filter: bool,
+) -> Result<Vec<&'static str>, ShimError> {
+    let available = bounding_set("self");
+    // Without a device filter (which needs a BPF program on cgroup v2), a container that can create device
+    // nodes could open the host's disks.
+    let can_grant = |number: usize, name: &str| {
+        available & (1 << number) != 0 && (spec.privileged || has_device_filter || name != "CAP_MKNOD")
     };
     let mut granted = Vec::new();
     let mut missing = Vec::new();
     for (number, name) in CAPABILITIES.iter().enumerate().take(known_count()) {
-        match wish(spec, name) {
-            Wish::Never => {}
-            Wish::IfPossible if !may_give(number, name) => {}
-            Wish::Must if !may_give(number, name) => missing.push(name.trim_start_matches("CAP_")),
-            Wish::IfPossible | Wish::Must => granted.push(*name),
+        match requirement(spec, name) {
+            Requirement::Denied => {}
+            Requirement::Optional if !can_grant(number, name) => {}
+            Requirement::Required if !can_grant(number, name) => {
+                missing.push(name.trim_start_matches("CAP_"))
+            }
+            Requirement::Optional | Requirement::Required => granted.push(*name),
         }
     }
     if missing.is_empty() {
@@ -55,31 +62,31 @@ pub(super) fn granted(spec: &CreateContainer, device_control: bool) -> Result<Ve
     Err(ShimError::MissingCapabilities(missing))
 }
 
-enum Wish {
-    Never,
-    IfPossible,
-    Must,
+enum Requirement {
+    Denied,
+    Optional,
+    Required,
 }
 
-fn wish(spec: &CreateContainer, name: &str) -> Wish {
+fn requirement(spec: &CreateContainer, name: &str) -> Requirement {
     let short = name.trim_start_matches("CAP_");
-    let names =
+    let lists =
         |list: &[String], name: &str| list.iter().any(|other| other.trim_start_matches("CAP_") == name);
     let (add, drop) = (&spec.linux.capabilities_add, &spec.linux.capabilities_drop);
     if spec.privileged {
-        Wish::IfPossible
-    } else if names(add, ALL) {
-        if names(drop, short) { Wish::Never } else { Wish::Must }
-    } else if names(add, short) {
-        Wish::Must
-    } else if names(drop, ALL) || names(drop, short) || !DEFAULT_CAPABILITIES.contains(&name) {
-        Wish::Never
+        Requirement::Optional
+    } else if lists(add, ALL) {
+        if lists(drop, short) { Requirement::Denied } else { Requirement::Required }
+    } else if lists(add, short) {
+        Requirement::Required
+    } else if lists(drop, ALL) || lists(drop, short) || !DEFAULT_CAPABILITIES.contains(&name) {
+        Requirement::Denied
     } else {
-        Wish::IfPossible
+        Requirement::Optional
     }
 }
 
-/// How many capabilities this kernel has.
+/// Returns the number of capabilities that this kernel supports.
 fn known_count() -> usize {
     let last = fs::read_to_string("/proc/sys/kernel/cap_last_cap").ok();
     last.and_then(|last| last.trim().parse::<usize>().ok()).map_or(CAPABILITIES.len(), |last| last + 1)

@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus};
 
-/// A process of ours and the descriptor that tells its end.
+/// A child process and the pidfd that signals its exit.
 pub(super) struct Child {
     pub(super) pid: Pid,
     pidfd: OwnedFd,
@@ -20,12 +20,12 @@ impl Child {
         self.pidfd.as_fd()
     }
 
-    /// Its exit code if it has ended; 128 + n if signal n ended it.
+    /// Returns the exit code if the process has exited (128 + n for signal n).
     pub(super) fn try_reap(&self) -> Option<i32> {
         match rustix::process::waitpid(Some(self.pid), WaitOptions::NOHANG) {
             Ok(Some((_, status))) => Some(exit_code(status)),
             Ok(None) => None,
-            // Nobody else reaps our children, so this does not happen; a code is needed all the same.
+            // Unreachable, because only the shim reaps its children, but an exit code is still required.
             Err(_) => Some(-1),
         }
     }
@@ -39,7 +39,7 @@ impl Child {
     }
 }
 
-/// 128 + n if signal n ended it.
+/// Converts a wait status to an exit code (128 + n for signal n).
 fn exit_code(status: WaitStatus) -> i32 {
     status.exit_status().or_else(|| status.terminating_signal().map(|signal| 128 + signal)).unwrap_or(-1)
 }

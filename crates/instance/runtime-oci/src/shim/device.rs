@@ -1,4 +1,4 @@
-//! Devices of the machine in a container.
+//! Host devices in containers.
 
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 
 use super::error::{ShimError, failed};
 
-/// What every container has of its own below `/dev`.
-const OF_CONTAINERS: [&str; 12] =
+/// Entries in `/dev` that the runtime provides separately for every container.
+const PER_CONTAINER_DEVICES: [&str; 12] =
     ["console", "fd", "full", "mqueue", "null", "ptmx", "pts", "random", "shm", "tty", "urandom", "zero"];
 
-/// A device as the kernel knows it, and where the container has it.
+/// A host device node and its path in the container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Node {
     host_path: String,
@@ -27,15 +27,16 @@ pub(super) struct Node {
     access: String,
 }
 
-/// The devices that are asked for; those of a directory one by one.
+/// Resolves the requested devices, expanding directories recursively.
 ///
 /// # Errors
-/// In words: what is no device.
+///
+/// Returns a message if a path is not a device or cannot be inspected.
 pub(super) fn nodes(devices: &[Device]) -> Result<Vec<Node>, ShimError> {
     let mut nodes = Vec::new();
     for device in devices {
         let before = nodes.len();
-        // Links lead to devices (`/dev/disk/by-id`), but not to what somebody keeps elsewhere.
+        // Follow symlinks such as those in `/dev/disk/by-id`, but only if they stay within `/dev`.
         let path = fs::canonicalize(&device.host_path).ok().filter(|path| path.starts_with("/dev"));
         let path = path.ok_or_else(|| ShimError::MissingDevice(device.host_path.clone()))?;
         collect(&mut nodes, &path, &device.container_path, device)?;
@@ -46,33 +47,39 @@ pub(super) fn nodes(devices: &[Device]) -> Result<Vec<Node>, ShimError> {
     Ok(nodes)
 }
 
-/// The other devices of the machine, for a privileged container that has asked for some. One that goes away meanwhile is left out.
-pub(super) fn others(asked: &[Node]) -> Vec<Node> {
+/// Returns the remaining host devices, for a privileged container. Devices that disappear during the scan are
+/// skipped.
+pub(super) fn remaining_host_devices(requested: &[Node]) -> Vec<Node> {
     let mut nodes = Vec::new();
     for entry in fs::read_dir("/dev").into_iter().flatten().filter_map(Result::ok) {
         let is_link = entry.file_type().is_ok_and(|kind| kind.is_symlink());
-        if is_link || OF_CONTAINERS.iter().any(|name| entry.file_name() == *name) {
+        if is_link || PER_CONTAINER_DEVICES.iter().any(|name| entry.file_name() == *name) {
             continue;
         }
         let path = entry.path().display().to_string();
         let device = Device { host_path: path.clone(), container_path: path, access: "rwm".to_owned() };
-        // Nobody has asked for this one.
+        // This device was not requested explicitly, so errors are ignored.
         let _ = collect(&mut nodes, &entry.path(), &device.container_path, &device);
     }
-    nodes.retain(|node| asked.iter().all(|other| other.path != node.path));
+    nodes.retain(|node| requested.iter().all(|other| other.path != node.path));
     nodes
 }
 
-fn collect(nodes: &mut Vec<Node>, path: &Path, place: &str, device: &Device) -> Result<(), ShimError> {
+fn collect(
+    nodes: &mut Vec<Node>,
+    path: &Path,
+    container_path: &str,
+    device: &Device,
+) -> Result<(), ShimError> {
     let failed = &failed(format!("inspect the device {}", path.display()));
     let metadata = fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
         for entry in fs::read_dir(path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            // A link could lead round in a circle.
+            // Skip symlinks, which could form a cycle.
             if !entry.file_type().map_err(failed)?.is_symlink() {
-                let place = format!("{place}/{}", entry.file_name().to_string_lossy());
-                collect(nodes, &entry.path(), &place, device)?;
+                let container_path = format!("{container_path}/{}", entry.file_name().to_string_lossy());
+                collect(nodes, &entry.path(), &container_path, device)?;
             }
         }
         return Ok(());
@@ -85,7 +92,7 @@ fn collect(nodes: &mut Vec<Node>, path: &Path, place: &str, device: &Device) -> 
     };
     nodes.push(Node {
         host_path: path.display().to_string(),
-        path: place.to_owned(),
+        path: container_path.to_owned(),
         kind,
         major: rustix::fs::major(metadata.rdev()),
         minor: rustix::fs::minor(metadata.rdev()),
@@ -97,23 +104,24 @@ fn collect(nodes: &mut Vec<Node>, path: &Path, place: &str, device: &Device) -> 
 }
 
 impl Node {
-    /// Whether libcontainer can make a node of its own for it: below `/dev`, as root.
-    pub(super) fn can_be_made(&self, is_root: bool) -> bool {
+    /// Returns whether libcontainer can create the node, which requires root and a path under `/dev`.
+    pub(super) fn can_be_created(&self, is_root: bool) -> bool {
         is_root && self.path.starts_with("/dev/")
     }
 
-    /// As libcontainer makes it.
+    /// Returns the OCI device entry from which libcontainer creates the node.
     pub(super) fn node(&self) -> Value {
         json!({ "path": self.path, "type": self.kind, "major": self.major, "minor": self.minor,
             "fileMode": self.mode, "uid": self.owner.0, "gid": self.owner.1 })
     }
 
-    /// As the machine's own node, mounted. A read-only mount protects its owner and mode, and does not restrict I/O.
+    /// Returns a bind mount of the host's node. A read-only mount protects its owner and mode without
+    /// restricting I/O.
     pub(super) fn mount(&self) -> Value {
         json!({ "destination": self.path, "type": "bind", "source": self.host_path, "options": ["rbind", "rprivate", "ro"] })
     }
 
-    /// What the control group lets the container do.
+    /// Returns the device cgroup rule for this node.
     pub(super) fn permission(&self) -> Value {
         json!({ "allow": true, "type": self.kind, "major": self.major, "minor": self.minor, "access": self.access })
     }

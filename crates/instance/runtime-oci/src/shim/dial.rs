@@ -1,4 +1,5 @@
-//! A connection to a port of a container, for an agent that lacks the right to enter the container's network itself.
+//! A helper process that connects to a container's port, for a rootless agent that cannot enter the
+//! container's network namespace.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -6,24 +7,24 @@ use std::io;
 use std::os::fd::AsFd;
 use std::process::ExitCode;
 
-use barque_host::netns::network_of;
+use barque_host::netns::open_netns;
 use barque_host::port;
 use nix::sched::{CloneFlags, setns};
 
 use crate::descriptor;
 
-/// The flag that asks for it, before the ids of the shim and of the container's first process, and the port.
+/// The flag that selects this mode. It is followed by the shim's PID, the container's init PID and the port.
 pub(crate) const DIAL: &str = "--dial";
-/// The exit code if nobody listens.
+/// The exit code for a refused connection.
 pub(crate) const EXIT_REFUSED: u8 = 3;
 
-/// Connects, and hands the connection over through standard input, which is a socket.
+/// Connects to the port and passes the connection back over standard input, which is a Unix socket.
 ///
-/// Must be called before the process has any other thread: only then it may enter a namespace of users.
-pub(super) fn run(numbers: &[OsString]) -> ExitCode {
-    let numbers: Option<Vec<&str>> = numbers.iter().map(|number| number.to_str()).collect();
-    let Some([shim, first, port]) = numbers.as_deref() else { return super::usage() };
-    match dial(shim, first, port) {
+/// Must be called while the process is single-threaded, which entering a user namespace requires.
+pub(super) fn run(arguments: &[OsString]) -> ExitCode {
+    let arguments: Option<Vec<&str>> = arguments.iter().map(|number| number.to_str()).collect();
+    let Some([shim, init, port]) = arguments.as_deref() else { return super::usage() };
+    match dial(shim, init, port) {
         Ok(()) => ExitCode::SUCCESS,
         Err(err) if err.kind() == io::ErrorKind::ConnectionRefused => ExitCode::from(EXIT_REFUSED),
         Err(err) => {
@@ -33,12 +34,12 @@ pub(super) fn run(numbers: &[OsString]) -> ExitCode {
     }
 }
 
-fn dial(shim: &str, first: &str, port: &str) -> io::Result<()> {
+fn dial(shim: &str, init: &str, port: &str) -> io::Result<()> {
     let port = port.parse().map_err(io::Error::other)?;
-    let users = File::open(format!("/proc/{shim}/ns/user"))?;
-    // Who made this namespace is root in it, and its networks are root's.
-    setns(users.as_fd(), CloneFlags::CLONE_NEWUSER)?;
-    setns(network_of(first)?.as_fd(), CloneFlags::CLONE_NEWNET)?;
+    let user_namespace = File::open(format!("/proc/{shim}/ns/user"))?;
+    // The user who created this namespace is root in it and may enter its network namespaces.
+    setns(user_namespace.as_fd(), CloneFlags::CLONE_NEWUSER)?;
+    setns(open_netns(init)?.as_fd(), CloneFlags::CLONE_NEWNET)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connected = runtime.block_on(async { port::connect(port).await?.into_std() })?;
     descriptor::send(io::stdin(), connected)

@@ -12,7 +12,7 @@ use nix::sys::resource::RLIM_INFINITY;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShimError {
     /// A system call or a library call failed. `operation` is a verb phrase.
-    #[error("failed to {operation}: {}", reason(source.as_ref()))]
+    #[error("failed to {operation}: {}", error_chain(source.as_ref()))]
     Operation { operation: String, source: Box<dyn Error + Send + Sync> },
     #[error(transparent)]
     Startup(io::Error),
@@ -66,8 +66,8 @@ pub(super) enum ShimError {
     UnknownUlimit(String),
     #[error(
         "the ulimit {name} cannot be raised to {}: the agent's hard limit is {}, and it lacks CAP_SYS_RESOURCE",
-        readable(*requested),
-        readable(*allowed)
+        format_limit(*requested),
+        format_limit(*allowed)
     )]
     UlimitTooHigh { name: &'static str, requested: u64, allowed: u64 },
 }
@@ -79,12 +79,12 @@ pub(super) fn failed<E: Into<Box<dyn Error + Send + Sync>>>(
     move |source| ShimError::Operation { operation: operation.to_string(), source: source.into() }
 }
 
-fn readable(limit: u64) -> String {
+fn format_limit(limit: u64) -> String {
     if limit == RLIM_INFINITY { "unlimited".to_owned() } else { limit.to_string() }
 }
 
-/// An error with its causes, each said once.
-pub(super) fn reason(err: &dyn Error) -> String {
+/// Formats an error with its source chain, omitting repeated messages.
+pub(super) fn error_chain(err: &dyn Error) -> String {
     let mut text = err.to_string();
     let mut source = err.source();
     while let Some(cause) = source {

@@ -1,53 +1,53 @@
-//! A command inside a running container, and its streams.
+//! Exec sessions: commands in a running container, and their streams.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
-use barque_host::cgroup::Setup;
+use barque_host::cgroup::CgroupLayout;
 use rustix::process::{Pid, Signal};
 use rustix::termios::Winsize;
 
 use super::child::Child;
 use super::container::Container;
-use super::error::reason;
+use super::error::error_chain;
 use super::join::Stdio;
 use super::terminal;
 use crate::protocol::{self, Exec, Failure, FailureKind, Kind};
 
-/// Bytes on their way to or from a command beyond which the other side waits.
+/// Number of buffered bytes to or from a command at which backpressure is applied.
 pub(super) const BACKLOG_BYTES_MAX: usize = 256 << 10;
 
-/// A command that runs, or has ended and is being told about.
+/// A command that is running, or has exited and is being reported.
 pub(super) struct Session {
     child: Child,
-    ended: bool,
+    has_exited: bool,
     tty: bool,
     /// The terminal, or the write end of standard input.
     stdin: Option<OwnedFd>,
     pub(super) to_stdin: Vec<u8>,
-    stdin_ends: bool,
-    /// Read ends of standard output (with a terminal, of both) and error.
+    close_stdin: bool,
+    /// Read ends of standard output and standard error. With a terminal, the first carries both.
     outputs: [Option<OwnedFd>; 2],
 }
 
 impl Session {
     /// Starts a command in a container.
-    pub(super) fn start(container: &Container, setup: &Setup, exec: &Exec) -> Result<Self, Failure> {
-        let failed = |err: &dyn std::error::Error| Failure::new(FailureKind::Start, reason(err));
-        let target = container.join_target(setup)?;
+    pub(super) fn start(container: &Container, cgroups: &CgroupLayout, exec: &Exec) -> Result<Self, Failure> {
+        let failed = |err: &dyn std::error::Error| Failure::new(FailureKind::Start, error_chain(err));
+        let target = container.join_target(cgroups)?;
         if exec.args.first().is_none_or(String::is_empty) {
-            return Err(Failure::new(FailureKind::Start, "no command is given"));
+            return Err(Failure::new(FailureKind::Start, "no command was specified"));
         }
         let env = environment(target.program.env(), exec);
         let spawn = |stdio| {
             target.spawn(&exec.args, &env, &stdio).map_err(|err| Failure::new(FailureKind::Start, err))
         };
-        let (ours, theirs) = UnixStream::pair().map_err(|err| failed(&err))?;
+        let (shim_end, child_end) = UnixStream::pair().map_err(|err| failed(&err))?;
         let (child, stdin, outputs) = if exec.tty {
             terminal::preload_libraries();
             let size = Winsize { ws_row: exec.rows, ws_col: exec.columns, ws_xpixel: 0, ws_ypixel: 0 };
-            let child = spawn(Stdio::Terminal { socket: theirs.as_fd(), size })?;
-            let terminal = terminal::receive(&ours)?;
+            let child = spawn(Stdio::Terminal { socket: child_end.as_fd(), size })?;
+            let terminal = terminal::receive(&shim_end)?;
             let output = terminal.try_clone().map_err(|err| failed(&err))?;
             (child, terminal, [Some(output), None])
         } else {
@@ -55,44 +55,44 @@ impl Session {
                 || rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC).map_err(|err| failed(&err));
             let ((stdin, to_stdin), (from_stdout, stdout), (from_stderr, stderr)) =
                 (pipe()?, pipe()?, pipe()?);
-            for ours in [&to_stdin, &from_stdout, &from_stderr] {
-                rustix::io::ioctl_fionbio(ours, true).map_err(|err| failed(&err))?;
+            for shim_end in [&to_stdin, &from_stdout, &from_stderr] {
+                rustix::io::ioctl_fionbio(shim_end, true).map_err(|err| failed(&err))?;
             }
             (spawn(Stdio::Pipes([stdin, stdout, stderr]))?, to_stdin, [Some(from_stdout), Some(from_stderr)])
         };
         Ok(Self {
             child,
-            ended: false,
+            has_exited: false,
             tty: exec.tty,
             stdin: Some(stdin),
             to_stdin: Vec::new(),
-            stdin_ends: false,
+            close_stdin: false,
             outputs,
         })
     }
 
-    /// Its process, until that is reaped.
+    /// Returns the command's PID until it is reaped.
     pub(super) fn pid(&self) -> Option<Pid> {
-        (!self.ended).then_some(self.child.pid)
+        (!self.has_exited).then_some(self.child.pid)
     }
 
-    /// What to wait for: its end, unless that is known.
-    pub(super) fn end_fd(&self) -> Option<BorrowedFd<'_>> {
-        (!self.ended).then(|| self.child.fd())
+    /// Returns the pidfd to poll, unless the command has already exited.
+    pub(super) fn exit_fd(&self) -> Option<BorrowedFd<'_>> {
+        (!self.has_exited).then(|| self.child.fd())
     }
 
-    /// What to wait for: its outputs that are still open.
+    /// Returns the open outputs to poll.
     pub(super) fn output_fds(&self) -> impl Iterator<Item = (usize, BorrowedFd<'_>)> {
         self.outputs.iter().enumerate().filter_map(|(slot, fd)| Some((slot, fd.as_ref()?.as_fd())))
     }
 
-    /// What to wait for: room for input, if there is any to write.
+    /// Returns the input to poll for writability, if any input is pending.
     pub(super) fn input_fd(&self) -> Option<BorrowedFd<'_>> {
         if self.to_stdin.is_empty() { None } else { self.stdin.as_ref().map(AsFd::as_fd) }
     }
 
-    /// Takes a frame of the agent's.
-    pub(super) fn frame(&mut self, kind: Kind, payload: &[u8]) {
+    /// Handles a frame from the agent.
+    pub(super) fn handle_frame(&mut self, kind: Kind, payload: &[u8]) {
         match kind {
             Kind::Stdin => {
                 self.to_stdin.extend_from_slice(payload);
@@ -100,10 +100,10 @@ impl Session {
             }
             Kind::StdinEnd => {
                 if self.tty {
-                    // A terminal has no end; this is what a person types for it.
+                    // A terminal cannot be half-closed, so send Ctrl-D.
                     self.to_stdin.push(4);
                 }
-                self.stdin_ends = true;
+                self.close_stdin = true;
                 self.write_input();
             }
             Kind::Resize => {
@@ -115,7 +115,7 @@ impl Session {
             }
             Kind::Signal => {
                 let signal = serde_json::from_slice(payload).ok().and_then(Signal::from_named_raw);
-                if let (Some(signal), false) = (signal, self.ended) {
+                if let (Some(signal), false) = (signal, self.has_exited) {
                     let _ = rustix::process::kill_process(self.child.pid, signal);
                 }
             }
@@ -123,7 +123,7 @@ impl Session {
         }
     }
 
-    /// Writes as much of its input as it takes now.
+    /// Writes as much pending input as possible without blocking.
     pub(super) fn write_input(&mut self) {
         let Some(stdin) = &self.stdin else {
             self.to_stdin.clear();
@@ -134,19 +134,19 @@ impl Session {
                 Ok(written) => drop(self.to_stdin.drain(..written)),
                 Err(rustix::io::Errno::AGAIN) => return,
                 Err(_) => {
-                    // Nobody reads it any more.
+                    // The command has closed its input.
                     self.to_stdin.clear();
                     self.stdin = None;
                     return;
                 }
             }
         }
-        if self.stdin_ends && !self.tty {
+        if self.close_stdin && !self.tty {
             self.stdin = None;
         }
     }
 
-    /// Frames of what it wrote, into `out`. False if there was nothing (more).
+    /// Appends a frame of available output to `out`. Returns `false` if there is nothing more to read now.
     pub(super) fn read_output(&mut self, slot: usize, out: &mut Vec<u8>) -> bool {
         let Some(fd) = &self.outputs[slot] else { return false };
         let mut buffer = [0; 32 << 10];
@@ -157,7 +157,7 @@ impl Session {
                 true
             }
             Err(rustix::io::Errno::AGAIN) => false,
-            // The end; of a terminal, as an error.
+            // End of file, which a terminal reports as an error.
             Ok(_) | Err(_) => {
                 self.outputs[slot] = None;
                 false
@@ -165,10 +165,10 @@ impl Session {
         }
     }
 
-    /// If it has ended: the rest of its output and its exit code, into `out`. True then.
+    /// If the command has exited, appends its remaining output and exit code to `out` and returns `true`.
     pub(super) fn try_finish(&mut self, out: &mut Vec<u8>) -> bool {
         let Some(code) = self.child.try_reap() else { return false };
-        self.ended = true;
+        self.has_exited = true;
         for slot in 0..2 {
             while self.read_output(slot, out) {}
         }
@@ -176,10 +176,10 @@ impl Session {
         true
     }
 
-    /// Ends it: nobody listens any more.
+    /// Kills the command after its client has disconnected.
     pub(super) fn kill(&mut self) {
-        if !self.ended {
-            self.ended = true;
+        if !self.has_exited {
+            self.has_exited = true;
             self.child.kill_and_reap();
         }
     }

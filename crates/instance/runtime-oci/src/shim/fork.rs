@@ -1,4 +1,4 @@
-//! Forking, and what a child must see to.
+//! Forking, and setup helpers for the child process.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -10,45 +10,46 @@ use rustix::process::{DumpableBehavior, Pid, WaitOptions};
 
 use super::error::{ShimError, failed};
 
-/// Runs `work` in a child process, which ends with its result as exit code.
+/// Runs `work` in a child process, which exits with its result.
 ///
-/// Only for processes of one thread: another thread's locks would stay locked in the child for ever. The shim has no
-/// second thread.
-#[expect(unsafe_code, reason = "fork is safe in a process of one thread, which a shim is by construction")]
+/// The calling process must be single-threaded, because locks held by other threads would never be released
+/// in the child. The shim has only one thread.
+#[expect(unsafe_code, reason = "fork is safe in a single-threaded process, which a shim is by construction")]
 pub(super) fn fork(work: impl FnOnce() -> i32) -> io::Result<Pid> {
     // SAFETY: a shim never starts a thread before forking.
     match unsafe { nix::unistd::fork() }? {
-        ForkResult::Parent { child } => {
-            Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("fork gave no process id"))
-        }
+        ForkResult::Parent { child } => Pid::from_raw(child.as_raw())
+            .ok_or_else(|| io::Error::other("fork returned an invalid process ID")),
         ForkResult::Child => {
-            // A panic must not run on into the parent's code.
+            // A panic must not unwind into the parent's code.
             let code = catch_unwind(AssertUnwindSafe(work)).unwrap_or(101);
             std::process::exit(code)
         }
     }
 }
 
-/// Runs `work` in a child process and waits for it: for what changes a process and must not change this one.
+/// Runs `work` in a child process and waits for it. Use this for changes to process state that must not
+/// affect the caller.
 ///
 /// # Errors
-/// What `work` says; or that there was no child or no word from it.
+///
+/// Returns the error of `work`, or a message if the fork fails or the child exits without reporting a result.
 pub(super) fn in_child(work: impl FnOnce() -> Result<(), ShimError>) -> Result<(), ShimError> {
-    let (mut said, say) = io::pipe().map_err(failed("create a pipe"))?;
-    let mut say = Some(say);
+    let (mut reader, writer) = io::pipe().map_err(failed("create a pipe"))?;
+    let mut writer = Some(writer);
     let child = fork(|| {
         let result = work();
         let (code, text) = result.map_or_else(|err| (1, err.to_string()), |()| (0, String::new()));
-        if let Some(say) = &mut say {
-            let _ = say.write_all(text.as_bytes());
+        if let Some(writer) = &mut writer {
+            let _ = writer.write_all(text.as_bytes());
         }
         code
     });
-    // Only the child's end is left, so that its word ends with it.
-    drop(say);
+    // Close the parent's write end so that the read ends when the child exits.
+    drop(writer);
     let child = child.map_err(failed("fork"))?;
     let mut text = String::new();
-    let _ = said.read_to_string(&mut text);
+    let _ = reader.read_to_string(&mut text);
     match rustix::process::waitpid(Some(child), WaitOptions::empty()) {
         Ok(Some((_, status))) if status.exit_status() == Some(0) => Ok(()),
         _ if text.is_empty() => Err(ShimError::ChildDied),
@@ -63,7 +64,7 @@ pub(super) fn forbid_inspection() -> Result<(), ShimError> {
         .map_err(failed("make the process non-dumpable"))
 }
 
-/// Closes every descriptor but the standard three and those to keep.
+/// Closes every descriptor except the standard streams and those in `keep`.
 pub(super) fn close_all_but(keep: &BTreeSet<RawFd>) {
     let Ok(entries) = std::fs::read_dir("/proc/self/fd") else { return };
     let open: Vec<RawFd> = entries
@@ -71,7 +72,7 @@ pub(super) fn close_all_but(keep: &BTreeSet<RawFd>) {
         .filter(|fd| *fd > 2 && !keep.contains(fd))
         .collect();
     for fd in open {
-        // The one that listed the directory is closed already.
+        // The descriptor that listed the directory is already closed.
         let _ = nix::unistd::close(fd);
     }
 }

@@ -18,7 +18,7 @@ use rustix::mount::{self, FsMountFlags, FsOpenFlags, MountAttrFlags};
 const EXECUTABLE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/init"));
 const NAME: &str = "init";
 
-/// What the init program does.
+/// The mode in which the init program runs.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Role {
     /// Replaces itself with the program.
@@ -28,16 +28,17 @@ pub(super) enum Role {
     /// Starts the program as a child of the shim and exits. Writes native `i32` values to the descriptor: the process ID,
     /// and a negative error number if the program cannot be run.
     Spawn(RawFd),
-    /// Holds a PID namespace open. Closes its standard streams once it cannot be traced any more.
+    /// Keeps a PID namespace alive. Closes its standard streams once it can no longer be traced.
     Pause,
 }
 
-/// A task's own copy of the init program, on a read-only file system that is mounted nowhere.
+/// A task's own copy of the init program, on a detached read-only file system.
 #[derive(Debug)]
 pub(super) struct Init(OwnedFd);
 
 impl Init {
-    /// Makes the copy. A sealed memfd would not do: its mode can be changed, and `vm.memfd_noexec` can forbid it.
+    /// Creates the copy. A sealed memfd is not sufficient: its mode can be changed, and `vm.memfd_noexec` can
+    /// forbid executing it.
     pub(super) fn new() -> io::Result<Self> {
         let context = mount::fsopen("tmpfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
         mount::fsconfig_create(&context)?;

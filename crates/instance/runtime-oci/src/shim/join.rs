@@ -12,7 +12,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use barque_host::cgroup::{self, Setup};
+use barque_host::cgroup::{self, CgroupLayout};
 use libcontainer::syscall::syscall::create_syscall;
 use rustix::io::FdFlags;
 use rustix::process::{Pid, WaitId, WaitIdOptions};
@@ -29,11 +29,11 @@ use super::program::Program;
 /// How long the shim waits for a process to call `execve`. A container can stop the process before it does.
 pub(super) const EXEC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The running container.
+/// The running container that a new process joins.
 pub(super) struct Target<'a> {
     pub(super) first_process: &'a Child,
     pub(super) namespaces: ThreadNameSpaceType,
-    pub(super) cgroup: (&'a Setup, &'a str),
+    pub(super) cgroup: (&'a CgroupLayout, &'a str),
     pub(super) program: &'a Program,
 }
 
@@ -45,7 +45,7 @@ pub(super) enum Stdio<'a> {
     Terminal { socket: BorrowedFd<'a>, size: Winsize },
 }
 
-/// The namespaces that an OCI configuration gives a container. It shares all others with the shim.
+/// Returns the namespaces that an OCI configuration gives a container. It shares all others with the shim.
 pub(super) fn namespaces(config: &Value) -> ThreadNameSpaceType {
     let listed = config["linux"]["namespaces"].as_array().into_iter().flatten();
     let flags = listed.filter_map(|namespace| match namespace["type"].as_str()? {
@@ -61,7 +61,7 @@ pub(super) fn namespaces(config: &Value) -> ThreadNameSpaceType {
 }
 
 impl Target<'_> {
-    /// Starts a program as a child of the shim. After an error the caller must reap the children that it does not know.
+    /// Starts a program as a child of the shim. After an error, the caller must reap any unknown children.
     pub(super) fn spawn(
         &self,
         args: &[String],
@@ -73,7 +73,8 @@ impl Target<'_> {
         drop(reporter);
         let name = args.first().map_or("", String::as_str);
         let pid = read_report(reports).map_err(failed(format!("run '{name}'")))?;
-        // A container that traces the new process can forge the report, so it must not name just any process.
+        // A container that traces the new process can forge the report, so verify that the PID is a child of
+        // the shim.
         let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         rustix::process::waitid(WaitId::Pid(pid), peek).map_err(failed("find the new process"))?;
         Child::new(pid).map_err(failed("watch the new process"))
@@ -89,7 +90,7 @@ impl Target<'_> {
     ) -> Result<Infallible, ShimError> {
         let (syscall, process) = (create_syscall(), &self.program.process);
         let path = format!("/proc/{}/ns/user", self.first_process.pid);
-        let user_namespace = self.program.appear_as.map(|_| File::open(path)).transpose();
+        let user_namespace = self.program.mapped_user.map(|_| File::open(path)).transpose();
         let user_namespace = user_namespace.map_err(failed("open the user namespace"))?;
         if let Some(profile) = process.apparmor_profile() {
             libcontainer::apparmor::apply_profile(profile).map_err(failed("apply the AppArmor profile"))?;
@@ -111,7 +112,7 @@ impl Target<'_> {
             Stdio::Terminal { socket, size } => {
                 libcontainer::tty::setup_console(syscall.as_ref(), socket.as_raw_fd(), false)
                     .map_err(failed("open a terminal"))?;
-                // A program can run without knowing the size.
+                // The program can run without a terminal size.
                 let _ = rustix::termios::tcsetwinsize(io::stdin().as_fd(), *size);
             }
         }

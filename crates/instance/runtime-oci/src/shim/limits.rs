@@ -1,4 +1,4 @@
-//! Limits of processes (`ulimits`).
+//! Process resource limits (`ulimits`).
 
 use barque_host::privileges;
 use barque_runtime::Ulimit;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::error::{ShimError, failed};
 
-/// What can be limited, by the names of the shell.
+/// The supported resources, by their `ulimit` names.
 const RESOURCES: [(&str, Resource); 15] = [
     ("core", Resource::RLIMIT_CORE),
     ("cpu", Resource::RLIMIT_CPU),
@@ -26,19 +26,21 @@ const RESOURCES: [(&str, Resource); 15] = [
     ("stack", Resource::RLIMIT_STACK),
 ];
 
-/// Limits as libcontainer is told them.
+/// Converts limits to OCI `rlimits` entries.
 ///
 /// # Errors
-/// In words: the kernel would refuse one, for only who has `SYS_RESOURCE` may raise what holds for himself.
-pub(super) fn of(ulimits: &[Ulimit], is_root: bool) -> Result<Vec<Value>, ShimError> {
-    let may_raise = is_root && privileges::has_system_resource();
+///
+/// Returns a message if a limit is unknown, or if it exceeds the agent's hard limit and the agent lacks
+/// `SYS_RESOURCE`.
+pub(super) fn rlimits(ulimits: &[Ulimit], is_root: bool) -> Result<Vec<Value>, ShimError> {
+    let may_raise = is_root && privileges::has_sys_resource();
     let limit = |ulimit: &Ulimit| {
-        let known = RESOURCES.iter().find(|(name, _)| *name == ulimit.name);
-        let (name, resource) = known.ok_or_else(|| ShimError::UnknownUlimit(ulimit.name.clone()))?;
+        let entry = RESOURCES.iter().find(|(name, _)| *name == ulimit.name);
+        let (name, resource) = entry.ok_or_else(|| ShimError::UnknownUlimit(ulimit.name.clone()))?;
         let hard = ulimit.hard.unwrap_or(RLIM_INFINITY);
-        let (_, ours) = getrlimit(*resource).map_err(failed(format!("read the ulimit {name}")))?;
-        if hard > ours && !may_raise {
-            return Err(ShimError::UlimitTooHigh { name, requested: hard, allowed: ours });
+        let (_, agent_hard) = getrlimit(*resource).map_err(failed(format!("read the ulimit {name}")))?;
+        if hard > agent_hard && !may_raise {
+            return Err(ShimError::UlimitTooHigh { name, requested: hard, allowed: agent_hard });
         }
         let soft = ulimit.soft.unwrap_or(RLIM_INFINITY).min(hard);
         Ok(json!({ "type": format!("RLIMIT_{}", name.to_ascii_uppercase()), "soft": soft, "hard": hard }))

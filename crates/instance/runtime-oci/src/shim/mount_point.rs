@@ -1,10 +1,11 @@
-//! Resolves and checks the destinations of mounts.
+//! Resolves and validates mount destinations.
 //!
-//! Images and volumes control the symbolic links on the way to a mount point. libcontainer keeps each mount inside the
-//! root file system, but afterwards uses paths such as `ROOTFS/dev/ptmx` with the host's root directory. A link at `/dev`,
-//! or a volume that lands on `/` or `/dev`, would make it delete and create files on the host. A volume in `/proc` would
-//! defeat the masked paths. So libcontainer receives only destinations without links. It cannot follow a link that another
-//! container adds to a volume later, because volumes are `nosymfollow` until all mounts are made.
+//! Images and volumes control the symbolic links on the path to a mount point. libcontainer keeps each mount
+//! inside the root file system, but afterwards resolves paths such as `ROOTFS/dev/ptmx` against the host's
+//! root directory. A link at `/dev`, or a volume that resolves to `/` or `/dev`, would make it delete and
+//! create files on the host. A volume in `/proc` would defeat the masked paths. libcontainer therefore
+//! receives only destinations without links. It cannot follow a link that another container adds to a volume
+//! later, because volumes are `nosymfollow` until all mounts are in place.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -18,7 +19,7 @@ use super::error::{ShimError, failed};
 /// The kernel's limit on symbolic links in one path.
 const LINKS_MAX: usize = 40;
 
-/// Directories on which the runtime mounts file systems of the kernel.
+/// Directories on which the runtime mounts kernel file systems.
 const KERNEL_DIRECTORIES: [&str; 3] = ["dev", "proc", "sys"];
 
 /// Files in `/proc` that a mount may replace. LXCFS uses them to show a container its own limits.
@@ -32,12 +33,13 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// The tree of a mounted image. Fails if one of the kernel's directories is something else in the image.
+    /// Creates the tree of a mounted image. Fails if `/dev`, `/proc` or `/sys` exists in the image but is not
+    /// a directory.
     pub(super) fn new(rootfs: &Path) -> Result<Self, ShimError> {
         let rootfs = rootfs.canonicalize().map_err(failed("find the root file system"))?;
         let mut mounts = Vec::new();
         for name in KERNEL_DIRECTORIES {
-            if fs::symlink_metadata(rootfs.join(name)).is_ok_and(|found| !found.is_dir()) {
+            if fs::symlink_metadata(rootfs.join(name)).is_ok_and(|metadata| !metadata.is_dir()) {
                 return Err(ShimError::NotADirectory(name));
             }
             mounts.push((Path::new("/").join(name), None));
@@ -85,13 +87,13 @@ impl Tree {
         Some(resolved)
     }
 
-    /// The target of a link whose parent directories are not links.
+    /// Returns the target of a link whose parent directories are not links.
     fn read_link(&self, path: &Path) -> Option<PathBuf> {
         let covering = self.mounts.iter().filter(|(point, _)| path.starts_with(point));
         let (point, contents) = covering.max_by_key(|(point, _)| point.iter().count())?;
-        let below = path.strip_prefix(point).ok()?;
-        let directory = staging::open(&contents.as_ref()?.join(below.parent()?), false).ok()?;
-        let target = rustix::fs::readlinkat(directory, below.file_name()?, Vec::new()).ok()?;
+        let relative = path.strip_prefix(point).ok()?;
+        let directory = staging::open(&contents.as_ref()?.join(relative.parent()?), false).ok()?;
+        let target = rustix::fs::readlinkat(directory, relative.file_name()?, Vec::new()).ok()?;
         Some(OsStr::from_bytes(target.as_bytes()).into())
     }
 }
@@ -116,8 +118,8 @@ mod tests {
         assert_eq!(tree.mount("/var/run/app", Some(&volume)).unwrap(), "/run/app");
         assert_eq!(tree.mount("/run/app/current/log", None).unwrap(), "/run/app/releases/7/log");
         assert_eq!(tree.mount("/proc/meminfo", None).unwrap(), "/proc/meminfo");
-        for refused in ["/loop", "/run/app/up", "/run/app/up/dev", "//proc/./sys", "/var/../proc"] {
-            tree.mount(refused, None).unwrap_err();
+        for rejected in ["/loop", "/run/app/up", "/run/app/up/dev", "//proc/./sys", "/var/../proc"] {
+            tree.mount(rejected, None).unwrap_err();
         }
     }
 }

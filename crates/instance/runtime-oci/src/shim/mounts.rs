@@ -1,12 +1,12 @@
-//! What is mounted into a container, in the order in which libcontainer is to do it: kernel file systems, the files of its
-//! network, volumes, file systems in memory.
+//! A container's mounts, in the order in which libcontainer applies them: kernel file systems, network files,
+//! volumes and tmpfs mounts.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use barque_host::cgroup::Setup;
-use barque_runtime::{Sharing, Tmpfs};
+use barque_host::cgroup::CgroupLayout;
+use barque_runtime::{NamespaceMode, Tmpfs};
 use libcontainer::syscall::linux::{AT_EMPTY_PATH, AT_RECURSIVE, MOUNT_ATTR_NOSYMFOLLOW, MountAttr};
 use libcontainer::syscall::syscall::create_syscall;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
@@ -15,20 +15,20 @@ use serde_json::{Value, json};
 
 use super::error::{ShimError, failed};
 use super::mount_point::Tree;
-use super::together::Together;
+use super::shared::SharedResources;
 use crate::layout::ContainerDir;
 use crate::protocol::CreateContainer;
 
-/// Size of `/dev/shm` in MiB if nobody says: Docker's.
+/// Default size of `/dev/shm` in MiB, as in Docker.
 pub(super) const SHARED_MEMORY_MIB: u32 = 64;
-/// Options of `mount` that make something else of a file system in memory.
-const NO_OPTIONS_OF_TMPFS: [&str; 9] =
+/// Mount options that are rejected for tmpfs because they change the kind of mount.
+const FORBIDDEN_TMPFS_OPTIONS: [&str; 9] =
     ["remount", "bind", "rbind", "shared", "rshared", "slave", "rslave", "unbindable", "runbindable"];
 
 const CGROUPS: &str = "/sys/fs/cgroup";
-/// Source of the tmpfs that holds an unprivileged container's version 1 hierarchies.
+/// Source name of the tmpfs that holds an unprivileged container's cgroup v1 hierarchies.
 const CGROUP_TMPFS: &str = "cgroup-root";
-/// Version 1 controllers in which libcontainer gives a container its own cgroup.
+/// cgroup v1 controllers in which libcontainer gives a container its own cgroup.
 const CONTROLLERS: [&str; 12] = [
     "blkio",
     "cpu",
@@ -43,68 +43,70 @@ const CONTROLLERS: [&str; 12] = [
     "perf_event",
     "pids",
 ];
-/// Option of mounts that other containers can write to: see [`super::mount_point`].
+/// Option for mounts that other containers can write to; see [`super::mount_point`].
 const NO_SYMLINKS: &str = "rnosymfollow";
 
-/// The mounts of a container, `devices` among them. What its volumes cover is left out.
+/// Returns all mounts of a container, including `devices`. Default mounts that a volume replaces are omitted.
 ///
 /// # Errors
-/// In words: what cannot be mounted.
+///
+/// Returns a message if a destination or a tmpfs option is not allowed.
 pub(super) fn all(
     dir: &ContainerDir,
     spec: &CreateContainer,
-    setup: &Setup,
-    together: &Together,
+    cgroups: &CgroupLayout,
+    shared: &SharedResources,
     devices: impl Iterator<Item = Value>,
 ) -> Result<Vec<Value>, ShimError> {
-    // Each with the host path of its contents, if those may include symbolic links.
-    let mut asked: Vec<(Value, Option<&Path>)> = Vec::new();
+    // Each mount is paired with the host path of its contents, if those may include symbolic links.
+    let mut requested: Vec<(Value, Option<&Path>)> = Vec::new();
     for volume in &spec.record.volumes {
         let access = if volume.read_only { "rro" } else { "rw" };
         let mount = json!({ "destination": volume.destination, "type": "bind", "source": volume.staging,
             "options": ["rbind", "rprivate", access, NO_SYMLINKS] });
-        asked.push((mount, Some(&volume.path)));
+        requested.push((mount, Some(&volume.path)));
     }
     for tmpfs in &spec.tmpfs {
-        asked.push((in_memory(tmpfs)?, None));
+        requested.push((tmpfs_mount(tmpfs)?, None));
     }
-    let of_gpus = spec.of_gpus.mounts.iter().map(|mount| {
+    let gpu_mounts = spec.gpu_edits.mounts.iter().map(|mount| {
         let options: Vec<&str> = mount.options.iter().map(String::as_str).chain(["rbind"]).collect();
         json!({ "destination": mount.container_path, "type": "bind", "source": mount.host_path, "options": options })
     });
-    asked.extend(of_gpus.chain(devices).map(|mount| (mount, None)));
+    requested.extend(gpu_mounts.chain(devices).map(|mount| (mount, None)));
     for file in ["hosts", "hostname", "resolv.conf"] {
         let mount = json!({ "destination": format!("/etc/{file}"), "type": "bind", "source": dir.etc(file),
             "options": ["rbind", "rprivate", "rw"] });
-        if !asked.iter().any(|(other, _)| place(other) == place(&mount)) {
-            asked.insert(0, (mount, None));
+        if !requested.iter().any(|(other, _)| destination_of(other) == destination_of(&mount)) {
+            requested.insert(0, (mount, None));
         }
     }
-    asked.sort_by_key(|(mount, _)| depth(mount));
+    requested.sort_by_key(|(mount, _)| depth(mount));
     let mut tree = Tree::new(&dir.rootfs())?;
-    for (mount, contents) in &mut asked {
-        mount["destination"] = json!(tree.mount(place(mount).unwrap_or_default(), *contents)?);
+    for (mount, contents) in &mut requested {
+        mount["destination"] = json!(tree.mount(destination_of(mount).unwrap_or_default(), *contents)?);
     }
-    let is_covered = |path: Option<&str>| asked.iter().any(|(other, _)| place(other) == path);
-    let mut mounts = usual(spec, together);
+    let is_covered = |path: Option<&str>| requested.iter().any(|(other, _)| destination_of(other) == path);
+    let mut mounts = default_mounts(spec, shared);
     if !is_covered(Some(CGROUPS)) {
-        mounts.extend(cgroups(spec, setup, together));
+        mounts.extend(cgroup_mounts(spec, cgroups, shared));
     }
-    mounts.retain(|mount| !is_covered(place(mount)));
-    mounts.extend(asked.into_iter().map(|(mount, _)| mount));
-    // What lies below something is mounted after it.
+    mounts.retain(|mount| !is_covered(destination_of(mount)));
+    mounts.extend(requested.into_iter().map(|(mount, _)| mount));
+    // Mount parents before their children.
     mounts.sort_by_key(depth);
     Ok(mounts)
 }
 
-/// The container's view of its cgroups, which is read-only unless it is privileged.
-fn cgroups(spec: &CreateContainer, setup: &Setup, together: &Together) -> Vec<Value> {
+/// Returns the mounts for the container's view of its cgroups, which is read-only unless it is privileged.
+fn cgroup_mounts(spec: &CreateContainer, cgroups: &CgroupLayout, shared: &SharedResources) -> Vec<Value> {
     let access = if spec.privileged { "rw" } else { "ro" };
-    let hierarchies = match setup {
-        Setup::Absent => return Vec::new(),
-        // libcontainer mounts version 1 read-write whatever the options are, and fails to in a shared PID namespace.
-        Setup::V1(hierarchies) if !spec.privileged || together.first_process.is_some() => hierarchies,
-        Setup::V1(_) | Setup::V2 => {
+    let hierarchies = match cgroups {
+        CgroupLayout::Unavailable => return Vec::new(),
+        // libcontainer mounts cgroup v1 read-write regardless of the options, and fails to mount it in a
+        // shared PID namespace.
+        CgroupLayout::V1(hierarchies) if !spec.privileged || shared.pause_pid.is_some() => hierarchies,
+        CgroupLayout::V1(_) | CgroupLayout::V2 => {
             return vec![json!({ "destination": CGROUPS, "type": "cgroup", "source": "cgroup",
                 "options": ["nosuid", "noexec", "nodev", "relatime", access] })];
         }
@@ -114,7 +116,7 @@ fn cgroups(spec: &CreateContainer, setup: &Setup, together: &Together) -> Vec<Va
     {
         // Controllers that share a hierarchy appear under both names: `cpu` and `cpu,cpuacct`.
         for destination in [Path::new(CGROUPS).join(controller), hierarchy.clone()] {
-            sources.insert(destination, setup.dir(controller, &spec.record.cgroup));
+            sources.insert(destination, cgroups.dir(controller, &spec.record.cgroup));
         }
     }
     let root = json!({ "destination": CGROUPS, "type": "tmpfs", "source": CGROUP_TMPFS,
@@ -126,9 +128,9 @@ fn cgroups(spec: &CreateContainer, setup: &Setup, together: &Together) -> Vec<Va
     std::iter::once(root).chain(binds).collect()
 }
 
-/// Changes of mount attributes that have to wait until all mount points exist.
+/// Mount attribute changes that are deferred until all mount points exist.
 #[derive(Debug, Clone)]
-pub(super) struct Finish(Vec<(PathBuf, Change)>);
+pub(super) struct DeferredChanges(Vec<(PathBuf, Change)>);
 
 #[derive(Debug, Clone, Copy)]
 enum Change {
@@ -136,18 +138,21 @@ enum Change {
     ReadOnly,
 }
 
-impl Finish {
-    /// The changes for the `mounts` of an OCI configuration.
-    pub(super) fn of(mounts: &Value) -> Self {
+impl DeferredChanges {
+    /// Collects the deferred changes for the `mounts` of an OCI configuration.
+    pub(super) fn from_mounts(mounts: &Value) -> Self {
         let changes = mounts.as_array().into_iter().flatten().filter_map(|mount| {
             let is_guarded = mount["options"].as_array()?.iter().any(|option| option == NO_SYMLINKS);
             let read_only = (mount["source"] == CGROUP_TMPFS).then_some(Change::ReadOnly);
-            Some((PathBuf::from(place(mount)?), is_guarded.then_some(Change::FollowSymlinks).or(read_only)?))
+            Some((
+                PathBuf::from(destination_of(mount)?),
+                is_guarded.then_some(Change::FollowSymlinks).or(read_only)?,
+            ))
         });
         Self(changes.collect())
     }
 
-    /// Applies the changes. The process must be privileged, and have the container's root directory.
+    /// Applies the changes. The process must be privileged and have the container's root directory.
     pub(super) fn apply(&self) -> Result<(), ShimError> {
         for (path, change) in &self.0 {
             let operation = format!("finish the mount at {}", path.display());
@@ -168,17 +173,17 @@ impl Finish {
 }
 
 fn depth(mount: &Value) -> usize {
-    place(mount).map_or(0, |path| Path::new(path).components().count())
+    destination_of(mount).map_or(0, |path| Path::new(path).components().count())
 }
 
-/// Where something is mounted.
-fn place(mount: &Value) -> Option<&str> {
+/// Returns the destination of a mount.
+fn destination_of(mount: &Value) -> Option<&str> {
     mount["destination"].as_str()
 }
 
-fn in_memory(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
-    let known = |option: &&String| !NO_OPTIONS_OF_TMPFS.contains(&option.as_str());
-    if let Some(option) = tmpfs.options.iter().find(|option| !known(option)) {
+fn tmpfs_mount(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
+    let is_allowed = |option: &&String| !FORBIDDEN_TMPFS_OPTIONS.contains(&option.as_str());
+    if let Some(option) = tmpfs.options.iter().find(|option| !is_allowed(option)) {
         return Err(ShimError::UnsupportedTmpfsOption {
             option: option.clone(),
             path: tmpfs.container_path.clone(),
@@ -194,18 +199,18 @@ fn in_memory(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
     Ok(json!({ "destination": path, "type": "tmpfs", "source": "tmpfs", "options": options }))
 }
 
-fn usual(spec: &CreateContainer, together: &Together) -> Vec<Value> {
+fn default_mounts(spec: &CreateContainer, shared: &SharedResources) -> Vec<Value> {
     let sys = if spec.privileged { "rw" } else { "ro" };
     let bind = |source: &Path| {
         json!({ "destination": "/dev/shm", "type": "bind", "source": source,
         "options": ["rbind", "rw", NO_SYMLINKS] })
     };
-    let own_size = format!("size={}m", size_of_shared_memory(spec));
-    let shm = match together.record.ipc {
-        Sharing::Own => json!({ "destination": "/dev/shm", "type": "tmpfs", "source": "shm",
+    let own_size = format!("size={}m", shm_size_mib(spec));
+    let shm = match shared.record.ipc_mode {
+        NamespaceMode::Private => json!({ "destination": "/dev/shm", "type": "tmpfs", "source": "shm",
             "options": ["nosuid", "noexec", "nodev", "mode=1777", own_size] }),
-        Sharing::Task => bind(&together.task.shared_memory()),
-        Sharing::Host => bind(Path::new("/dev/shm")),
+        NamespaceMode::Task => bind(&shared.task.shared_memory()),
+        NamespaceMode::Host => bind(Path::new("/dev/shm")),
     };
     vec![
         json!({ "destination": "/proc", "type": "proc", "source": "proc", "options": ["nosuid", "noexec", "nodev"] }),
@@ -221,8 +226,8 @@ fn usual(spec: &CreateContainer, together: &Together) -> Vec<Value> {
     ]
 }
 
-/// Size of a container's shared memory in MiB.
-fn size_of_shared_memory(spec: &CreateContainer) -> u32 {
+/// Returns the size of a container's shared memory in MiB.
+fn shm_size_mib(spec: &CreateContainer) -> u32 {
     match spec.linux.shared_memory_mib {
         0 => SHARED_MEMORY_MIB,
         mib => mib,

@@ -1,4 +1,5 @@
-//! Connects containers without root: what the agent does for root, done by a child of the shim inside the task's network.
+//! Container networking in rootless mode. A child of the shim does the setup inside the task's network
+//! namespace, in place of the agent.
 
 use std::os::fd::AsFd;
 use std::path::PathBuf;
@@ -11,13 +12,15 @@ use super::fork;
 use super::userns::Rootless;
 use crate::protocol::CreateContainer;
 
-/// Connects the network of process `pid`, a container's first: loopback, and the task's bridge if it has an address.
+/// Sets up the network of a container's init process `pid`: loopback and, if it has an address, the task's
+/// bridge.
 ///
 /// # Errors
-/// In words.
+///
+/// Returns a message if the namespace cannot be entered or configured.
 pub(super) fn connect(rootless: &Rootless, spec: &CreateContainer, pid: u32) -> Result<(), ShimError> {
     let subnet = spec.subnet.parse().unwrap_or(BridgeConfig::default().subnet);
-    // Addresses were taken by the agent, so there is no state here; nor is there a world outside.
+    // The agent has already leased the address, so no state is needed. There is no outbound connectivity.
     let config = BridgeConfig { subnet, state: PathBuf::new(), outbound: false, ..BridgeConfig::default() };
     fork::in_child(|| {
         if let Some(network) = &rootless.network {

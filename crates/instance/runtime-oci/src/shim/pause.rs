@@ -22,7 +22,7 @@ use super::seccomp::Filter;
 
 /// Starts the process in a new PID namespace. It exits with the shim. `mount_point` is any existing directory.
 pub(super) fn start(init: &Init, mount_point: &Path) -> io::Result<Pid> {
-    let own = File::open("/proc/self/ns/pid")?;
+    let shim_namespace = File::open("/proc/self/ns/pid")?;
     let (mut errors, mut reporter) = io::pipe()?;
     unshare(CloneFlags::CLONE_NEWPID)?;
     let pause = fork::fork(move || {
@@ -31,7 +31,7 @@ pub(super) fn start(init: &Init, mount_point: &Path) -> io::Result<Pid> {
         1
     });
     // Later children start in the shim's own namespace.
-    setns(&own, CloneFlags::CLONE_NEWPID)?;
+    setns(&shim_namespace, CloneFlags::CLONE_NEWPID)?;
     let mut error = String::new();
     errors.read_to_string(&mut error)?;
     if error.is_empty() { pause } else { Err(io::Error::other(error)) }

@@ -1,13 +1,13 @@
-//! Ports of the host, bound before a container starts, so that a conflict is an error and not a surprise.
+//! Binds host ports before a container starts, so that a conflict fails the start.
 
 use std::io::{self, ErrorKind};
 
-use barque_host::host_ports::{self, Bound};
+use barque_host::host_ports::{self, BoundPort};
 
 use crate::layout::Port;
 
-/// A published port, or several in a row, with what listens on each.
-pub(super) type Row = (Port, Vec<Bound>);
+/// A published port or port range, with one socket per port.
+pub(super) type BoundRange = (Port, Vec<BoundPort>);
 
 /// A failure to bind a host port. Addresses have the form `0.0.0.0:80/tcp`.
 #[derive(Debug, thiserror::Error)]
@@ -26,19 +26,20 @@ pub(super) enum PortError {
     NoContiguousRange { count: u16, protocol: &'static str, first: u16, last: u16 },
 }
 
-/// Binds every port that is asked for: one that asks for 0 gets a free one between `first` and `last`.
+/// Binds all requested ports. A host port of 0 is assigned a free port between `first` and `last`.
 ///
 /// # Errors
-/// In words: which port, and that it is taken.
-pub(super) fn bind(asked: &[Port], (first, last): (u16, u16)) -> Result<Vec<Row>, PortError> {
-    asked.iter().map(|port| bind_row(port, first, last)).collect()
+///
+/// Returns a message that names the port or range that could not be bound.
+pub(super) fn bind(requested: &[Port], (first, last): (u16, u16)) -> Result<Vec<BoundRange>, PortError> {
+    requested.iter().map(|port| bind_range(port, first, last)).collect()
 }
 
-fn bind_row(asked: &Port, first: u16, last: u16) -> Result<Row, PortError> {
-    let Port { bind_ip, host_port, port_count, udp, .. } = *asked;
+fn bind_range(requested: &Port, first: u16, last: u16) -> Result<BoundRange, PortError> {
+    let Port { bind_ip, host_port, port_count, udp, .. } = *requested;
     let protocol = if udp { "udp" } else { "tcp" };
     if host_port != 0 {
-        let ports = (0..port_count).map(|further| host_port.saturating_add(further));
+        let ports = (0..port_count).map(|offset| host_port.saturating_add(offset));
         let bound = ports.map(|port| host_ports::bind(udp, bind_ip, port).map_err(|err| (port, err)));
         let bound = bound.collect::<Result<_, _>>().map_err(|(port, source)| {
             let address = format!("{bind_ip}:{port}/{protocol}");
@@ -50,14 +51,16 @@ fn bind_row(asked: &Port, first: u16, last: u16) -> Result<Row, PortError> {
                 PortError::Listen { address, source }
             }
         })?;
-        return Ok((*asked, bound));
+        return Ok((*requested, bound));
     }
-    let row = host_ports::row(port_count, (first, last), |port| host_ports::bind(udp, bind_ip, port).ok());
-    let (host_port, bound) = row.ok_or(match port_count {
+    let allocated = host_ports::allocate_range(port_count, (first, last), |port| {
+        host_ports::bind(udp, bind_ip, port).ok()
+    });
+    let (host_port, bound) = allocated.ok_or(match port_count {
         1 => PortError::Exhausted { protocol, first, last },
         count => PortError::NoContiguousRange { count, protocol, first, last },
     })?;
-    Ok((Port { host_port, ..*asked }, bound))
+    Ok((Port { host_port, ..*requested }, bound))
 }
 
 #[cfg(test)]
@@ -70,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_port_is_named() {
+    fn error_names_port_in_use() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let number = taken.local_addr().unwrap().port();
         let err = bind(&[port(number, false)], (1, 1)).unwrap_err().to_string();
@@ -79,8 +82,8 @@ mod tests {
     }
 
     #[test]
-    fn dynamic_ports_are_different_in_range_and_run_out() {
-        // Whatever is free right now: two neighbours above some port nobody fixed.
+    fn dynamic_ports_are_distinct_until_range_is_exhausted() {
+        // Find two adjacent ports that are currently free.
         let range = (40_000..60_000u16)
             .step_by(7)
             .find(|port| {

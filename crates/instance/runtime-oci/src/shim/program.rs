@@ -1,7 +1,9 @@
-//! The last steps of a process that enters a container: it gives up its privileges and executes the init program.
+//! The final steps of a process that enters a container: it drops its privileges and executes the init
+//! program.
 //!
-//! libcontainer builds the namespaces and mounts of the first process, and hands it over while it is still privileged.
-//! That lets the runtime install a seccomp filter without `no_new_privs`. Exec sessions take the same steps.
+//! libcontainer builds the namespaces and mounts of the first process and hands it over while it is still
+//! privileged. That lets the runtime install a seccomp filter without `no_new_privs`. Exec sessions take the
+//! same steps.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -23,7 +25,7 @@ use serde_json::{Value, json};
 
 use super::error::{ShimError, failed};
 use super::init::{Init, Role};
-use super::mounts::Finish;
+use super::mounts::DeferredChanges;
 use super::seccomp::Filter;
 use super::{fork, userns};
 use crate::protocol::CreateContainer;
@@ -36,18 +38,19 @@ pub(super) struct Program {
     pub(super) process: Process,
     /// `None` for a privileged container.
     filter: Option<Rc<Filter>>,
-    mounts: Finish,
+    mounts: DeferredChanges,
     has_init: bool,
     /// Whether the shim runs in a user namespace.
     pub(super) is_rootless: bool,
-    /// User and group to appear as, in rootless mode.
-    pub(super) appear_as: Option<(u32, u32)>,
-    /// Most processes of the task, in rootless mode.
+    /// The UID and GID that the process appears to have, in rootless mode.
+    pub(super) mapped_user: Option<(u32, u32)>,
+    /// The task's process limit, in rootless mode.
     pub(super) processes_max: Option<u64>,
 }
 
 impl Program {
-    /// Takes the program from an OCI configuration, and leaves libcontainer a process that keeps the shim's privileges.
+    /// Moves the process settings out of an OCI configuration, leaving libcontainer a process that keeps the
+    /// shim's privileges.
     pub(super) fn take(
         config: &mut Value,
         spec: &CreateContainer,
@@ -74,37 +77,37 @@ impl Program {
             init,
             process,
             filter,
-            mounts: Finish::of(&config["mounts"]),
+            mounts: DeferredChanges::from_mounts(&config["mounts"]),
             has_init: spec.linux.init_process,
             is_rootless: false,
-            appear_as: None,
+            mapped_user: None,
             processes_max: None,
         })
     }
 
-    /// Confines this process, which is privileged and in the container's mount namespace. In rootless mode an exec
-    /// session passes the `user_namespace` that the first process created to appear as another user.
+    /// Confines this process, which must be privileged and in the container's mount namespace. In rootless
+    /// mode, an exec session passes the `user_namespace` that the first process created to map another user.
     pub(super) fn confine(&self, user_namespace: Option<&File>) -> Result<(), ShimError> {
         let syscall = create_syscall();
         self.enter_working_directory()
             .map_err(failed(format!("enter the working directory \"{}\"", self.process.cwd().display())))?;
         if let Some(max) = self.processes_max {
-            userns::bound_processes(max).map_err(failed("limit the number of processes"))?;
+            userns::limit_processes(max).map_err(failed("limit the number of processes"))?;
         }
         let user = self.process.user();
         if !self.is_rootless {
-            // Also when the list is empty, so that the agent's own groups are not inherited.
+            // Set the groups even if the list is empty, so that the agent's own groups are not inherited.
             let groups: Vec<Gid> =
                 user.additional_gids().iter().flatten().copied().map(Gid::from_raw).collect();
             nix::unistd::setgroups(&groups).map_err(failed("set the supplementary groups"))?;
         }
         // This keeps the capabilities, which the following steps need.
         syscall.set_id(user.uid().into(), user.gid().into()).map_err(failed("switch the user"))?;
-        match (user_namespace, self.appear_as) {
+        match (user_namespace, self.mapped_user) {
             (Some(namespace), _) => {
                 setns(namespace, CloneFlags::CLONE_NEWUSER).map_err(failed("join the user namespace"))?;
             }
-            (None, Some(user)) => userns::appear_as(user).map_err(failed("create a user namespace"))?,
+            (None, Some(user)) => userns::map_user(user).map_err(failed("create a user namespace"))?,
             (None, None) => {}
         }
         fork::forbid_inspection()?;
@@ -119,7 +122,8 @@ impl Program {
             .map_err(failed("drop capabilities"))
     }
 
-    /// A magic link such as `/proc/self/fd/7` could lead to a directory of the host (CVE-2024-21626).
+    /// Rejects magic links, because one such as `/proc/self/fd/7` could lead to a host directory
+    /// (CVE-2024-21626).
     fn enter_working_directory(&self) -> rustix::io::Result<()> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let (path, resolve) = (self.process.cwd(), ResolveFlags::NO_MAGICLINKS);
@@ -127,7 +131,7 @@ impl Program {
         rustix::process::fchdir(directory.as_fd())
     }
 
-    /// The environment of the container's program.
+    /// Returns the environment of the container's program.
     pub(super) fn env(&self) -> &[String] {
         self.process.env().as_deref().unwrap_or_default()
     }
@@ -139,8 +143,8 @@ impl Program {
 }
 
 impl Executor for Program {
-    /// Runs in the first process after its mounts are made and before it waits to be started. This is the last callback
-    /// whose error reaches the shim.
+    /// Runs in the first process after its mounts are set up and before it waits to be started. This is the
+    /// last callback whose error reaches the shim.
     fn validate(&self, spec: &Spec) -> Result<(), ExecutorValidationError> {
         let confined = self.mounts.apply().and_then(|()| self.confine(None));
         confined.map_err(|err| ExecutorValidationError::ArgValidationError(err.to_string()))?;
@@ -160,7 +164,7 @@ impl Executor for Program {
         let role = if self.has_init { Role::Supervise } else { Role::Exec };
         let Err(err) = self.exec_init(role, self.process.args().as_deref().unwrap_or_default(), self.env());
         // The shim no longer waits for a result, so the error goes to the container's log.
-        eprintln!("cannot run the program: {err}");
+        eprintln!("failed to run the container's command: {err}");
         Err(ExecutorError::Other(err.to_string()))
     }
 }

@@ -24,7 +24,7 @@ struct Abi {
     /// `AUDIT_ARCH_*` in `linux/audit.h`.
     audit_arch: u32,
     name_of: fn(usize) -> Option<&'static str>,
-    /// Allowed system calls that are numbered apart from the table.
+    /// Allowed architecture-private system calls, which are numbered outside the regular table.
     private: &'static [u32],
 }
 
@@ -71,7 +71,7 @@ const UNKNOWN: u32 = libc::SECCOMP_RET_ERRNO | libc::ENOSYS.unsigned_abs();
 pub(super) struct Filter(BpfProgram);
 
 impl Filter {
-    /// The filter of a container with these capabilities, named like `CAP_SYS_ADMIN`.
+    /// Compiles the filter for a container with the given capabilities, named like `CAP_SYS_ADMIN`.
     pub(super) fn new(capabilities: &[&str]) -> Result<Self, ShimError> {
         let abis = if cfg!(target_arch = "aarch64") { &ARM } else { &X86 };
         compile(abis, capabilities).map(Self).map_err(failed("compile the seccomp filter"))
@@ -107,7 +107,7 @@ fn compile(abis: &[Abi], capabilities: &[&str]) -> Result<BpfProgram, BackendErr
     Ok(program)
 }
 
-/// The instructions for one ABI. Every path through them returns.
+/// Returns the instructions for one ABI. Every path through them returns.
 fn section(abi: &Abi, allowed: &BTreeSet<&str>) -> Result<BpfProgram, BackendError> {
     // Inclusive ranges of numbers with their action; the first match applies.
     let mut ranges: Vec<(u32, u32, u32)> =

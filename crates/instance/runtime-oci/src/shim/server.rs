@@ -1,4 +1,4 @@
-//! The shim's one loop: whatever happens to its containers, commands and connections, in the order it happens.
+//! The shim's event loop, which handles all events of its containers, exec sessions and connections in order.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -7,27 +7,28 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::rc::Rc;
 
-use barque_host::cgroup::{self, Setup};
+use barque_host::cgroup::{self, CgroupLayout};
 use barque_runtime::{LogSource, is_plain_name};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::process::{Pid, Signal, WaitOptions};
 
 use super::container::{self, Container};
 use super::exec::{BACKLOG_BYTES_MAX, Session};
-use super::note;
-use super::together::Together;
+use super::log_line;
+use super::shared::SharedResources;
 use super::userns::Rootless;
 use crate::layout::{self, ExitRecord};
 use crate::process;
 use crate::protocol::{self, Call, Failure, FailureKind, Kind, Message, Reply, Request};
 
-/// An agent that leaves this much unread is not reading: its connection is closed, and it asks again.
+/// Maximum unsent output per connection. An agent that falls further behind is disconnected and must
+/// reconnect.
 const UNREAD_BYTES_MAX: usize = 4 << 20;
 
-/// How often a log is looked at that keeps its container waiting.
-const HELD_LOOK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// Interval for checking a full log that is blocking its container.
+const BLOCKED_LOG_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
-/// Something to wait for.
+/// An event source to poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Source {
     Listener,
@@ -37,15 +38,15 @@ enum Source {
     Proxy(String),
     ExecOutput(u64, usize),
     ExecInput(u64),
-    ExecEnd(u64),
+    ExecExit(u64),
 }
 
-/// What a record has to outlive.
+/// The failures that a record must survive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Durability {
-    /// Every process.
+    /// Process crashes.
     Process,
-    /// A power cut, too.
+    /// Process crashes and power loss.
     Power,
 }
 
@@ -53,36 +54,36 @@ struct Connection {
     stream: UnixStream,
     input: Vec<u8>,
     output: Vec<u8>,
-    /// Close once the output is written.
+    /// Whether to close the connection once its output is written.
     closing: bool,
 }
 
-/// A shim at work.
+/// The state of a running shim.
 pub(super) struct Server {
-    together: Together,
-    setup: Setup,
+    shared: SharedResources,
+    cgroups: CgroupLayout,
     rootless: Option<Rc<Rootless>>,
-    /// The network that the containers of the task share, if they do. It is there for as long as this is open.
+    /// The task's shared network namespace, if any. This descriptor keeps it alive.
     network: Option<File>,
     listener: UnixListener,
     connections: BTreeMap<u64, Connection>,
     containers: BTreeMap<String, Container>,
-    /// Commands, by the connection that asked for them.
+    /// Exec sessions by connection ID.
     execs: BTreeMap<u64, Session>,
     next_connection: u64,
-    ending: bool,
+    is_shutting_down: bool,
 }
 
 impl Server {
     pub(super) fn new(
-        together: Together,
-        setup: Setup,
+        shared: SharedResources,
+        cgroups: CgroupLayout,
         (rootless, network): (Option<Rc<Rootless>>, Option<File>),
         listener: UnixListener,
     ) -> Self {
         Self {
-            together,
-            setup,
+            shared,
+            cgroups,
             rootless,
             network,
             listener,
@@ -90,34 +91,38 @@ impl Server {
             containers: BTreeMap::new(),
             execs: BTreeMap::new(),
             next_connection: 0,
-            ending: false,
+            is_shutting_down: false,
         }
     }
 
-    /// Serves until it is told to shut down and has said so, or nobody needs it any more.
+    /// Serves until a shutdown request has been acknowledged or the shim is idle.
     pub(super) fn run(mut self) -> io::Result<()> {
-        while !(self.is_deserted()
-            || self.ending && self.connections.values().all(|connection| connection.output.is_empty()))
+        while !(self.is_idle()
+            || self.is_shutting_down
+                && self.connections.values().all(|connection| connection.output.is_empty()))
         {
             for source in self.wait()? {
                 self.handle(&source);
             }
         }
-        // An agent that comes now waits for the end of this process, and starts another.
+        // An agent that arrives now waits for this process to exit and starts a new shim.
         drop(self.listener);
-        // Perhaps none ever does. Empty groups take memory, and with version 1 each makes the next one slower.
-        if self.together.record.limits.is_some() {
-            cgroup::remove(&self.setup, &self.together.record.cgroup);
+        // Remove the cgroup, since no agent may ever return. Empty cgroups use memory, and on cgroup v1 each
+        // one slows down creating the next.
+        if self.shared.record.limits.is_some() {
+            cgroup::remove(&self.cgroups, &self.shared.record.cgroup);
         }
         Ok(())
     }
 
-    /// All containers have ended and said so to the disk, and the agent that was there has gone: what the next one wants to
-    /// know, it reads. While an agent is there, the shim stays: it may be asked for another container of the task.
-    fn is_deserted(&self) -> bool {
-        let ended = |container: &Container| container.exit.is_some() && container.outputs().next().is_none();
-        let has_been_visited = self.next_connection > 0;
-        has_been_visited && self.connections.is_empty() && self.containers.values().all(ended)
+    /// Returns whether all containers have exited and been recorded, and the agent has disconnected. The next
+    /// agent can read their state from disk. While an agent is connected the shim stays, because it may be
+    /// asked to create another container.
+    fn is_idle(&self) -> bool {
+        let has_exited =
+            |container: &Container| container.exit.is_some() && container.outputs().next().is_none();
+        let had_connection = self.next_connection > 0;
+        had_connection && self.connections.is_empty() && self.containers.values().all(has_exited)
     }
 
     fn wait(&self) -> io::Result<Vec<Source>> {
@@ -125,29 +130,30 @@ impl Server {
             vec![(Source::Listener, self.listener.as_fd(), PollFlags::IN)];
         for (id, connection) in &self.connections {
             let mut flags = PollFlags::empty();
-            let held = self.execs.get(id).is_some_and(|exec| exec.to_stdin.len() > BACKLOG_BYTES_MAX);
-            flags.set(PollFlags::IN, !held && !connection.closing);
+            let is_backlogged =
+                self.execs.get(id).is_some_and(|exec| exec.to_stdin.len() > BACKLOG_BYTES_MAX);
+            flags.set(PollFlags::IN, !is_backlogged && !connection.closing);
             flags.set(PollFlags::OUT, !connection.output.is_empty());
             waiting.push((Source::Connection(*id), connection.stream.as_fd(), flags));
         }
-        let mut is_holding = false;
+        let mut any_blocked = false;
         for (name, container) in &self.containers {
-            let is_held = container.is_held();
-            is_holding |= is_held;
-            for (source, fd) in container.outputs().filter(|_| !is_held) {
+            let is_blocked = container.is_blocked_on_log();
+            any_blocked |= is_blocked;
+            for (source, fd) in container.outputs().filter(|_| !is_blocked) {
                 waiting.push((Source::Output(name.clone(), source), fd, PollFlags::IN));
             }
-            let ends = [
+            let children = [
                 (Source::Init(name.clone()), &container.init),
                 (Source::Proxy(name.clone()), &container.proxy),
             ];
-            for (source, child) in ends {
+            for (source, child) in children {
                 waiting.extend(child.as_ref().map(|child| (source, child.fd(), PollFlags::IN)));
             }
         }
         for (id, exec) in &self.execs {
             let unread = self.connections.get(id).map_or(0, |connection| connection.output.len());
-            waiting.extend(exec.end_fd().map(|fd| (Source::ExecEnd(*id), fd, PollFlags::IN)));
+            waiting.extend(exec.exit_fd().map(|fd| (Source::ExecExit(*id), fd, PollFlags::IN)));
             waiting.extend(exec.input_fd().map(|fd| (Source::ExecInput(*id), fd, PollFlags::OUT)));
             if unread < BACKLOG_BYTES_MAX {
                 waiting.extend(
@@ -157,7 +163,7 @@ impl Server {
         }
         let mut polled: Vec<PollFd<'_>> =
             waiting.iter().map(|(_, fd, flags)| PollFd::from_borrowed_fd(*fd, *flags)).collect();
-        match rustix::event::poll(&mut polled, is_holding.then_some(&HELD_LOOK)) {
+        match rustix::event::poll(&mut polled, any_blocked.then_some(&BLOCKED_LOG_POLL_INTERVAL)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(err) => return Err(err.into()),
         }
@@ -180,15 +186,15 @@ impl Server {
                 }
             }
             Source::Init(name) => {
-                let setup = &self.setup;
-                let exit = self.containers.get_mut(name).and_then(|container| container.reap(setup));
+                let cgroups = &self.cgroups;
+                let exit = self.containers.get_mut(name).and_then(|container| container.reap(cgroups));
                 if let Some(exit) = exit {
-                    self.tell_exit(name, exit, Durability::Power);
+                    self.notify_exit(name, exit, Durability::Power);
                 }
             }
             Source::Proxy(name) => {
                 if let Some(container) = self.containers.get_mut(name) {
-                    container.revive_proxy();
+                    container.restart_proxy_if_exited();
                 }
             }
             Source::ExecOutput(id, slot) => {
@@ -203,7 +209,7 @@ impl Server {
                     exec.write_input();
                 }
             }
-            Source::ExecEnd(id) => self.finish_exec(*id),
+            Source::ExecExit(id) => self.finish_exec(*id),
         }
     }
 
@@ -229,32 +235,32 @@ impl Server {
                 }
                 Err(err) => matches!(err.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted),
             };
-        let mut sound = true;
+        let mut is_valid = true;
         loop {
             let Some(connection) = self.connections.get_mut(&id) else { return };
             match protocol::decode(&mut connection.input) {
-                Ok(Some((kind, payload))) => sound &= self.frame(id, kind, &payload).is_ok(),
+                Ok(Some((kind, payload))) => is_valid &= self.handle_frame(id, kind, &payload).is_ok(),
                 Ok(None) => break,
                 Err(_) => {
-                    sound = false;
+                    is_valid = false;
                     break;
                 }
             }
         }
-        if !open || !sound {
+        if !open || !is_valid {
             self.drop_connection(id);
             return;
         }
         self.flush(id);
     }
 
-    fn frame(&mut self, id: u64, kind: Kind, payload: &[u8]) -> io::Result<()> {
+    fn handle_frame(&mut self, id: u64, kind: Kind, payload: &[u8]) -> io::Result<()> {
         if let Some(exec) = self.execs.get_mut(&id) {
-            exec.frame(kind, payload);
+            exec.handle_frame(kind, payload);
             return Ok(());
         }
         if kind != Kind::Message {
-            // Input for a command that has ended.
+            // Ignore input for a command that has exited.
             return Ok(());
         }
         let call: Call = serde_json::from_slice(payload)?;
@@ -273,7 +279,7 @@ impl Server {
                 if !is_plain_name(&name) {
                     return Err(Failure::new(
                         FailureKind::Create,
-                        format!("\"{name}\" is no name of a container"),
+                        format!("\"{name}\" is not a valid container name"),
                     ));
                 }
                 if !self.containers.contains_key(&name) {
@@ -282,16 +288,16 @@ impl Server {
                             format!("/proc/{}/fd/{}", std::process::id(), network.as_raw_fd());
                     }
                     let container =
-                        Container::create(&self.together, *spec, &self.setup, self.rootless.clone())?;
+                        Container::create(&self.shared, *spec, &self.cgroups, self.rootless.clone())?;
                     self.containers.insert(name, container);
-                    self.weigh_task();
+                    self.update_task_weight();
                 }
                 Ok(Reply::Done)
             }
             Request::Launch { name } => {
-                let (setup, processes_max) = (&self.setup, self.processes_max());
+                let (cgroups, processes_max) = (&self.cgroups, self.processes_max());
                 let container = self.containers.get_mut(&name).ok_or_else(|| Failure::not_found(&name))?;
-                container.launch(setup, processes_max).map(|pid| Reply::Launched { pid })
+                container.launch(cgroups, processes_max).map(|pid| Reply::Launched { pid })
             }
             Request::Start { name } => {
                 let container = self.containers.get_mut(&name).ok_or_else(|| Failure::not_found(&name))?;
@@ -310,42 +316,41 @@ impl Server {
             Request::Exec(exec) => {
                 let container =
                     self.containers.get(&exec.name).ok_or_else(|| Failure::not_found(&exec.name))?;
-                let session = Session::start(container, &self.setup, &exec)?;
+                let session = Session::start(container, &self.cgroups, &exec)?;
                 self.execs.insert(connection, session);
                 Ok(Reply::Done)
             }
         }
     }
 
-    /// A task that has no weight of its own weighs as much as its containers together, as if they stood side by side
-    /// with those of other tasks.
-    fn weigh_task(&self) {
-        if self.together.record.cpu_units == 0 {
+    /// Sets the CPU weight of a task that has none to the sum of its containers' weights, as if they were
+    /// direct siblings of other tasks' containers.
+    fn update_task_weight(&self) {
+        if self.shared.record.cpu_units == 0 {
             let shares =
                 self.containers.values().map(|container| container.spec.limits.cpu_shares).sum::<u64>();
-            cgroup::set_cpu_shares(&self.setup, &self.together.record.cgroup, shares.clamp(2, 262_144));
+            cgroup::set_cpu_shares(&self.cgroups, &self.shared.record.cgroup, shares.clamp(2, 262_144));
         }
     }
 
-    /// Without control groups, processes can only be counted together: this shim, its carriers of ports, and as many as
-    /// all containers of the task may have. `None` if one may have any number, or if there are control groups.
+    /// Returns the task-wide process limit for rootless mode: this shim, its port proxies and the sum of all
+    /// container limits. Returns `None` if any container is unlimited or cgroups are available.
     fn processes_max(&self) -> Option<u64> {
         self.rootless.as_ref()?;
         let specs = self.containers.values().map(|container| &container.spec);
-        let carriers = specs.clone().filter(|spec| !spec.ports.is_empty()).count();
-        let bounds = specs.map(|spec| u64::try_from(spec.limits.pids).ok().filter(|bound| *bound > 0));
-        bounds.sum::<Option<u64>>().map(|sum| sum + 1 + carriers as u64)
+        let proxies = specs.clone().filter(|spec| !spec.ports.is_empty()).count();
+        let limits = specs.map(|spec| u64::try_from(spec.limits.pids).ok().filter(|limit| *limit > 0));
+        limits.sum::<Option<u64>>().map(|sum| sum + 1 + proxies as u64)
     }
 
-    /// Ends the processes that a failed launch or command has left. A zombie of ours inside a container keeps the
-    /// container's first process from ending: its namespace waits until somebody has reaped it.
+    /// Kills and reaps processes left by a failed launch or exec. An unreaped child inside a container would
+    /// keep the container's init process from exiting, because its PID namespace waits for all members.
     fn reap_strays(&self) {
-        let of_containers =
-            self.containers.values().flat_map(|container| [&container.init, &container.proxy]);
-        let known: Vec<Pid> = of_containers
+        let children = self.containers.values().flat_map(|container| [&container.init, &container.proxy]);
+        let known: Vec<Pid> = children
             .filter_map(|child| child.as_ref().map(|child| child.pid))
             .chain(self.execs.values().filter_map(Session::pid))
-            .chain(self.together.first_process)
+            .chain(self.shared.pause_pid)
             .collect();
         for stray in process::children().into_iter().filter(|pid| !known.contains(pid)) {
             let _ = rustix::process::kill_process(stray, Signal::KILL);
@@ -353,57 +358,59 @@ impl Server {
         }
     }
 
-    /// Makes an ended container anew from what was asked for it, on the files that it has left. Its shim may be another one by now.
+    /// Recreates an exited container from its stored request, keeping its files. A previous shim may have
+    /// created it.
     fn renew(&mut self, name: &str) -> Result<(), Failure> {
-        let dir = self.together.task.container(name);
+        let dir = self.shared.task.container(name);
         if self.containers.get(name).is_some_and(|container| container.exit.is_none()) {
-            return Err(Failure::new(FailureKind::Start, "the container has not ended"));
+            return Err(Failure::new(FailureKind::Start, "the container has not exited"));
         }
         let mut spec: protocol::CreateContainer =
             layout::read_json(&dir.request()).ok_or_else(|| Failure::not_found(name))?;
-        // It keeps the ports that it had, if they are still free.
+        // Reuse the previous ports if they are still free.
         if let Some(started) = layout::read_json::<layout::StartedRecord>(&dir.started()) {
             spec.ports = started.ports;
         }
         match self.containers.remove(name) {
-            Some(container) => container.retire(),
-            None => container::retire_leftovers(&dir),
+            Some(container) => container.release(),
+            None => container::release_leftovers(&dir),
         }
         for record in [dir.started(), dir.init(), dir.exit()] {
             match std::fs::remove_file(record) {
                 Err(err) if err.kind() != io::ErrorKind::NotFound => {
-                    let message = format!("cannot start {name} again: {err}");
+                    let message = format!("failed to restart {name}: {err}");
                     return Err(Failure::new(FailureKind::Unavailable, message));
                 }
                 _ => {}
             }
         }
-        let container = Container::create(&self.together, spec, &self.setup, self.rootless.clone())?;
+        let container = Container::create(&self.shared, spec, &self.cgroups, self.rootless.clone())?;
         self.containers.insert(name.to_owned(), container);
-        // With another shim the task's group is another one too.
-        self.weigh_task();
+        // A new shim has a new task cgroup, which needs its weight.
+        self.update_task_weight();
         Ok(())
     }
 
     fn remove(&mut self, name: &str) -> Result<(), Failure> {
-        let failed =
-            |err: io::Error| Failure::new(FailureKind::Unavailable, format!("cannot remove {name}: {err}"));
+        let failed = |err: io::Error| {
+            Failure::new(FailureKind::Unavailable, format!("failed to remove {name}: {err}"))
+        };
         let Some(mut container) = self.containers.remove(name) else {
-            // Left by a shim before this one.
-            let dir = self.together.task.container(name);
+            // The container was left by a previous shim.
+            let dir = self.shared.task.container(name);
             let group =
                 layout::read_json::<layout::ContainerRecord>(&dir.record()).map(|record| record.cgroup);
             return group.map_or(Ok(()), |group| {
-                container::remove_leftovers(&dir, &group, &self.setup).map_err(failed)
+                container::remove_leftovers(&dir, &group, &self.cgroups).map_err(failed)
             });
         };
         if container.started.is_some() && container.exit.is_none() {
             self.containers.insert(name.to_owned(), container);
-            return Err(Failure::new(FailureKind::Stop, "the container still runs"));
+            return Err(Failure::new(FailureKind::Stop, "the container is still running"));
         }
-        // One that was made but never started is waiting.
-        container.kill(&self.setup);
-        container.remove(&self.setup).map_err(failed)
+        // A container that was launched but never started has a waiting init process.
+        container.kill(&self.cgroups);
+        container.remove(&self.cgroups).map_err(failed)
     }
 
     fn shut_down(&mut self) {
@@ -413,22 +420,23 @@ impl Server {
         self.execs.clear();
         let mut containers = std::mem::take(&mut self.containers);
         for (name, container) in &mut containers {
-            if let Some(exit) = container.kill(&self.setup) {
-                self.tell_exit(name, exit, Durability::Process);
+            if let Some(exit) = container.kill(&self.cgroups) {
+                self.notify_exit(name, exit, Durability::Process);
             }
         }
         for (name, container) in containers {
-            if let Err(err) = container.remove(&self.setup) {
-                note(&format!("{name}: cannot be removed: {err}"));
+            if let Err(err) = container.remove(&self.cgroups) {
+                log_line(&format!("{name}: failed to remove the container: {err}"));
             }
         }
-        cgroup::kill_all(&self.setup, &self.together.record.cgroup);
-        cgroup::remove(&self.setup, &self.together.record.cgroup);
-        self.ending = true;
+        cgroup::kill_all(&self.cgroups, &self.shared.record.cgroup);
+        cgroup::remove(&self.cgroups, &self.shared.record.cgroup);
+        self.is_shutting_down = true;
     }
 
-    /// Tells every agent, and only then waits for the disk, if the record is to outlive a power cut.
-    fn tell_exit(&mut self, name: &str, exit: ExitRecord, durability: Durability) {
+    /// Notifies all connected agents of an exit, and only then syncs the record if it must survive power
+    /// loss.
+    fn notify_exit(&mut self, name: &str, exit: ExitRecord, durability: Durability) {
         let ids: Vec<u64> =
             self.connections.keys().filter(|id| !self.execs.contains_key(*id)).copied().collect();
         for id in ids {
@@ -442,9 +450,9 @@ impl Server {
         if durability == Durability::Process {
             return;
         }
-        let record = self.together.task.container(name).exit();
+        let record = self.shared.task.container(name).exit();
         if let Err(err) = layout::sync(&record) {
-            note(&format!("{name}: cannot sync {}: {err}", record.display()));
+            log_line(&format!("{name}: failed to sync {}: {err}", record.display()));
         }
     }
 

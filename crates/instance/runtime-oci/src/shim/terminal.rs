@@ -1,4 +1,4 @@
-//! Terminals: opened inside a container, and sent out to whoever holds the other end.
+//! Pseudo-terminals, which are opened inside a container and passed to the shim over a socket.
 
 use std::fs::{self, File};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,25 +8,26 @@ use std::path::{Path, PathBuf};
 use crate::descriptor;
 use crate::protocol::{Failure, FailureKind};
 
-/// Where a process inside a container sends its terminal.
+/// The socket over which a container's process sends its terminal.
 #[derive(Debug)]
 pub(super) struct TerminalSocket {
-    /// What libcontainer is told.
+    /// The socket path that is passed to libcontainer.
     pub(super) path: PathBuf,
     listener: UnixListener,
 }
 
 impl TerminalSocket {
-    /// A socket of this name in `dir`.
+    /// Listens on the socket `name` in `dir`.
     pub(super) fn listen(dir: &Path, name: &str) -> Result<Self, Failure> {
         preload_libraries();
         let open = File::open(dir).map_err(|err| failed(&err))?;
-        // Addresses of sockets are short; the directory's path may not be.
+        // Socket addresses have a short length limit, which the directory's path may exceed.
         let listener = UnixListener::bind(format!("/proc/self/fd/{}/{name}", open.as_raw_fd()));
         Ok(Self { path: dir.join(name), listener: listener.map_err(|err| failed(&err))? })
     }
 
-    /// The terminal, once libcontainer has come back: it was sent before that, so there is nothing to wait for.
+    /// Receives the terminal after libcontainer has returned. It has already been sent, so this does not
+    /// block.
     pub(super) fn receive(self) -> Result<OwnedFd, Failure> {
         self.listener.set_nonblocking(true).map_err(|err| failed(&err))?;
         let (stream, _) = self.listener.accept().map_err(|err| failed(&err))?;
@@ -38,7 +39,7 @@ impl TerminalSocket {
 pub(super) fn receive(stream: &UnixStream) -> Result<OwnedFd, Failure> {
     stream.set_nonblocking(true).map_err(|err| failed(&err))?;
     let sent = descriptor::receive(stream).map_err(|err| failed(&err))?;
-    let terminal = sent.ok_or_else(|| failed(&"the container's process sent none"))?;
+    let terminal = sent.ok_or_else(|| failed(&"the container's process did not send one"))?;
     rustix::io::ioctl_fionbio(&terminal, true).map_err(|err| failed(&err))?;
     Ok(terminal)
 }
@@ -56,5 +57,5 @@ impl Drop for TerminalSocket {
 }
 
 fn failed(err: &dyn std::fmt::Display) -> Failure {
-    Failure::new(FailureKind::Start, format!("no terminal: {err}"))
+    Failure::new(FailureKind::Start, format!("failed to set up the terminal: {err}"))
 }

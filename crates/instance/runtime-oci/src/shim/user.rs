@@ -1,15 +1,15 @@
-//! Who a container runs as: names are looked up in the image's own `/etc/passwd` and `/etc/group`.
+//! Resolves a container's user against the image's own `/etc/passwd` and `/etc/group`.
 
 use super::error::ShimError;
 
-/// A user as the kernel knows it.
+/// A resolved user.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Identity {
     pub(super) uid: u32,
     pub(super) gid: u32,
-    /// Further groups, ascending.
+    /// Supplementary groups, in ascending order.
     pub(super) groups: Vec<u32>,
-    /// Home directory, `/` if the image does not say.
+    /// The home directory, or `/` if the image specifies none.
     pub(super) home: String,
 }
 
@@ -23,9 +23,10 @@ struct Account<'a> {
 /// Resolves `user`, `uid`, `user:group` or `uid:gid`; empty means root.
 ///
 /// # Errors
-/// In words: which name the image does not know.
+///
+/// Returns a message if the image does not define the user or group name.
 pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity, ShimError> {
-    let (user, wanted_group) = match user.split_once(':') {
+    let (user, requested_group) = match user.split_once(':') {
         Some((user, group)) => (user, Some(group).filter(|group| !group.is_empty())),
         None => (user, None),
     };
@@ -45,14 +46,14 @@ pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity,
         groups: Vec::new(),
         home: if home.is_empty() { "/".to_owned() } else { home.to_owned() },
     };
-    if let Some(wanted) = wanted_group {
-        let found = groups(group).find(|(name, gid, _)| *name == wanted || id(wanted) == Some(*gid));
+    if let Some(requested) = requested_group {
+        let found = groups(group).find(|(name, gid, _)| *name == requested || id(requested) == Some(*gid));
         identity.gid = found
             .map(|(_, gid, _)| gid)
-            .or_else(|| id(wanted))
-            .ok_or_else(|| ShimError::UnknownGroup(wanted.to_owned()))?;
+            .or_else(|| id(requested))
+            .ok_or_else(|| ShimError::UnknownGroup(requested.to_owned()))?;
     } else if let Some(account) = account {
-        // As `login` does; a group that was asked for stands alone.
+        // Add supplementary groups as `login` does. An explicitly requested group gets none.
         let member =
             groups(group).filter(|(_, _, members)| members.split(',').any(|name| name == account.name));
         identity.groups = member.map(|(_, gid, _)| gid).filter(|gid| *gid != identity.gid).collect();
@@ -62,7 +63,7 @@ pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity,
     Ok(identity)
 }
 
-/// A number that the kernel takes for an id; the highest means "none" to it.
+/// Parses a numeric ID. `u32::MAX` is rejected because the kernel treats it as "unchanged".
 fn id(text: &str) -> Option<u32> {
     text.parse().ok().filter(|id| *id != u32::MAX)
 }
@@ -98,7 +99,10 @@ mod tests {
         let lines: Vec<String> = users
             .iter()
             .map(|user| match resolve(user, PASSWD, GROUP) {
-                Ok(is) => format!("{user:?} -> {}:{} {:?} {}", is.uid, is.gid, is.groups, is.home),
+                Ok(identity) => format!(
+                    "{user:?} -> {}:{} {:?} {}",
+                    identity.uid, identity.gid, identity.groups, identity.home
+                ),
                 Err(err) => format!("{user:?} -> error: {err}"),
             })
             .collect();
@@ -106,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_numbers() {
+    fn resolves_names_and_numeric_ids() {
         check(
             &["", "root", "web", "1000", "web:video", "web:0", "1234", "1234:5678", "web:", "7", "nohome"],
             expect![[r#"
@@ -126,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_image_does_not_know() {
+    fn rejects_unknown_users_and_groups() {
         check(
             &["nobody", "web:nogroup", "-1", "4294967295", "web:4294967296"],
             expect![[r#"
@@ -140,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_without_files_takes_numbers_only() {
+    fn image_without_passwd_accepts_only_numeric_ids() {
         assert_eq!(resolve("", "", "").unwrap(), Identity { home: "/".into(), ..Identity::default() });
         assert_eq!(resolve("5:6", "", "").unwrap().gid, 6);
         resolve("web", "", "").unwrap_err();

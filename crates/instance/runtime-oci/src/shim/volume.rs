@@ -1,7 +1,7 @@
-//! Volumes as the shim sees to them: found or made without following links, filled from the image when they are new, and
-//! handed to libcontainer by names that no container can change.
+//! Volume handling in the shim. Volumes are opened or created without following symlinks, populated from the
+//! image when new, and passed to libcontainer under paths that no container can change.
 //!
-//! Containers write into volumes while others are made: see [`staging`].
+//! Running containers can write to a volume while other containers are being created; see [`staging`].
 
 use std::fs::File;
 use std::io;
@@ -14,60 +14,62 @@ use rustix::fs::{self as rfs, AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, U
 use rustix::io::Errno;
 
 use super::error::{ShimError, failed};
-use crate::layout::Mounted;
+use crate::layout::VolumeMount;
 
-/// Fills each volume that is empty with what the image has where it is mounted, its owner and rights included.
+/// Populates each empty volume with the image's content at its mount point, including owner and permissions.
 ///
 /// # Errors
-/// In words.
-pub(super) fn fill(volumes: &[Mounted], rootfs: &Path) -> Result<(), ShimError> {
+///
+/// Returns a message if the root file system cannot be opened or the copy fails.
+pub(super) fn populate(volumes: &[VolumeMount], rootfs: &Path) -> Result<(), ShimError> {
     let root = File::open(rootfs).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
-    for volume in volumes.iter().filter(|volume| volume.fill) {
-        let below = Path::new(&volume.destination).strip_prefix("/").unwrap_or(Path::new(""));
-        // An image without this directory has nothing to give.
-        let Ok(image) = open_in_root(&root, below) else { continue };
-        let filled = staging::open(&volume.path, false).and_then(|volume| {
+    for volume in volumes.iter().filter(|volume| volume.populate) {
+        let relative = Path::new(&volume.destination).strip_prefix("/").unwrap_or(Path::new(""));
+        // There is nothing to copy if the image lacks this directory.
+        let Ok(image) = open_in_root(&root, relative) else { continue };
+        let populated = staging::open(&volume.path, false).and_then(|volume| {
             let volume = open_directory(&volume, ".")?;
             if is_empty(&volume)? {
                 copy(&image, &volume)?;
-                give(&volume, &rfs::fstat(&image)?)?;
+                copy_metadata(&volume, &rfs::fstat(&image)?)?;
             }
             Ok(())
         });
-        filled.map_err(failed(format!("populate the volume at {}", volume.destination)))?;
+        populated.map_err(failed(format!("populate the volume at {}", volume.destination)))?;
     }
     Ok(())
 }
 
-/// Volumes mounted where libcontainer takes them from; gone from there when this is dropped.
+/// Staging mounts for libcontainer. They are unmounted when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct Staged(Vec<PathBuf>);
+pub(super) struct StagedVolumes(Vec<PathBuf>);
 
-/// Mounts each volume at its place of [`Mounted::staging`], in the shim's own mount namespace.
+/// Mounts each volume at its [`VolumeMount::staging`] path, in the shim's own mount namespace.
 ///
 /// # Errors
-/// In words: which volume, and why.
-pub(super) fn stage(volumes: &[Mounted]) -> Result<Staged, ShimError> {
-    let mut staged = Staged::default();
+///
+/// Returns a message that names the volume that could not be mounted.
+pub(super) fn stage(volumes: &[VolumeMount]) -> Result<StagedVolumes, ShimError> {
+    let mut staged = StagedVolumes::default();
     for volume in volumes {
-        staging::stage(&volume.path, &volume.staging, volume.make)?;
+        staging::stage(&volume.path, &volume.staging, volume.create_if_missing)?;
         staged.0.push(volume.staging.clone());
     }
     Ok(staged)
 }
 
-impl Drop for Staged {
+impl Drop for StagedVolumes {
     fn drop(&mut self) {
-        for place in &self.0 {
-            let _ = staging::unstage(place);
+        for path in &self.0 {
+            let _ = staging::unstage(path);
         }
     }
 }
 
-fn open_directory(at: &OwnedFd, name: impl rustix::path::Arg) -> Result<OwnedFd, Errno> {
+fn open_directory(parent: &OwnedFd, name: impl rustix::path::Arg) -> Result<OwnedFd, Errno> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    rfs::openat(at, name, flags, Mode::empty())
+    rfs::openat(parent, name, flags, Mode::empty())
 }
 
 fn is_empty(directory: &OwnedFd) -> Result<bool, Errno> {
@@ -79,7 +81,7 @@ fn is_empty(directory: &OwnedFd) -> Result<bool, Errno> {
     Ok(true)
 }
 
-/// Copies files, directories and links. Devices, pipes and sockets are no data.
+/// Copies files, directories and symlinks recursively. Devices, pipes and sockets are skipped.
 fn copy(from: &OwnedFd, to: &OwnedFd) -> Result<(), Errno> {
     for entry in Dir::read_from(from)? {
         let entry = entry?;
@@ -93,7 +95,7 @@ fn copy(from: &OwnedFd, to: &OwnedFd) -> Result<(), Errno> {
                 rfs::mkdirat(to, name, Mode::from_raw_mode(0o700))?;
                 let (source, target) = (open_directory(from, name)?, open_directory(to, name)?);
                 copy(&source, &target)?;
-                give(&target, &stat)?;
+                copy_metadata(&target, &stat)?;
             }
             FileType::RegularFile => {
                 let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -103,7 +105,7 @@ fn copy(from: &OwnedFd, to: &OwnedFd) -> Result<(), Errno> {
                 let (mut source, mut target) = (File::from(source), File::from(target));
                 io::copy(&mut source, &mut target)
                     .map_err(|err| Errno::from_io_error(&err).unwrap_or(Errno::IO))?;
-                give(&OwnedFd::from(target), &stat)?;
+                copy_metadata(&OwnedFd::from(target), &stat)?;
             }
             FileType::Symlink => {
                 let target = rfs::readlinkat(from, name, Vec::new())?;
@@ -119,15 +121,15 @@ fn copy(from: &OwnedFd, to: &OwnedFd) -> Result<(), Errno> {
     Ok(())
 }
 
-/// Gives a file the owner and the rights of another one.
-fn give(file: &OwnedFd, of: &Stat) -> Result<(), Errno> {
-    let owned = rfs::fchown(file, Some(Uid::from_raw(of.st_uid)), Some(Gid::from_raw(of.st_gid)));
+/// Applies the owner and permissions in `source` to a file.
+fn copy_metadata(file: &OwnedFd, source: &Stat) -> Result<(), Errno> {
+    let owned = rfs::fchown(file, Some(Uid::from_raw(source.st_uid)), Some(Gid::from_raw(source.st_gid)));
     match owned {
-        // Without root there is one owner for all.
+        // In rootless mode all files have the same owner.
         Ok(()) | Err(Errno::PERM | Errno::INVAL | Errno::OVERFLOW) => {}
         Err(err) => return Err(err),
     }
-    rfs::fchmod(file, Mode::from_raw_mode(of.st_mode & 0o7777))
+    rfs::fchmod(file, Mode::from_raw_mode(source.st_mode & 0o7777))
 }
 
 #[cfg(test)]
@@ -137,7 +139,7 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     #[test]
-    fn a_new_volume_gets_what_the_image_has_and_one_in_use_nothing() {
+    fn populates_only_empty_volumes() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
         let (image, volume) = (dir.join("rootfs/data"), dir.join("volume"));
@@ -146,20 +148,20 @@ mod tests {
         fs::write(image.join("below/file"), "text").unwrap();
         symlink("/outside", image.join("link")).unwrap();
         fs::set_permissions(&image, fs::Permissions::from_mode(0o1777)).unwrap();
-        let mounted = Mounted {
+        let mounted = VolumeMount {
             path: volume.clone(),
             destination: "/data".to_owned(),
             staging: dir.join("staging"),
             read_only: false,
-            make: false,
-            fill: true,
+            create_if_missing: false,
+            populate: true,
         };
-        fill(std::slice::from_ref(&mounted), &dir.join("rootfs")).unwrap();
+        populate(std::slice::from_ref(&mounted), &dir.join("rootfs")).unwrap();
         assert_eq!(fs::read_to_string(volume.join("below/file")).unwrap(), "text");
         assert_eq!(fs::read_link(volume.join("link")).unwrap(), Path::new("/outside"));
         assert_eq!(fs::metadata(&volume).unwrap().permissions().mode() & 0o7777, 0o1777);
         fs::remove_file(volume.join("below/file")).unwrap();
-        fill(&[mounted], &dir.join("rootfs")).unwrap();
-        assert!(!volume.join("below/file").exists(), "it is filled once");
+        populate(&[mounted], &dir.join("rootfs")).unwrap();
+        assert!(!volume.join("below/file").exists(), "a volume is populated only once");
     }
 }

@@ -1,12 +1,13 @@
-//! The zygote: a process that has loaded the program once, and forks a shim whenever its agent asks for one.
+//! The zygote: a process that loads the binary once and forks a shim for each request from its agent.
 //!
-//! To load the program means to relocate some hundred pages. Shims that are forked do not wait for that, and share them.
+//! Loading the binary relocates several hundred pages. Forked shims skip that work and share the pages.
 //!
 //! ```text
-//! agent: one end of a new socket, over standard input --> zygote forks --> shim reads its directory there, and says how it began
+//! agent sends a new socket over standard input --> zygote forks --> shim reads its directory from the socket and reports its startup result
 //! ```
 //!
-//! **Invariants**: it knows nothing of any task, so that no shim inherits anything of another. It ends with its agent, and no shim with it.
+//! **Invariants**: the zygote holds no task state, so no shim inherits anything from another. It exits with
+//! its agent, but its shims do not.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -18,7 +19,7 @@ use std::os::unix::net::UnixStream;
 
 use nix::sys::signal::{SigHandler, Signal, signal};
 
-use super::{fork, live};
+use super::{fork, run_shim};
 use crate::descriptor;
 use crate::layout::TaskDir;
 
@@ -47,13 +48,13 @@ fn become_shim(mut agent: UnixStream) -> io::Result<i32> {
     agent.read_to_end(&mut dir)?;
     let task = TaskDir(OsString::from_vec(dir).into());
 
-    Ok(live(&task, false, agent))
+    Ok(run_shim(&task, false, agent))
 }
 
-/// Whether children that have ended wait until they are reaped.
-#[expect(unsafe_code, reason = "neither of the two is a handler that would run")]
+/// Sets whether exited children are kept for reaping or discarded automatically.
+#[expect(unsafe_code, reason = "neither disposition installs a handler")]
 fn keep_exit_codes(keeps: bool) -> io::Result<()> {
-    // SAFETY: no function of ours is installed.
+    // SAFETY: no handler function is installed.
     unsafe { signal(Signal::SIGCHLD, if keeps { SigHandler::SigDfl } else { SigHandler::SigIgn }) }?;
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! What the runtime promises, one promise per test.
+//! Behaviour tests for the `oci` runtime.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use barque_files::{FilesError, Owners, Top};
+use barque_files::{FilesError, Ownership, TopLevel};
 use barque_runtime::{
     ContainerState, Device, ExecInput, ExecOutput, ExecSpec, Gpu, LogPosition, LogQuery, LogSource,
     NetworkMode, Protocol, ResourceLimits, Runtime, RuntimeErrorKind, SecurityGroups, Tmpfs, Traffic,
@@ -21,100 +21,101 @@ macro_rules! tests {
     };
 }
 
-/// What is not done without root, and why.
+/// Tests that are skipped in rootless mode, with the reason.
 pub(crate) const NEEDS_ROOT: [(&str, &str); 12] = [
-    ("shims_come_from_a_zygote_and_need_none", "without root each shim loads the program by itself"),
-    ("control_groups_go_with_one_shim_and_come_with_the_next", "control groups are root's"),
-    ("a_device_is_there_as_far_as_it_is_given", "control groups bound devices, and they are root's"),
-    ("a_gpu_comes_with_what_its_vendor_says", "the devices of the tests are root's"),
-    ("a_privileged_container_has_every_device", "without root there are no privileged containers"),
-    ("memory_beyond_the_limit_is_the_end", "memory is bounded by control groups, which are root's"),
-    ("a_task_has_bounds_of_its_own", "memory is bounded by control groups, which are root's"),
-    ("a_task_weighs_as_much_as_its_containers", "control groups weigh, and they are root's"),
-    ("the_way_out_is_masqueraded_where_it_can_be", "there is no way out without root"),
-    ("containers_of_a_task_share_its_interface", "the bridge of all tasks is root's"),
-    ("an_address_is_free_when_its_task_has_ended", "the bridge of all tasks is root's"),
-    ("security_groups_hold_from_the_first_process_on", "the bridge of all tasks is root's"),
+    ("shims_fork_from_zygote_and_outlive_it", "rootless shims do not use the zygote"),
+    ("new_shim_recreates_task_cgroup", "cgroups require root"),
+    ("enforces_device_permissions", "device restrictions need cgroups, which require root"),
+    ("applies_gpu_cdi_specification", "root owns the test devices"),
+    ("privileged_container_has_all_devices", "privileged containers require root"),
+    ("exceeding_memory_limit_is_oom_kill", "memory limits need cgroups, which require root"),
+    ("enforces_task_memory_limit", "memory limits need cgroups, which require root"),
+    ("task_cpu_weight_is_sum_of_containers", "CPU weights need cgroups, which require root"),
+    ("outbound_traffic_is_masqueraded", "outbound networking requires root"),
+    ("awsvpc_containers_share_interface", "awsvpc requires root"),
+    ("disconnect_releases_task_address", "awsvpc requires root"),
+    ("security_groups_apply_before_container_starts", "awsvpc requires root"),
 ];
 
-/// What depends on how control groups are mounted, and on no controller: those that version 1 has are nobody else's.
+/// Tests that also run with cgroup v2. They depend on how cgroups are mounted but on no controller, because
+/// controllers bound to v1 are unavailable in v2.
 pub(crate) const UNDER_VERSION_2: [&str; 5] = [
-    "a_container_runs_and_its_end_is_told",
-    "a_container_is_confined",
-    "a_device_is_there_as_far_as_it_is_given",
-    "commands_run_inside",
+    "runs_container_and_reports_exit",
+    "container_is_confined",
+    "enforces_device_permissions",
+    "exec_runs_commands",
     "removal_leaves_nothing",
 ];
 
 tests! {
-    a_device_is_there_as_far_as_it_is_given, a_gpu_comes_with_what_its_vendor_says, a_hanging_shim_keeps_nobody_alive,
-    a_privileged_container_has_every_device, shims_come_from_a_zygote_and_need_none,
-    control_groups_go_with_one_shim_and_come_with_the_next,
-    a_container_runs_and_its_end_is_told, output_comes_with_its_source, a_container_is_who_and_where_it_was_told,
-    signals_arrive_and_exit_codes_say_so, a_dynamic_port_leads_inside, a_taken_port_is_an_error,
-    a_dead_carrier_of_ports_is_replaced, two_containers_of_a_task_listen_on_the_same_port, datagrams_go_in_and_come_back,
-    memory_beyond_the_limit_is_the_end, processes_are_bounded, a_container_is_confined,
-    a_readonly_root_is_readonly, containers_outlive_the_agent, an_end_is_kept_while_no_agent_is_there,
-    a_shim_whose_containers_have_ended_goes_with_the_agent, a_task_goes_on_with_another_shim, whoever_follows_early_gets_everything, a_dead_shim_ends_its_containers, a_killed_process_is_an_end, commands_run_inside,
-    a_command_is_who_its_container_is, what_only_root_can_give_is_refused,
-    a_command_reads_its_input, a_command_gets_a_terminal, nobody_listening_ends_a_command, files_that_find_no_room_are_said,
-    everything_can_be_said_twice, removal_leaves_nothing, what_cannot_be_is_said_in_ecs_words,
-    the_host_network_is_the_hosts, a_task_has_bounds_of_its_own, containers_of_a_task_are_apart,
-    layers_lie_on_each_other, a_program_that_is_none_says_so_in_the_log,
-    a_container_waits_while_its_log_is_not_delivered,
-    the_way_out_is_masqueraded_where_it_can_be, a_task_weighs_as_much_as_its_containers,
-    containers_of_a_task_share_its_interface, an_address_is_free_when_its_task_has_ended,
-    security_groups_hold_from_the_first_process_on,
+    enforces_device_permissions, applies_gpu_cdi_specification, sigkill_succeeds_when_shim_hangs,
+    privileged_container_has_all_devices, shims_fork_from_zygote_and_outlive_it,
+    new_shim_recreates_task_cgroup,
+    runs_container_and_reports_exit, log_lines_record_their_source, applies_user_directory_hostname_and_environment,
+    signals_determine_exit_codes, forwards_dynamic_port, start_fails_when_port_is_in_use,
+    restarts_dead_port_proxy, bridge_containers_can_use_same_port, forwards_udp_in_both_directions,
+    exceeding_memory_limit_is_oom_kill, enforces_process_limit, container_is_confined,
+    readonly_root_rejects_writes, containers_outlive_the_agent, records_exit_while_agent_is_down,
+    idle_shim_exits_when_agent_disconnects, task_continues_with_new_shim, early_follower_receives_log, shim_death_kills_its_containers, reports_externally_killed_container, exec_runs_commands,
+    exec_runs_as_container_user, rootless_rejects_privileged_container,
+    exec_forwards_large_input, exec_allocates_terminal, dropping_session_kills_command, copy_reports_full_file_system,
+    operations_are_idempotent, removal_leaves_nothing, failures_have_ecs_error_kinds,
+    host_mode_uses_host_network, enforces_task_memory_limit, containers_have_separate_writable_layers,
+    layers_overlay_in_order, logs_exec_failure_of_invalid_executable,
+    undelivered_log_blocks_container,
+    outbound_traffic_is_masqueraded, task_cpu_weight_is_sum_of_containers,
+    awsvpc_containers_share_interface, disconnect_releases_task_address,
+    security_groups_apply_before_container_starts,
 }
 
-/// Tasks of `sg-web` are reached on port 80 by those of `sg-friend`, and have this address.
-fn allowed(friends: &[&str]) -> Arc<SecurityGroups> {
+/// Returns security groups that let `sg-friend`, with the given member addresses, reach `sg-web` on port 80.
+fn security_groups(member_addresses: &[&str]) -> Arc<SecurityGroups> {
     let traffic = Traffic::Ports(Protocol::Tcp, 80, 80);
     let peer = TrafficPeer::Group("sg-friend".into());
-    let anything = TrafficPeer::Addresses([0, 0, 0, 0].into(), 0);
-    let out = TrafficRule { is_egress: true, traffic: Traffic::All, peer: anything };
+    let anywhere = TrafficPeer::Addresses([0, 0, 0, 0].into(), 0);
+    let out = TrafficRule { is_egress: true, traffic: Traffic::All, peer: anywhere };
     let rules = [TrafficRule { is_egress: false, traffic, peer }, out.clone()];
-    let members = friends.iter().map(|address| address.parse().unwrap()).collect();
+    let members = member_addresses.iter().map(|address| address.parse().unwrap()).collect();
     Arc::new(SecurityGroups {
         rules: [("sg-web".into(), rules.into()), ("sg-friend".into(), [out].into())].into(),
         members: [("sg-friend".into(), Arc::new(members))].into(),
     })
 }
 
-async fn security_groups_hold_from_the_first_process_on() {
+async fn security_groups_apply_before_container_starts() {
     let mut world = World::new().await;
-    let (web, friend) =
+    let (web, member) =
         (world.task_in("sg-web", "10.200.2.4").await, world.task_in("sg-friend", "10.200.2.5").await);
     let spec = container(&web, "web", &["serve", "80", "inside"]);
     world.runtime.create_container(&spec).await.unwrap();
-    // A task does not begin before somebody has said what may reach it.
+    // A task does not start before the security groups are known.
     let runtime = world.runtime.clone();
-    let first_process = world.path().join("tasks").join(&web.0).join("containers/web/init.json");
+    let init_record = world.path().join("tasks").join(&web.0).join("containers/web/init.json");
     let (started, ()) = tokio::join!(runtime.start_container(&spec.id), async {
-        eventually("its first process waits", || first_process.exists()).await;
+        eventually("the init process is waiting", || init_record.exists()).await;
         assert!(matches!(world.observe(&spec.id).await.state, ContainerState::Created));
-        world.runtime.secure(allowed(&["10.200.2.5"])).await.unwrap();
+        world.runtime.apply_security_groups(security_groups(&["10.200.2.5"])).await.unwrap();
     });
     started.unwrap();
     world.wait_for_line(&spec.id, "listening").await;
-    let friend = world.start_spec(&container(&friend, "friend", &["trap"])).await.pid;
-    let stranger = world.task(interface("10.200.2.6")).await;
-    let stranger = world.start_spec(&container(&stranger, "stranger", &["trap"])).await.pid;
-    assert_eq!(get_from(friend, "10.200.2.4").unwrap(), "inside");
-    get_from(stranger, "10.200.2.4").unwrap_err();
+    let member = world.start_spec(&container(&member, "friend", &["trap"])).await.pid;
+    let outsider = world.task(interface("10.200.2.6")).await;
+    let outsider = world.start_spec(&container(&outsider, "stranger", &["trap"])).await.pid;
+    assert_eq!(get_from(member, "10.200.2.4").unwrap(), "inside");
+    get_from(outsider, "10.200.2.4").unwrap_err();
 
-    // The agent dies, and the next one hears of another friend.
+    // Restart the agent, then change the group's members.
     world.restart().await;
-    assert_eq!(get_from(friend, "10.200.2.4").unwrap(), "inside");
-    get_from(stranger, "10.200.2.4").unwrap_err();
-    world.runtime.secure(allowed(&["10.200.2.6"])).await.unwrap();
-    assert_eq!(get_from(stranger, "10.200.2.4").unwrap(), "inside");
-    get_from(friend, "10.200.2.4").unwrap_err();
+    assert_eq!(get_from(member, "10.200.2.4").unwrap(), "inside");
+    get_from(outsider, "10.200.2.4").unwrap_err();
+    world.runtime.apply_security_groups(security_groups(&["10.200.2.6"])).await.unwrap();
+    assert_eq!(get_from(outsider, "10.200.2.4").unwrap(), "inside");
+    get_from(member, "10.200.2.4").unwrap_err();
 }
 
-async fn containers_of_a_task_share_its_interface() {
+async fn awsvpc_containers_share_interface() {
     let mut world = World::new().await;
-    let mut doors = world.runtime.doors().unwrap();
+    let mut listeners = world.runtime.metadata_listeners().unwrap();
     let task = world.task(interface("10.200.0.5")).await;
     let (web, side) =
         (container(&task, "web", &["serve", "80", "inside"]), container(&task, "side", &["trap"]));
@@ -127,36 +128,38 @@ async fn containers_of_a_task_share_its_interface() {
     let other = world.start_spec(&container(&other, "other", &["trap"])).await.pid;
     assert_eq!(get_from(other, "10.200.0.5").unwrap(), "inside");
 
-    let shared: Vec<String> = [doors.recv().await.unwrap(), doors.recv().await.unwrap()]
+    let shared: Vec<String> = [listeners.recv().await.unwrap(), listeners.recv().await.unwrap()]
         .iter()
-        .map(|door| format!("{} {} {:?}", door.container.name, door.is_shared, door.addresses))
+        .map(|listener| {
+            format!("{} {} {:?}", listener.container.name, listener.is_shared, listener.addresses)
+        })
         .collect();
     assert_eq!(shared, ["web true [10.200.0.5]", "other true [10.200.0.6]"]);
 }
 
-/// What it left is still kept, as people may want to look at it.
-async fn an_address_is_free_when_its_task_has_ended() {
+/// The address is released although the task's files are retained for inspection.
+async fn disconnect_releases_task_address() {
     let mut world = World::new().await;
-    let asker = world.task(interface("10.200.1.4")).await;
-    let asker = world.start_spec(&container(&asker, "asker", &["trap"])).await.pid;
-    for answer in ["first", "second"] {
+    let client = world.task(interface("10.200.1.4")).await;
+    let client = world.start_spec(&container(&client, "asker", &["trap"])).await.pid;
+    for response in ["first", "second"] {
         let task = world.task(interface("10.200.1.5")).await;
-        let spec = container(&task, "web", &["serve", "80", answer]);
+        let spec = container(&task, "web", &["serve", "80", response]);
         world.start_spec(&spec).await;
         world.wait_for_line(&spec.id, "listening").await;
-        assert_eq!(get_from(asker, "10.200.1.5").unwrap(), answer);
+        assert_eq!(get_from(client, "10.200.1.5").unwrap(), response);
         world.runtime.signal_container(&spec.id, 9).await.unwrap();
-        world.end(&spec.id).await;
-        // What is in the way of a new file does as much as a disk without room.
+        world.wait_for_exit(&spec.id).await;
+        // Simulate a full disk by blocking the creation of the temporary file.
         let new = format!("task.tmp-{}", std::process::id());
         std::fs::create_dir(world.path().join("tasks").join(&task.0).join(new)).unwrap();
         world.runtime.disconnect(&task).await.unwrap();
         world.runtime.disconnect(&task).await.unwrap();
-        get_from(asker, "10.200.1.5").unwrap_err();
+        get_from(client, "10.200.1.5").unwrap_err();
     }
 }
 
-async fn a_container_runs_and_its_end_is_told() {
+async fn runs_container_and_reports_exit() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let spec = container(&task, "main", &["exit", "7"]);
@@ -167,29 +170,29 @@ async fn a_container_runs_and_its_end_is_told() {
     let started = world.runtime.start_container(&spec.id).await.unwrap();
     assert_eq!(started.runtime_id.len(), 64);
     assert!(started.image_id.starts_with("sha256:"));
-    assert_eq!(world.end(&spec.id).await, (7, false));
-    let ended = world.observe(&spec.id).await;
-    assert_eq!(ended.runtime_id, started.runtime_id);
+    assert_eq!(world.wait_for_exit(&spec.id).await, (7, false));
+    let exited = world.observe(&spec.id).await;
+    assert_eq!(exited.runtime_id, started.runtime_id);
     assert!(
-        matches!(ended.state, ContainerState::Exited { exit_code: 7, oom_killed: false, .. }),
-        "{ended:?}"
+        matches!(exited.state, ContainerState::Exited { exit_code: 7, oom_killed: false, .. }),
+        "{exited:?}"
     );
 }
 
-async fn output_comes_with_its_source() {
+async fn log_lines_record_their_source() {
     let mut world = World::new().await;
     let id = world.start(&["print", "3"]).await;
     let lines = world.log(&id).await;
-    let of = |source| {
+    let lines_from = |source| {
         let lines = lines.iter().filter(|line| line.source == source);
         lines.map(|line| String::from_utf8_lossy(&line.bytes).into_owned()).collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(of(LogSource::Stdout), "out 0 out 1 out 2 rest");
-    assert_eq!(of(LogSource::Stderr), "err 0 err 1 err 2");
-    assert!(lines.windows(2).all(|two| two[0].at_ms <= two[1].at_ms));
+    assert_eq!(lines_from(LogSource::Stdout), "out 0 out 1 out 2 rest");
+    assert_eq!(lines_from(LogSource::Stderr), "err 0 err 1 err 2");
+    assert!(lines.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
 }
 
-async fn a_container_is_who_and_where_it_was_told() {
+async fn applies_user_directory_hostname_and_environment() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["show"]);
@@ -200,8 +203,8 @@ async fn a_container_is_who_and_where_it_was_told() {
     world.start_spec(&spec).await;
     let lines = world.text(&spec.id).await;
     let groups = if is_rootless() { "" } else { "29," };
-    let who = format!("uid=1000 gid=1001 groups={groups} cwd=/made/up host=guesthost pid=1");
-    assert_eq!(lines[0], who);
+    let identity = format!("uid=1000 gid=1001 groups={groups} cwd=/made/up host=guesthost pid=1");
+    assert_eq!(lines[0], identity);
 
     for expected in ["env OWN=a=b c", "env FROM=task", "env HOME=/srv/web", "env HOSTNAME=guesthost"] {
         assert!(lines.iter().any(|line| line == expected), "{expected} is missing in {lines:?}");
@@ -213,22 +216,22 @@ async fn a_container_is_who_and_where_it_was_told() {
     assert!(lines.iter().any(|line| line.starts_with("env PATH=/usr/local/sbin")));
 }
 
-async fn signals_arrive_and_exit_codes_say_so() {
+async fn signals_determine_exit_codes() {
     let mut world = World::new().await;
     let id = world.start(&["trap"]).await;
     world.wait_for_line(&id, "ready").await;
     world.runtime.signal_container(&id, 15).await.unwrap();
-    assert_eq!(world.end(&id).await, (55, false));
+    assert_eq!(world.wait_for_exit(&id).await, (55, false));
     world.runtime.signal_container(&id, 15).await.unwrap();
     let id = world.start(&["sleep", "1000"]).await;
     world.runtime.signal_container(&id, 9).await.unwrap();
-    assert_eq!(world.end(&id).await, (137, false));
+    assert_eq!(world.wait_for_exit(&id).await, (137, false));
     let id = world.start(&["sleep", "1000"]).await;
     let err = world.runtime.signal_container(&id, 4711).await.unwrap_err();
     assert_eq!(err.kind, RuntimeErrorKind::CannotStopContainer);
 }
 
-async fn a_dynamic_port_leads_inside() {
+async fn forwards_dynamic_port() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
     let mut spec = container(&task, "web", &["serve", "80", "inside"]);
@@ -249,9 +252,9 @@ async fn a_dynamic_port_leads_inside() {
     std::net::TcpListener::bind(("0.0.0.0", ports[0])).expect("the port is free again");
 }
 
-async fn a_taken_port_is_an_error() {
+async fn start_fails_when_port_is_in_use() {
     let mut world = World::new().await;
-    // Below the dynamic ports: while it is free for a moment, no other test may be given it.
+    // Use a port below the dynamic range, so that no other test gets it while it is briefly unbound.
     let (number, taken) = (20_000..30_000)
         .find_map(|number| Some((number, std::net::TcpListener::bind(("0.0.0.0", number)).ok()?)))
         .unwrap();
@@ -268,7 +271,7 @@ async fn a_taken_port_is_an_error() {
     assert_eq!(get(number).await, "hello");
 }
 
-async fn a_dead_carrier_of_ports_is_replaced() {
+async fn restarts_dead_port_proxy() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
     let mut spec = container(&task, "web", &["serve", "80", "inside"]);
@@ -276,26 +279,26 @@ async fn a_dead_carrier_of_ports_is_replaced() {
     let started = world.start_spec(&spec).await;
     assert_eq!(get(started.ports[0].host_port).await, "inside");
     let shim = world.shim_pid(&task);
-    let carrier = || children_of(shim).into_iter().find(|pid| *pid != started.pid);
-    let first = carrier().unwrap();
+    let proxy = || children_of(shim).into_iter().find(|pid| *pid != started.pid);
+    let first = proxy().unwrap();
     kill(first);
-    eventually("another one carries", || carrier().is_some_and(|pid| pid != first)).await;
+    eventually("a new proxy is running", || proxy().is_some_and(|pid| pid != first)).await;
     assert_eq!(get(started.ports[0].host_port).await, "inside");
 }
 
-async fn two_containers_of_a_task_listen_on_the_same_port() {
+async fn bridge_containers_can_use_same_port() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for name in ["one", "two"] {
         let mut spec = container(&task, name, &["serve", "80", name]);
         spec.port_mappings = vec![port(80, 0, Protocol::Tcp)];
-        answers.push(get(world.start_spec(&spec).await.ports[0].host_port).await);
+        responses.push(get(world.start_spec(&spec).await.ports[0].host_port).await);
     }
-    assert_eq!(answers, ["one", "two"]);
+    assert_eq!(responses, ["one", "two"]);
 }
 
-async fn datagrams_go_in_and_come_back() {
+async fn forwards_udp_in_both_directions() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
     let mut spec = container(&task, "dns", &["udp", "53"]);
@@ -306,41 +309,41 @@ async fn datagrams_go_in_and_come_back() {
     socket.connect(("127.0.0.1", started.ports[0].host_port)).await.unwrap();
     let mut buffer = [0; 16];
     loop {
-        // Datagrams may be lost, most of all before anybody listens.
+        // Datagrams may be lost, especially before the server is listening.
         socket.send(b"ping").await.unwrap();
-        let answer =
+        let response =
             tokio::time::timeout(std::time::Duration::from_millis(50), socket.recv(&mut buffer)).await;
-        if let Ok(Ok(length)) = answer {
+        if let Ok(Ok(length)) = response {
             assert_eq!(&buffer[..length], b"ping");
             return;
         }
     }
 }
 
-async fn memory_beyond_the_limit_is_the_end() {
+async fn exceeding_memory_limit_is_oom_kill() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["eat", "300"]);
     spec.limits = ResourceLimits { memory_mib: 32, ..ResourceLimits::default() };
     world.start_spec(&spec).await;
-    assert_eq!(world.end(&spec.id).await, (137, true));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (137, true));
     spec.id.name = "fits".into();
     spec.command = vec!["eat".into(), "8".into()];
     world.start_spec(&spec).await;
-    assert_eq!(world.end(&spec.id).await, (0, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (0, false));
 }
 
-async fn a_task_has_bounds_of_its_own() {
+async fn enforces_task_memory_limit() {
     let mut world = World::new().await;
     let limits =
         ResourceLimits { memory_mib: 32, cpu_units: 256, cpu_quota_millis: 500, ..ResourceLimits::default() };
     let task = world.task_with(NetworkMode::None, limits).await;
     let spec = container(&task, "main", &["eat", "300"]);
     world.start_spec(&spec).await;
-    assert_eq!(world.end(&spec.id).await.0, 137);
+    assert_eq!(world.wait_for_exit(&spec.id).await.0, 137);
 }
 
-async fn processes_are_bounded() {
+async fn enforces_process_limit() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["fork", "100"]);
@@ -349,11 +352,11 @@ async fn processes_are_bounded() {
     assert_eq!(world.text(&spec.id).await, ["made 9"]);
 }
 
-async fn a_container_is_confined() {
+async fn container_is_confined() {
     let mut world = World::new().await;
     let id = world.start(&["confined"]).await;
     let denied = "Operation not permitted";
-    // Without root no device can be made, and what is global belongs to somebody who is not there.
+    // In rootless mode no device node can be created, and global settings belong to an unmapped user.
     let (sysctl, disk) = if is_rootless() {
         ("Permission denied", "No such file or directory")
     } else {
@@ -370,7 +373,7 @@ async fn a_container_is_confined() {
     assert_eq!(world.text(&id).await, expected);
 }
 
-async fn a_readonly_root_is_readonly() {
+async fn readonly_root_rejects_writes() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["confined"]);
@@ -387,35 +390,35 @@ async fn containers_outlive_the_agent() {
     assert_eq!(world.pid(&id).await, pid);
     world.wait_for_line(&id, "ready").await;
     world.runtime.signal_container(&id, 2).await.unwrap();
-    assert_eq!(world.end(&id).await, (42, false));
+    assert_eq!(world.wait_for_exit(&id).await, (42, false));
 }
 
-async fn an_end_is_kept_while_no_agent_is_there() {
+async fn records_exit_while_agent_is_down() {
     let mut world = World::new().await;
     let id = world.start(&["trap"]).await;
     world.wait_for_line(&id, "ready").await;
     let pid = world.pid(&id).await;
-    // A runtime that listens to nobody stands for an agent that is gone.
+    // Replace the runtime with an unrelated one to simulate an absent agent.
     world.runtime = World::new().await.runtime.clone();
-    let pid_of = rustix::process::Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
-    rustix::process::kill_process(pid_of, rustix::process::Signal::TERM).unwrap();
-    eventually("the container ends", || !runs(pid)).await;
+    let raw_pid = rustix::process::Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
+    rustix::process::kill_process(raw_pid, rustix::process::Signal::TERM).unwrap();
+    eventually("the container exits", || !is_running(pid)).await;
     world.restart().await;
     let state = world.observe(&id).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: 55, .. }), "{state:?}");
 }
 
-async fn a_shim_whose_containers_have_ended_goes_with_the_agent() {
+async fn idle_shim_exits_when_agent_disconnects() {
     let mut world = World::new().await;
     let id = world.start(&["trap"]).await;
     world.wait_for_line(&id, "ready").await;
     let shim = world.shim_pid(&id.task);
     world.runtime.signal_container(&id, 15).await.unwrap();
-    assert_eq!(world.end(&id).await, (55, false));
-    assert!(runs(shim), "with an agent there may be more to do");
-    // A runtime that knows nothing of the task stands for an agent that is gone.
+    assert_eq!(world.wait_for_exit(&id).await, (55, false));
+    assert!(is_running(shim), "the shim stays while an agent is connected");
+    // Replace the runtime with an unrelated one to simulate an absent agent.
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has gone", || !runs(shim)).await;
+    eventually("the shim has exited", || !is_running(shim)).await;
     world.restart().await;
     let state = world.observe(&id).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: 55, .. }), "{state:?}");
@@ -423,14 +426,14 @@ async fn a_shim_whose_containers_have_ended_goes_with_the_agent() {
     assert_eq!(world.runtime.list().await.unwrap(), []);
 }
 
-/// Seen as `logs -f` that ended with nothing, because it came while the container was being made.
-async fn whoever_follows_early_gets_everything() {
+/// A follower that attaches while the container is being created must not see an empty, finished log.
+async fn early_follower_receives_log() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     for round in 0..10 {
         let spec = container(&task, &format!("round-{round}"), &["print", "1"]);
-        let (making, making_id) = (world.runtime.clone(), spec.clone());
-        let made = tokio::spawn(async move { making.create_container(&making_id).await });
+        let (runtime, spec_to_create) = (world.runtime.clone(), spec.clone());
+        let creating = tokio::spawn(async move { runtime.create_container(&spec_to_create).await });
         let follow = LogQuery { follow: true, ..LogQuery::default() };
         let mut lines = loop {
             match world.runtime.logs(&spec.id, follow).await {
@@ -439,14 +442,14 @@ async fn whoever_follows_early_gets_everything() {
             }
             tokio::task::yield_now().await;
         };
-        made.await.unwrap().unwrap();
+        creating.await.unwrap().unwrap();
         world.runtime.start_container(&spec.id).await.unwrap();
         assert!(lines.recv().await.is_some(), "round {round}");
     }
     world.runtime.remove_sandbox(&task).await.unwrap();
 }
 
-async fn a_container_waits_while_its_log_is_not_delivered() {
+async fn undelivered_log_blocks_container() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["print", "10000"]);
@@ -463,51 +466,51 @@ async fn a_container_waits_while_its_log_is_not_delivered() {
         }
         all
     };
-    // Most of it would be lost by now if the container had not waited.
+    // Most lines would be lost to rotation if the container did not block.
     let (mut after, mut count) = (LogPosition::default(), 0);
     while count < 20_001 {
         let lines = read(after).await;
         if let Some(last) = lines.last() {
             after = last.position;
             count += lines.len();
-            world.runtime.log_delivered(&spec.id, after).await.unwrap();
+            world.runtime.acknowledge_logs(&spec.id, after).await.unwrap();
         }
         tokio::task::yield_now().await;
     }
-    assert_eq!(world.end(&spec.id).await, (0, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (0, false));
     world.runtime.remove_sandbox(&task).await.unwrap();
 }
 
-async fn a_task_goes_on_with_another_shim() {
+async fn task_continues_with_new_shim() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let shim = world.shim_pid(&task);
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has gone", || !runs(shim)).await;
+    eventually("the shim has exited", || !is_running(shim)).await;
     world.restart().await;
     let spec = container(&task, "late", &["exit", "3"]);
     world.runtime.create_container(&spec).await.unwrap();
     world.runtime.start_container(&spec.id).await.unwrap();
-    assert_eq!(world.end(&spec.id).await, (3, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (3, false));
     world.runtime.remove_sandbox(&task).await.unwrap();
 }
 
-async fn a_dead_shim_ends_its_containers() {
+async fn shim_death_kills_its_containers() {
     let mut world = World::new().await;
     let (one, other) = (world.start(&["sleep", "1000"]).await, world.start(&["sleep", "1000"]).await);
     let pid = world.pid(&one).await;
     kill(world.shim_pid(&one.task));
-    assert_eq!(world.end(&one).await, (-1, false));
-    eventually("no container runs without its shim", || !runs(pid)).await;
+    assert_eq!(world.wait_for_exit(&one).await, (-1, false));
+    eventually("the container is killed with its shim", || !is_running(pid)).await;
     let state = world.observe(&one).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: -1, .. }), "{state:?}");
     let err = world.runtime.exec(&one, command(&["/bin/guest"])).await.unwrap_err();
     assert_eq!(err.kind, RuntimeErrorKind::Unavailable);
     world.pid(&other).await;
-    // And if the agent was dead, too.
+    // The same holds if the agent was also down.
     let shim = world.shim_pid(&other.task);
     kill(shim);
-    eventually("the shim is dead", || !runs(shim)).await;
+    eventually("the shim is dead", || !is_running(shim)).await;
     world.restart().await;
     let state = world.observe(&other).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: -1, .. }), "{state:?}");
@@ -517,21 +520,21 @@ async fn a_dead_shim_ends_its_containers() {
     assert_eq!(world.runtime.list().await.unwrap(), []);
 }
 
-/// A disk that does not answer can hold up a shim for as long as it likes.
-async fn a_hanging_shim_keeps_nobody_alive() {
+/// An unresponsive disk can block a shim indefinitely.
+async fn sigkill_succeeds_when_shim_hangs() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     let (pid, shim) = (world.pid(&id).await, world.shim_pid(&id.task));
-    let of_shim = rustix::process::Pid::from_raw(i32::try_from(shim).unwrap()).unwrap();
-    rustix::process::kill_process(of_shim, rustix::process::Signal::STOP).unwrap();
+    let shim_pid = rustix::process::Pid::from_raw(i32::try_from(shim).unwrap()).unwrap();
+    rustix::process::kill_process(shim_pid, rustix::process::Signal::STOP).unwrap();
     world.runtime.signal_container(&id, 9).await.unwrap();
-    assert_eq!(world.end(&id).await, (-1, false), "nobody saw how it ended");
-    eventually("nobody lives on", || !runs(pid) && !runs(shim)).await;
+    assert_eq!(world.wait_for_exit(&id).await, (-1, false), "the exit code is unknown");
+    eventually("the container and the shim have exited", || !is_running(pid) && !is_running(shim)).await;
     world.runtime.remove_sandbox(&id.task).await.unwrap();
     assert_eq!(world.runtime.list().await.unwrap(), []);
 }
 
-async fn a_device_is_there_as_far_as_it_is_given() {
+async fn enforces_device_permissions() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let denied = "Operation not permitted";
@@ -551,28 +554,31 @@ async fn a_device_is_there_as_far_as_it_is_given() {
     }
 }
 
-async fn a_privileged_container_has_every_device() {
+async fn privileged_container_has_all_devices() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let opens = ["open", "/dev/fuse"];
-    let usual = container(&task, "usual", &opens);
+    let unprivileged = container(&task, "usual", &opens);
     let mut privileged = container(&task, "privileged", &opens);
     privileged.privileged = true;
-    for spec in [&usual, &privileged] {
+    for spec in [&unprivileged, &privileged] {
         world.start_spec(spec).await;
     }
-    let nothing = "No such file or directory";
-    assert_eq!(world.text(&usual.id).await, [format!("read {nothing}"), format!("write {nothing}")]);
+    let not_found = "No such file or directory";
+    assert_eq!(
+        world.text(&unprivileged.id).await,
+        [format!("read {not_found}"), format!("write {not_found}")]
+    );
     assert_eq!(world.text(&privileged.id).await, ["read yes", "write yes"]);
 }
 
-/// As NVIDIA's tools describe a GPU, with what this machine has in its place.
-async fn a_gpu_comes_with_what_its_vendor_says() {
+/// Uses a CDI specification in NVIDIA's format, with substitute files from this host.
+async fn applies_gpu_cdi_specification() {
     let mut world = World::new().await;
-    let place = world.path().join("cdi");
-    std::fs::create_dir(&place).unwrap();
-    std::fs::write(place.join("library"), "of the driver").unwrap();
-    let (library, trace) = (place.join("library"), place.join("trace"));
+    let cdi_dir = world.path().join("cdi");
+    std::fs::create_dir(&cdi_dir).unwrap();
+    std::fs::write(cdi_dir.join("library"), "of the driver").unwrap();
+    let (library, trace) = (cdi_dir.join("library"), cdi_dir.join("trace"));
     let specification = format!(
         "cdiVersion: 0.6.0\nkind: nvidia.com/gpu\ndevices:\n- name: GPU-1\n  containerEdits:\n    deviceNodes:\n    \
          - path: /dev/nvidia0\n      hostPath: /dev/fuse\ncontainerEdits:\n  env: [NVIDIA_VISIBLE_DEVICES=void, DRIVER=550]\n  \
@@ -581,21 +587,21 @@ async fn a_gpu_comes_with_what_its_vendor_says() {
         library.display(),
         trace.display()
     );
-    std::fs::write(place.join("nvidia.yaml"), specification).unwrap();
+    std::fs::write(cdi_dir.join("nvidia.yaml"), specification).unwrap();
     assert!(world.runtime.capabilities().contains(&"barque.capability.gpu".to_owned()));
 
     let task = world.task(NetworkMode::None).await;
     let gpu = |id: &str| Gpu { id: id.into(), path: "/dev/nvidia0".into() };
-    let with = |name: &str, command: &[&str]| {
+    let with_gpu = |name: &str, command: &[&str]| {
         let mut spec = container(&task, name, command);
         spec.gpus = vec![gpu("GPU-1")];
         spec.environment = BTreeMap::from([("NVIDIA_VISIBLE_DEVICES".into(), "GPU-1".into())]);
         spec
     };
     let (opens, reads, shows) = (
-        with("opens", &["open", "/dev/nvidia0"]),
-        with("reads", &["cat", "/usr/lib/libcuda.so.1"]),
-        with("shows", &["show"]),
+        with_gpu("opens", &["open", "/dev/nvidia0"]),
+        with_gpu("reads", &["cat", "/usr/lib/libcuda.so.1"]),
+        with_gpu("shows", &["show"]),
     );
     for spec in [&opens, &reads, &shows] {
         world.start_spec(spec).await;
@@ -606,23 +612,23 @@ async fn a_gpu_comes_with_what_its_vendor_says() {
     for expected in ["env NVIDIA_VISIBLE_DEVICES=GPU-1", "env DRIVER=550"] {
         assert!(shown.iter().any(|line| line == expected), "{shown:?}");
     }
-    let told = std::fs::read_to_string(trace).unwrap();
-    assert!(told.contains("\"bundle\""), "a program of the vendor is told of the container: {told}");
+    let hook_input = std::fs::read_to_string(trace).unwrap();
+    assert!(hook_input.contains("\"bundle\""), "the hook receives the container state: {hook_input}");
 
-    let mut unknown = with("unknown", &["exit", "0"]);
+    let mut unknown = with_gpu("unknown", &["exit", "0"]);
     unknown.gpus = vec![Gpu { id: "GPU-2".into(), path: "/dev/nvidia1".into() }];
-    let refused = world.runtime.create_container(&unknown).await.unwrap_err();
-    assert!(refused.message.contains("describes the GPU GPU-2"), "{refused}");
+    let error = world.runtime.create_container(&unknown).await.unwrap_err();
+    assert!(error.message.contains("describes the GPU GPU-2"), "{error}");
 }
 
-async fn a_killed_process_is_an_end() {
+async fn reports_externally_killed_container() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     kill(world.pid(&id).await);
-    assert_eq!(world.end(&id).await, (137, false));
+    assert_eq!(world.wait_for_exit(&id).await, (137, false));
 }
 
-async fn commands_run_inside() {
+async fn exec_runs_commands() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     let run = async |words: &[&str]| finish(world.runtime.exec(&id, command(words)).await.unwrap()).await;
@@ -640,13 +646,13 @@ async fn commands_run_inside() {
     killed.input.send(ExecInput::Signal(9)).await.unwrap();
     assert_eq!(killed.output.recv().await, Some(ExecOutput::Exited { exit_code: 137 }));
     assert_eq!(killed.output.recv().await, None);
-    // A command is no part of the container's life, and the one that failed does not hold up its end.
+    // Exec sessions do not affect the container, and the failed one does not delay its exit.
     world.pid(&id).await;
     world.runtime.signal_container(&id, 9).await.unwrap();
-    assert_eq!(world.end(&id).await, (137, false));
+    assert_eq!(world.wait_for_exit(&id).await, (137, false));
 }
 
-async fn a_command_is_who_its_container_is() {
+async fn exec_runs_as_container_user() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["sleep", "1000"]);
@@ -657,10 +663,14 @@ async fn a_command_is_who_its_container_is() {
     assert!(shown.starts_with("uid=1000 gid=1001 ") && code == 0, "{shown}");
     let session = world.runtime.exec(&spec.id, command(&["guest", "confined"])).await.unwrap();
     let root = if is_rootless() { "write yes" } else { "write Permission denied" };
-    assert_eq!(finish(session).await.0.lines().next(), Some(root), "files are root's, or all the user's");
+    assert_eq!(
+        finish(session).await.0.lines().next(),
+        Some(root),
+        "files belong to root, or to the single user in rootless mode"
+    );
 }
 
-async fn what_only_root_can_give_is_refused() {
+async fn rootless_rejects_privileged_container() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["exit", "0"]);
@@ -677,16 +687,16 @@ async fn what_only_root_can_give_is_refused() {
     }
 }
 
-async fn a_command_reads_its_input() {
+async fn exec_forwards_large_input() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     let mut session = world.runtime.exec(&id, command(&["guest", "cat"])).await.unwrap();
-    // More than every buffer on the way holds.
+    // Send more than all intermediate buffers can hold.
     let (total, input) = (3 << 20, session.input.clone());
     drop(std::mem::replace(&mut session.input, tokio::sync::mpsc::channel(1).0));
     let send = async move {
-        for piece in 0..total / (32 << 10) {
-            input.send(ExecInput::Stdin(vec![b'a' + (piece % 26) as u8; 32 << 10])).await.unwrap();
+        for chunk in 0..total / (32 << 10) {
+            input.send(ExecInput::Stdin(vec![b'a' + (chunk % 26) as u8; 32 << 10])).await.unwrap();
         }
     };
     let ((), (stdout, _, code)) = tokio::join!(send, finish(session));
@@ -694,7 +704,7 @@ async fn a_command_reads_its_input() {
     assert!(stdout.starts_with("aaaa") && stdout.contains("ab"));
 }
 
-async fn a_command_gets_a_terminal() {
+async fn exec_allocates_terminal() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     let spec = ExecSpec { tty: true, columns: 80, rows: 24, ..command(&["guest", "terminal"]) };
@@ -718,39 +728,39 @@ async fn a_command_gets_a_terminal() {
     );
 }
 
-async fn files_that_find_no_room_are_said() {
+async fn copy_reports_full_file_system() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &["trap"]);
     spec.tmpfs = vec![Tmpfs { container_path: "/small".into(), size_mib: 1, options: Vec::new() }];
     world.start_spec(&spec).await;
-    let here = tempfile::tempdir().unwrap();
-    std::fs::write(here.path().join("large"), vec![1; 2 << 20]).unwrap();
-    let root = std::fs::File::open(here.path()).unwrap().into();
-    let archive = barque_files::pack(root, "large".into(), Top::Kept, Owners::Dropped);
-    let refused = world.runtime.write_files(&spec.id, "/small", archive).await;
-    assert!(matches!(refused, Err(FilesError::Full(_))), "{refused:?}");
-    let left = world.runtime.stat_file(&spec.id, "/small/large").await.unwrap();
-    assert_eq!(left, None, "half a file is none");
+    let source_dir = tempfile::tempdir().unwrap();
+    std::fs::write(source_dir.path().join("large"), vec![1; 2 << 20]).unwrap();
+    let root = std::fs::File::open(source_dir.path()).unwrap().into();
+    let archive = barque_files::pack(root, "large".into(), TopLevel::Kept, Ownership::Dropped);
+    let error = world.runtime.write_files(&spec.id, "/small", archive).await;
+    assert!(matches!(error, Err(FilesError::Full(_))), "{error:?}");
+    let remaining = world.runtime.stat_file(&spec.id, "/small/large").await.unwrap();
+    assert_eq!(remaining, None, "a partial file is removed");
 }
 
-async fn nobody_listening_ends_a_command() {
+async fn dropping_session_kills_command() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
     let pid = world.pid(&id).await;
     let session = world.runtime.exec(&id, command(&["guest", "sleep", "1000"])).await.unwrap();
-    let inside = || processes_with(pid);
-    assert_eq!(inside(), 2);
+    let process_count = || count_processes_in_namespace(pid);
+    assert_eq!(process_count(), 2);
     drop(session);
-    eventually("the command is gone", || inside() == 1).await;
-    // As when the agent is killed in the middle of a session.
+    eventually("the command has exited", || process_count() == 1).await;
+    // Simulate the agent being killed during a session.
     let _session = world.runtime.exec(&id, command(&["guest", "sleep", "1000"])).await.unwrap();
-    assert_eq!(inside(), 2);
+    assert_eq!(process_count(), 2);
     world.restart().await;
-    eventually("the command is gone", || inside() == 1).await;
+    eventually("the command has exited", || process_count() == 1).await;
 }
 
-async fn everything_can_be_said_twice() {
+async fn operations_are_idempotent() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
     let mut spec = container(&task, "main", &["trap"]);
@@ -762,14 +772,14 @@ async fn everything_can_be_said_twice() {
     world.restart().await;
     assert_eq!(world.runtime.start_container(&spec.id).await.unwrap(), first);
     let err = world.runtime.remove_container(&spec.id).await.unwrap_err();
-    assert_eq!(err.kind, RuntimeErrorKind::CannotStopContainer, "it still runs");
+    assert_eq!(err.kind, RuntimeErrorKind::CannotStopContainer, "the container is still running");
     world.runtime.signal_container(&spec.id, 9).await.unwrap();
-    world.end(&spec.id).await;
+    world.wait_for_exit(&spec.id).await;
     assert_eq!(world.runtime.start_container(&spec.id).await.unwrap(), first);
     for _ in 0..2 {
         world.runtime.remove_container(&spec.id).await.unwrap();
     }
-    // The same name may come again, and its log goes on.
+    // The name can be reused, and its log continues.
     world.runtime.create_container(&spec).await.unwrap();
     assert_ne!(world.runtime.start_container(&spec.id).await.unwrap().runtime_id, first.runtime_id);
     for _ in 0..2 {
@@ -787,23 +797,23 @@ async fn removal_leaves_nothing() {
     world.runtime.start_container(&id).await.unwrap();
     let (pid, shim) = (world.pid(&id).await, world.shim_pid(&task));
     world.runtime.remove_sandbox(&task).await.unwrap();
-    assert!(!runs(pid) && !runs(shim));
+    assert!(!is_running(pid) && !is_running(shim));
     assert_eq!(world.runtime.list().await.unwrap(), []);
     assert_eq!(std::fs::read_dir(world.path().join("tasks")).unwrap().count(), 0);
     for dir in ["/sys/fs/cgroup/memory/barque", "/sys/fs/cgroup/barque"] {
         assert!(!std::path::Path::new(dir).join(&task.0).exists());
     }
     let leases = std::fs::read_dir(images().join("network/barque0")).unwrap();
-    let ours = leases.filter(|lease| {
-        let holder = std::fs::read_to_string(lease.as_ref().unwrap().path()).unwrap_or_default();
-        holder.contains(&task.0)
+    let held = leases.filter(|lease| {
+        let owner = std::fs::read_to_string(lease.as_ref().unwrap().path()).unwrap_or_default();
+        owner.contains(&task.0)
     });
-    assert_eq!(ours.count(), 0, "no address is held");
+    assert_eq!(held.count(), 0, "no address is leased");
     let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap();
-    assert!(!mounts.contains(&task.0), "no mount is seen outside of the shim");
+    assert!(!mounts.contains(&task.0), "no mount is visible outside the shim");
 }
 
-async fn what_cannot_be_is_said_in_ecs_words() {
+async fn failures_have_ecs_error_kinds() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let spec = container(&task, "main", &["exit", "0"]);
@@ -828,7 +838,7 @@ async fn what_cannot_be_is_said_in_ecs_words() {
         assert_eq!(err.kind, kind, "{err}");
         assert!(err.message.contains(words), "{err}");
     }
-    assert_eq!(world.runtime.list().await.unwrap(), [], "what failed is not there");
+    assert_eq!(world.runtime.list().await.unwrap(), [], "failed containers are not listed");
     world.runtime.create_container(&no_program).await.unwrap();
     let err = world.runtime.start_container(&no_program.id).await.unwrap_err();
     assert_eq!(err.kind, RuntimeErrorKind::CannotStartContainer);
@@ -843,12 +853,12 @@ async fn what_cannot_be_is_said_in_ecs_words() {
     ];
     assert!(not_found.iter().all(|err| err.kind == RuntimeErrorKind::NotFound), "{not_found:?}");
     world.runtime.remove_container(&absent).await.unwrap();
-    // And the task is as good as new.
+    // The task is still usable.
     world.start_spec(&spec).await;
-    assert_eq!(world.end(&spec.id).await, (0, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (0, false));
 }
 
-async fn the_host_network_is_the_hosts() {
+async fn host_mode_uses_host_network() {
     let mut world = World::new().await;
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let task = world.task(NetworkMode::Host).await;
@@ -859,25 +869,29 @@ async fn the_host_network_is_the_hosts() {
     assert_eq!(get(free).await, "host");
 }
 
-async fn containers_of_a_task_are_apart() {
+async fn containers_have_separate_writable_layers() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let first = container(&task, "first", &["confined"]);
     world.start_spec(&first).await;
-    world.end(&first.id).await;
+    world.wait_for_exit(&first.id).await;
     let second = container(&task, "second", &["cat", "/written"]);
     world.start_spec(&second).await;
-    assert_eq!(world.end(&second.id).await, (1, false), "what one wrote the other does not see");
+    assert_eq!(
+        world.wait_for_exit(&second.id).await,
+        (1, false),
+        "one container's writes are invisible to the other"
+    );
 }
 
-async fn layers_lie_on_each_other() {
+async fn layers_overlay_in_order() {
     let mut world = World::new().await;
     let archive = world.path().join("layered.tar");
     std::fs::write(&archive, layered_archive()).unwrap();
     let loaded = world.runtime.images().load_archive(&archive, None).unwrap();
     assert_eq!(loaded[0].reference, "layered:v1");
     let task = world.task(NetworkMode::None).await;
-    let mut ends = Vec::new();
+    let mut outputs = Vec::new();
     for file in ["/data/kept", "/data/hidden", "/data/replaced", "/dir/lower", "/dir/upper"] {
         let name = file.replace('/', "-");
         let mut spec = container(&task, name.trim_start_matches('-'), &["cat", file]);
@@ -885,7 +899,7 @@ async fn layers_lie_on_each_other() {
         spec.entry_point = vec!["/bin/guest".into()];
         world.start_spec(&spec).await;
         let text = world.text(&spec.id).await.join("");
-        ends.push(format!("{file}: {text}"));
+        outputs.push(format!("{file}: {text}"));
     }
     let absent = "No such file or directory";
     let expected = [
@@ -895,10 +909,10 @@ async fn layers_lie_on_each_other() {
         format!("/dir/lower: /dir/lower: {absent}"),
         "/dir/upper: upper".into(),
     ];
-    assert_eq!(ends, expected);
+    assert_eq!(outputs, expected);
 }
 
-async fn a_program_that_is_none_says_so_in_the_log() {
+async fn logs_exec_failure_of_invalid_executable() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     let mut spec = container(&task, "main", &[]);
@@ -909,14 +923,14 @@ async fn a_program_that_is_none_says_so_in_the_log() {
     let mut spec = container(&task, "script", &[]);
     spec.entry_point = vec!["/bin/no-program".into()];
     world.start_spec(&spec).await;
-    assert_eq!(world.end(&spec.id).await, (255, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (255, false));
     let text = world.text(&spec.id).await.join(" ");
     assert!(text.contains("cannot run the program") && text.contains("no-program"), "{text}");
 }
 
-async fn the_way_out_is_masqueraded_where_it_can_be() {
+async fn outbound_traffic_is_masqueraded() {
     let Ok(version) = std::process::Command::new("nft").arg("--version").output() else {
-        println!("skipped: there is no program nft");
+        println!("skipped: nft is not installed");
         return;
     };
     assert!(version.status.success());
@@ -929,7 +943,7 @@ async fn the_way_out_is_masqueraded_where_it_can_be() {
     assert_eq!(std::fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap(), "1\n");
 }
 
-async fn a_task_weighs_as_much_as_its_containers() {
+async fn task_cpu_weight_is_sum_of_containers() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
     for (name, cpu_units) in [("one", 256), ("two", 512)] {

@@ -36,6 +36,6 @@ pub(crate) const NEEDS_ROOT: [(&str, &str); 7] = [
     ("setuid_programs_and_file_capabilities_work", "rootless containers have one user"),
 ];
 
-/// Tests that also run with cgroup version 2.
+/// Tests that also run with cgroup v2.
 pub(crate) const UNDER_VERSION_2: [&str; 2] =
     ["cgroups_are_read_only", "kernel_files_are_masked_or_read_only"];

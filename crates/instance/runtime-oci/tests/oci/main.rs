@@ -1,13 +1,13 @@
-//! Real containers, each test in a directory of its own, all in a network namespace of their own.
+//! Tests with real containers. Each test has its own directory, and all run in a dedicated network namespace.
 //!
-//! The harness is our own `main`, because this program is its own shim: started as `oci-shim` it becomes one, before
-//! any thread exists.
+//! The harness has its own `main` because this binary is also the shim: when started as `oci-shim`, it
+//! becomes one before any thread exists.
 //!
-//! As root it does everything twice: the second time in a process of a plain user, whose containers are in user
-//! namespaces. `BARQUE_REQUIRE` knows the two as `root` and `rootless`. Where control groups are of version 1, it does once more what
-//! depends on them, under version 2.
+//! As root, the suite runs twice, the second time in an unprivileged subprocess whose containers are in user
+//! namespaces. `BARQUE_REQUIRE` calls these runs `root` and `rootless`. On cgroup v1 hosts, the tests that
+//! depend on cgroups run once more under cgroup v2.
 
-#![expect(clippy::unwrap_used, reason = "tests, although their harness is not the usual one")]
+#![expect(clippy::unwrap_used, reason = "test code with a custom harness")]
 
 #[macro_use]
 mod cases;
@@ -32,32 +32,32 @@ fn main() -> ExitCode {
         world::enter_version_2();
     }
     let rootless = world::is_rootless();
-    let skipped = world::missing();
+    let skipped = world::skip_reason();
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    let requires = |wanted: &str| required.split(',').any(|need| need == wanted);
+    let requires = |name: &str| required.split(',').any(|requirement| requirement == name);
     if rootless && std::env::var_os(AS_USER).is_none() {
         if requires("root") {
-            eprintln!("BARQUE_REQUIRE demands root");
+            eprintln!("BARQUE_REQUIRE requires root");
             return ExitCode::FAILURE;
         }
-        println!("skipped: the tests as root, for this is not root");
+        println!("skipped: the root tests, because this process is not root");
     }
     if let Some(reason) = &skipped {
         if requires(if rootless { "rootless" } else { "root" }) {
-            eprintln!("BARQUE_REQUIRE demands it, but: {reason}");
+            eprintln!("BARQUE_REQUIRE requires these tests, but they cannot run: {reason}");
             return ExitCode::FAILURE;
         }
         println!("skipped: {reason}");
     } else if !rootless && !is_under_version_2 {
         world::enter_own_network();
     }
-    let is_wanted = |(name, _): &(&str, world::Test)| {
+    let is_selected = |(name, _): &(&str, world::Test)| {
         !is_under_version_2
             || cases::UNDER_VERSION_2.contains(name)
             || isolation::UNDER_VERSION_2.contains(name)
     };
     let all = [cases::all(), isolation::all(), measure::all()].concat();
-    let trials = all.into_iter().filter(is_wanted).map(|(name, test)| {
+    let trials = all.into_iter().filter(is_selected).map(|(name, test)| {
         let needs_root = cases::NEEDS_ROOT
             .iter()
             .chain(&isolation::NEEDS_ROOT)
@@ -74,38 +74,39 @@ fn main() -> ExitCode {
         }
     });
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
-    let has_others = !rootless && !is_under_version_2 && !arguments.list;
-    if has_others && world::can_have_version_2() && !once_more(UNDER_VERSION_2, |_| {}) {
+    let runs_subprocesses = !rootless && !is_under_version_2 && !arguments.list;
+    if runs_subprocesses && world::can_have_version_2() && !rerun(UNDER_VERSION_2, |_| {}) {
         return ExitCode::FAILURE;
     }
-    if has_others && !as_user() {
+    if runs_subprocesses && !run_unprivileged() {
         return ExitCode::FAILURE;
     }
     conclusion.exit_code()
 }
 
-/// Set for the process whose control groups are of version 2.
+/// Set for the subprocess that runs under cgroup v2.
 const UNDER_VERSION_2: &str = "BARQUE_TEST_UNDER_VERSION_2";
 
-/// Set for the process that [`as_user`] runs.
+/// Set for the subprocess that [`run_unprivileged`] runs.
 const AS_USER: &str = "BARQUE_TEST_AS_USER";
-/// Whom everything belongs to that belongs to nobody.
+/// The UID and GID of `nobody`.
 const NOBODY: u32 = 65_534;
 
-/// Does it all again as a plain user, in the network that the tests as root were in. False if something failed.
-fn as_user() -> bool {
+/// Reruns the suite as an unprivileged user, in the same network namespace as the root tests. Returns `false`
+/// on failure.
+fn run_unprivileged() -> bool {
     let home = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(home.path(), Some(NOBODY), Some(NOBODY)).unwrap();
-    once_more(AS_USER, |command| {
+    rerun(AS_USER, |command| {
         command.uid(NOBODY).gid(NOBODY).current_dir("/").env("HOME", home.path()).env("TMPDIR", home.path());
     })
 }
 
-/// Runs this program with the same arguments and another variable. False if something failed.
-fn once_more(variable: &str, change: impl FnOnce(&mut Command)) -> bool {
-    // By this name, for the way to the program may be closed to others.
+/// Reruns this binary with the same arguments and `variable` set. Returns `false` on failure.
+fn rerun(variable: &str, configure: impl FnOnce(&mut Command)) -> bool {
+    // Use `/proc/self/exe`, because the binary's real path may be inaccessible to other users.
     let mut command = Command::new("/proc/self/exe");
     command.args(std::env::args_os().skip(1)).env(variable, "1");
-    change(&mut command);
+    configure(&mut command);
     command.status().is_ok_and(|status| status.success())
 }

@@ -1,4 +1,4 @@
-//! How fast it is: printed, not judged.
+//! Performance measurements. They are printed, not asserted.
 
 use std::time::{Duration, Instant};
 
@@ -32,25 +32,25 @@ async fn starts_per_second() {
         let mut ids: Vec<ContainerId> = Vec::new();
         let mut phases = [Duration::ZERO; 3];
         for _ in 0..CONTAINERS {
-            let began = Instant::now();
+            let begin = Instant::now();
             let task = world.task(mode).await;
             let spec = container(&task, "main", &["sleep", "1000"]);
             let sandboxed = Instant::now();
             world.runtime.create_container(&spec).await.unwrap();
             let created = Instant::now();
             world.runtime.start_container(&spec.id).await.unwrap();
-            for (phase, took) in
-                phases.iter_mut().zip([sandboxed - began, created - sandboxed, created.elapsed()])
+            for (phase, elapsed) in
+                phases.iter_mut().zip([sandboxed - begin, created - sandboxed, created.elapsed()])
             {
-                *phase += took / CONTAINERS;
+                *phase += elapsed / CONTAINERS;
             }
             ids.push(spec.id);
         }
-        let took = start.elapsed();
+        let elapsed = start.elapsed();
         println!("sandbox, create, start on average: {phases:.1?}");
         println!(
             "{CONTAINERS} tasks of one container, {mode:?}: {:.1} starts/s",
-            f64::from(CONTAINERS) / took.as_secs_f64()
+            f64::from(CONTAINERS) / elapsed.as_secs_f64()
         );
         let rollup =
             std::fs::read_to_string(format!("/proc/{}/smaps_rollup", world.shim_pid(&ids[0].task))).unwrap();
@@ -67,24 +67,26 @@ async fn starts_per_second() {
 async fn start_to_exit_event() {
     let mut world = World::new().await;
     let task = world.task(NetworkMode::None).await;
-    let (mut whole, mut notice): (Vec<Duration>, Vec<Duration>) = (Vec::new(), Vec::new());
+    let (mut start_to_exit, mut kill_to_exit): (Vec<Duration>, Vec<Duration>) = (Vec::new(), Vec::new());
     for number in 0..20 {
         let spec = container(&task, &format!("c{number}"), &["exit", "0"]);
         world.runtime.create_container(&spec).await.unwrap();
         let start = Instant::now();
         world.runtime.start_container(&spec.id).await.unwrap();
-        world.end(&spec.id).await;
-        whole.push(start.elapsed());
+        world.wait_for_exit(&spec.id).await;
+        start_to_exit.push(start.elapsed());
         let spec = container(&task, &format!("k{number}"), &["sleep", "1000"]);
         world.start_spec(&spec).await;
         let pid = world.pid(&spec.id).await;
         let start = Instant::now();
         kill(pid);
         while !matches!(world.events.recv().await, Some(RuntimeEvent::Exited { id, .. }) if id == spec.id) {}
-        notice.push(start.elapsed());
+        kill_to_exit.push(start.elapsed());
     }
-    for (what, mut times) in [("start_container to exit event", whole), ("kill -9 to exit event", notice)] {
+    for (label, mut times) in
+        [("start_container to exit event", start_to_exit), ("kill -9 to exit event", kill_to_exit)]
+    {
         times.sort();
-        println!("{what}: p50 {:.1?}, max {:.1?}", times[times.len() / 2], times[times.len() - 1]);
+        println!("{label}: p50 {:.1?}, max {:.1?}", times[times.len() / 2], times[times.len() - 1]);
     }
 }

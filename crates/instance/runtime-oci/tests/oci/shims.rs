@@ -1,4 +1,4 @@
-//! Where shims come from, and what they leave.
+//! Tests for how shims are started and what they clean up.
 
 use std::fs::read_to_string;
 
@@ -15,7 +15,7 @@ fn command_line(pid: u32) -> String {
     read_to_string(format!("/proc/{pid}/cmdline")).unwrap().replace('\0', " ")
 }
 
-pub(crate) async fn shims_come_from_a_zygote_and_need_none() {
+pub(crate) async fn shims_fork_from_zygote_and_outlive_it() {
     let mut world = World::new().await;
     let (kept, removed) = (world.start(&["trap"]).await, world.start(&["trap"]).await);
     let shim = world.shim_pid(&kept.task);
@@ -30,44 +30,44 @@ pub(crate) async fn shims_come_from_a_zygote_and_need_none() {
     eventually("no zombie is left", || children_of(zygote) == [shim]).await;
 
     kill(zygote);
-    eventually("it is dead", || !runs(zygote)).await;
+    eventually("the zygote is dead", || !is_running(zygote)).await;
     world.start(&["trap"]).await;
     let later = world.start(&["trap"]).await;
     let next = parent_of(world.shim_pid(&later.task));
     assert!(command_line(next).contains("--zygote"));
     world.restart().await;
-    eventually("it ends with its agent", || !runs(next)).await;
+    eventually("the zygote exits with its agent", || !is_running(next)).await;
     for id in [kept, later] {
         world.wait_for_line(&id, "ready").await;
         world.runtime.signal_container(&id, 15).await.unwrap();
-        assert_eq!(world.end(&id).await, (55, false));
+        assert_eq!(world.wait_for_exit(&id).await, (55, false));
     }
 }
 
-pub(crate) async fn control_groups_go_with_one_shim_and_come_with_the_next() {
+pub(crate) async fn new_shim_recreates_task_cgroup() {
     let mut world = World::new().await;
     let limits = ResourceLimits { pids_max: 77, ..ResourceLimits::default() };
     let task = world.task_with(NetworkMode::None, limits).await;
     let read = |controller: &str, file: &str| {
-        let below =
+        let read_in =
             |hierarchy| read_to_string(format!("/sys/fs/cgroup/{hierarchy}/barque/{}/{file}", task.0));
-        below(controller).or_else(|_| below("")).ok()
+        read_in(controller).or_else(|_| read_in("")).ok()
     };
-    let bounds = || [read("pids", "pids.max"), read("cpu", "cpu.shares").or(read("cpu", "cpu.weight"))];
+    let read_limits = || [read("pids", "pids.max"), read("cpu", "cpu.shares").or(read("cpu", "cpu.weight"))];
     let mut first = container(&task, "first", &["sleep", "1000"]);
     first.limits.cpu_units = 768;
     world.start_spec(&first).await;
-    let before = bounds();
+    let before = read_limits();
     assert_eq!(before[0].as_deref(), Some("77\n"));
     world.runtime.signal_container(&first.id, 9).await.unwrap();
-    world.end(&first.id).await;
+    world.wait_for_exit(&first.id).await;
     let shim = world.shim_pid(&task);
-    // A runtime that knows nothing of the task stands for an agent that is gone.
+    // Replace the runtime with an unrelated one to simulate an absent agent.
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has gone", || !runs(shim)).await;
-    assert_eq!(bounds(), [None, None]);
+    eventually("the shim has exited", || !is_running(shim)).await;
+    assert_eq!(read_limits(), [None, None]);
 
     world.restart().await;
     world.runtime.restart_container(&first.id).await.unwrap();
-    assert_eq!(bounds(), before);
+    assert_eq!(read_limits(), before);
 }

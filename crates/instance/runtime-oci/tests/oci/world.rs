@@ -1,4 +1,4 @@
-//! What the tests are made of: an image, a runtime in a directory of its own, and words for what is done with it.
+//! The test fixture: an image, a runtime in a temporary directory, and helpers.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -19,25 +19,25 @@ use tokio::sync::mpsc;
 
 pub(crate) type Test = fn() -> Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
-/// Nothing here takes so long unless it is stuck.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Timeout for a test. Only a hung test takes this long.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const IMAGE: &str = "guest:test";
 
 pub(crate) static GUEST: OnceLock<Vec<u8>> = OnceLock::new();
 static IMAGES: OnceLock<tempfile::TempDir> = OnceLock::new();
 
-/// Whether the containers of this process are in user namespaces.
+/// Returns whether this process runs its containers in user namespaces.
 pub(crate) fn is_rootless() -> bool {
     !rustix::process::geteuid().is_root()
 }
 
-/// Processes that are in the same namespace as `pid`, a container's first.
-pub(crate) fn processes_with(pid: u32) -> usize {
-    let of = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-    let wanted = of(&pid.to_string()).unwrap();
+/// Counts the processes in the PID namespace of `pid`, a container's init process.
+pub(crate) fn count_processes_in_namespace(pid: u32) -> usize {
+    let namespace_of = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
+    let namespace = namespace_of(&pid.to_string()).unwrap();
     let all = std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().file_name());
-    all.filter(|name| of(&name.to_string_lossy()).as_ref() == Some(&wanted)).count()
+    all.filter(|name| namespace_of(&name.to_string_lossy()).as_ref() == Some(&namespace)).count()
 }
 
 pub(crate) fn children_of(parent: u32) -> Vec<u32> {
@@ -45,14 +45,14 @@ pub(crate) fn children_of(parent: u32) -> Vec<u32> {
     all.filter_map(|name| name.to_str()?.parse().ok())
         .filter(|pid: &u32| {
             let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            let of = stat.rsplit(')').next().and_then(|rest| rest.split_whitespace().nth(1));
-            of == Some(parent.to_string().as_str())
+            let parent_field = stat.rsplit(')').next().and_then(|rest| rest.split_whitespace().nth(1));
+            parent_field == Some(parent.to_string().as_str())
         })
         .collect()
 }
 
-/// Why these tests cannot run here.
-pub(crate) fn missing() -> Option<String> {
+/// Returns the reason that these tests cannot run on this host, if any.
+pub(crate) fn skip_reason() -> Option<String> {
     probe().err().map(|error| error.to_string()).or_else(|| compile().err())
 }
 
@@ -71,19 +71,22 @@ pub(crate) fn compile_c(code: &str, flags: &[&str]) -> Result<Vec<u8>, String> {
         .output()
         .map_err(|err| format!("no C compiler: {err}"))?;
     if !output.status.success() {
-        return Err(format!("the guest does not compile: {}", String::from_utf8_lossy(&output.stderr)));
+        return Err(format!("failed to compile the guest: {}", String::from_utf8_lossy(&output.stderr)));
     }
     std::fs::read(&binary).map_err(|err| err.to_string())
 }
 
-/// Bridges and ports of the tests are seen by nobody else and end with this process.
+/// Enters a private network namespace, so that the tests' bridges and ports are isolated and disappear with
+/// this process.
 pub(crate) fn enter_own_network() {
     use nix::mount::{MsFlags, mount};
     use nix::sched::CloneFlags;
-    nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).expect("probe has done the same");
+    nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
+        .expect("the probe could create namespaces");
     let flags = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
-    // Files that hold namespaces are mounts.
-    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>).expect("probe has done the same");
+    // Namespaces are pinned with bind mounts, which must stay private too.
+    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)
+        .expect("the probe could change mount propagation");
     let up = async {
         let (connection, handle, _) = rtnetlink::new_connection().unwrap();
         tokio::spawn(connection);
@@ -92,13 +95,13 @@ pub(crate) fn enter_own_network() {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(up);
 }
 
-/// Whether this machine has control groups of version 1, and the kernel also knows version 2.
+/// Returns whether this host uses cgroup v1 but its kernel also supports v2.
 pub(crate) fn can_have_version_2() -> bool {
     let is_known = std::fs::read_to_string("/proc/filesystems").is_ok_and(|text| text.contains("cgroup2"));
     is_known && !Path::new("/sys/fs/cgroup/cgroup.controllers").exists()
 }
 
-/// From here on control groups are those of version 2, for this process and its children.
+/// Switches this process and its children to cgroup v2.
 pub(crate) fn enter_version_2() {
     use nix::mount::{MntFlags, MsFlags, mount, umount2};
     nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).unwrap();
@@ -110,11 +113,11 @@ pub(crate) fn enter_version_2() {
 pub(crate) fn run(test: Pin<Box<dyn Future<Output = Result<(), String>>>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        tokio::time::timeout(PATIENCE, test).await.unwrap_or_else(|_| Err("it is stuck".to_owned()))
+        tokio::time::timeout(TIMEOUT, test).await.unwrap_or_else(|_| Err("the test timed out".to_owned()))
     })
 }
 
-/// A runtime in a directory of its own. Everything is removed at the end, also when the test has failed.
+/// A runtime in a temporary directory. Everything is removed on drop, even if the test fails.
 pub(crate) struct World {
     pub(crate) runtime: OciRuntime,
     pub(crate) events: mpsc::Receiver<RuntimeEvent>,
@@ -134,7 +137,7 @@ impl World {
         self.dir.path()
     }
 
-    /// As if the agent had died and come back: all that is left is what is on disk and what runs.
+    /// Simulates an agent restart, which preserves only files on disk and running processes.
     pub(crate) async fn restart(&mut self) {
         self.runtime = OciRuntime::open(config(self.dir.path())).await.unwrap();
         self.events = self.runtime.events();
@@ -148,13 +151,13 @@ impl World {
         self.sandbox(SandboxSpec { network_mode, limits, ..SandboxSpec::default() }).await
     }
 
-    /// A task with this address in a security group.
+    /// Creates an `awsvpc` task with this address in a security group.
     pub(crate) async fn task_in(&mut self, group: &str, address: &str) -> TaskKey {
         let (network_mode, security_groups) = (interface(address), vec![group.to_owned()]);
         self.sandbox(SandboxSpec { network_mode, security_groups, ..SandboxSpec::default() }).await
     }
 
-    pub(crate) async fn sandbox(&mut self, wanted: SandboxSpec) -> TaskKey {
+    pub(crate) async fn sandbox(&mut self, base: SandboxSpec) -> TaskKey {
         self.next += 1;
         let task = TaskKey(format!("{:08x}{:024x}", std::process::id(), rand::random::<u128>() >> 32));
         let sandbox = SandboxSpec {
@@ -164,7 +167,7 @@ impl World {
             family: "guest".into(),
             revision: 1,
             generation: 41 + u64::from(self.next),
-            ..wanted
+            ..base
         };
         self.runtime.create_sandbox(&sandbox).await.unwrap();
         task
@@ -183,11 +186,11 @@ impl World {
         self.runtime.start_container(&spec.id).await.unwrap()
     }
 
-    /// Waits for the end of a container; answers with its exit code and whether it was killed for its memory.
-    pub(crate) async fn end(&mut self, id: &ContainerId) -> (i32, bool) {
+    /// Waits for a container to exit, and returns its exit code and whether it was OOM-killed.
+    pub(crate) async fn wait_for_exit(&mut self, id: &ContainerId) -> (i32, bool) {
         loop {
-            match self.events.recv().await.expect("the runtime lives") {
-                RuntimeEvent::Exited { id: ended, exit_code, oom_killed, .. } if ended == *id => {
+            match self.events.recv().await.expect("the runtime is running") {
+                RuntimeEvent::Exited { id: exited, exit_code, oom_killed, .. } if exited == *id => {
                     return (exit_code, oom_killed);
                 }
                 RuntimeEvent::Exited { .. } | RuntimeEvent::Lagged => {}
@@ -197,16 +200,16 @@ impl World {
 
     pub(crate) async fn observe(&self, id: &ContainerId) -> ObservedContainer {
         let all = self.runtime.list().await.unwrap();
-        all.into_iter().find(|container| container.id == *id).expect("it is listed")
+        all.into_iter().find(|container| container.id == *id).expect("the container is listed")
     }
 
     pub(crate) async fn pid(&self, id: &ContainerId) -> u32 {
         let state = self.observe(id).await.state;
-        let ContainerState::Running { pid, .. } = state else { panic!("{id} does not run: {state:?}") };
+        let ContainerState::Running { pid, .. } = state else { panic!("{id} is not running: {state:?}") };
         pid
     }
 
-    /// All that a container has written and writes until it ends.
+    /// Returns a container's whole log, following it until the container exits.
     pub(crate) async fn log(&self, id: &ContainerId) -> Vec<LogLine> {
         let mut receiver =
             self.runtime.logs(id, LogQuery { follow: true, ..LogQuery::default() }).await.unwrap();
@@ -230,7 +233,7 @@ impl World {
                 return;
             }
         }
-        panic!("{id} ended without saying {text:?}");
+        panic!("{id} exited without writing {text:?}");
     }
 
     pub(crate) fn shim_pid(&self, task: &TaskKey) -> u32 {
@@ -243,8 +246,8 @@ impl World {
 impl Drop for World {
     fn drop(&mut self) {
         let path = self.dir.path().to_owned();
-        // The runtime that is being dropped belongs to a test that may have failed; this one only clears up.
-        let clear = std::thread::spawn(move || {
+        // Use a fresh runtime for cleanup, because the dropped one belongs to a test that may have failed.
+        let cleanup = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
                 let oci = OciRuntime::open(config(&path)).await.unwrap();
@@ -254,8 +257,8 @@ impl Drop for World {
                 }
             });
         });
-        if clear.join().is_err() && !std::thread::panicking() {
-            panic!("the world could not be cleared");
+        if cleanup.join().is_err() && !std::thread::panicking() {
+            panic!("failed to clean up the fixture");
         }
     }
 }
@@ -313,7 +316,7 @@ pub(crate) fn command(words: &[&str]) -> ExecSpec {
     ExecSpec { command: words.iter().map(|word| (*word).to_owned()).collect(), ..ExecSpec::default() }
 }
 
-/// Everything a command says until it ends.
+/// Reads a session to its end and returns its standard output, standard error and exit code.
 pub(crate) async fn finish(mut session: ExecSession) -> (String, String, i32) {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     while let Some(output) = session.output.recv().await {
@@ -325,53 +328,53 @@ pub(crate) async fn finish(mut session: ExecSession) -> (String, String, i32) {
             }
         }
     }
-    panic!("the command's end was not told");
+    panic!("the session ended without an exit code");
 }
 
-/// Asks a web server, until it answers.
+/// Sends HTTP requests to a local port until one succeeds, and returns the body.
 pub(crate) async fn get(port: u16) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     loop {
-        let mut answer = String::new();
-        let asked = async {
+        let mut response = String::new();
+        let request = async {
             let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
             stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await?;
-            stream.read_to_string(&mut answer).await
+            stream.read_to_string(&mut response).await
         };
-        if asked.await.is_ok() && !answer.is_empty() {
-            return answer.rsplit("\r\n\r\n").next().unwrap().to_owned();
+        if request.await.is_ok() && !response.is_empty() {
+            return response.rsplit("\r\n\r\n").next().unwrap().to_owned();
         }
         tokio::task::yield_now().await;
     }
 }
 
-/// An interface of a task's own, with this address.
+/// Returns the `awsvpc` network mode with this address.
 pub(crate) fn interface(address: &str) -> NetworkMode {
     let network = "10.200.0.0".parse().unwrap();
     NetworkMode::Awsvpc(Interface { address: address.parse().unwrap(), network, prefix: 16 })
 }
 
-/// Asks a web server from inside the network of a process.
+/// Sends an HTTP request from the network namespace of a process, and returns the body.
 pub(crate) fn get_from(pid: u32, address: &str) -> std::io::Result<String> {
     use std::io::{Read, Write};
     let address = std::net::SocketAddr::new(address.parse().unwrap(), 80);
-    let ask = move || {
+    let request = move || {
         let network = std::fs::File::open(format!("/proc/{pid}/ns/net"))?;
         nix::sched::setns(network, nix::sched::CloneFlags::CLONE_NEWNET)?;
         let mut stream = std::net::TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
         stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer.rsplit("\r\n\r\n").next().unwrap().to_owned())
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response.rsplit("\r\n\r\n").next().unwrap().to_owned())
     };
-    std::thread::spawn(ask).join().unwrap()
+    std::thread::spawn(request).join().unwrap()
 }
 
-/// Waits until something is so.
-pub(crate) async fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+/// Waits until a condition holds.
+pub(crate) async fn eventually(description: &str, mut condition: impl FnMut() -> bool) {
     let start = std::time::Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < Duration::from_secs(30), "{what}");
+    while !condition() {
+        assert!(start.elapsed() < Duration::from_secs(30), "{description}");
         // polls: the condition.
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
@@ -382,12 +385,13 @@ pub(crate) fn kill(pid: u32) {
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
 }
 
-pub(crate) fn runs(pid: u32) -> bool {
+pub(crate) fn is_running(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit(')').next().is_some_and(|rest| !rest.is_empty() && !rest.trim_start().starts_with('Z'))
 }
 
-/// `docker save` of an image whose upper layer hides, replaces and empties what is in the lower one.
+/// Returns a `docker save` archive whose upper layer deletes and replaces files of the lower one, and has an
+/// opaque directory.
 pub(crate) fn layered_archive() -> Vec<u8> {
     let tar = |files: &[(&str, &[u8], u32)]| {
         let mut builder = tar::Builder::new(Vec::new());

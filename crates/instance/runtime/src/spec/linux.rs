@@ -1,72 +1,75 @@
-//! What a container asks of the kernel.
+//! Linux-specific container settings.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// What only Linux knows of a container. Also what shims are told: fields are only added, with a default.
+/// Linux-specific settings of a container. They are part of the shim protocol, so fields may only be added,
+/// with a default.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LinuxSettings {
-    /// Capabilities beyond Docker's default ones, without `CAP_`; `ALL` is all.
+    /// Capabilities to add to Docker's defaults, without the `CAP_` prefix. `ALL` adds every capability.
     pub capabilities_add: Vec<String>,
-    /// Capabilities to take away; `ALL` leaves those that are added.
+    /// Capabilities to drop. `ALL` drops all except those that are added.
     pub capabilities_drop: Vec<String>,
-    /// Devices of the machine.
+    /// Host devices to expose.
     pub devices: Vec<Device>,
     /// Size of `/dev/shm` in MiB; 0 means 64.
     pub shared_memory_mib: u32,
-    /// Limits of its processes.
+    /// Process resource limits.
     pub ulimits: Vec<Ulimit>,
-    /// Parameters of the kernel for its namespaces, such as `net.core.somaxconn`.
+    /// Namespaced sysctls, such as `net.core.somaxconn`.
     pub system_controls: BTreeMap<String, String>,
-    /// A small first process passes signals on and reaps children.
+    /// Whether to run a small init process that forwards signals and reaps children.
     pub init_process: bool,
-    /// `no-new-privileges` and `apparmor:PROFILE`, and with Docker whatever its Engine knows.
+    /// `no-new-privileges` and `apparmor:PROFILE`. The Docker runtime accepts any option that its Docker
+    /// Engine supports.
     pub security_options: Vec<String>,
 }
 
-/// A device of the machine in a container.
+/// A host device exposed in a container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Device {
-    /// Its path on the machine; a directory stands for all devices in it.
+    /// Path on the host. A directory selects all devices in it.
     pub host_path: String,
-    /// Its path in the container.
+    /// Path in the container.
     pub container_path: String,
-    /// What the container may do with it: `r`, `w` and `m` (make a node for it).
+    /// Permitted access: `r` (read), `w` (write) and `m` (mknod).
     pub access: String,
 }
 
-/// A GPU of the machine.
+/// A GPU of the host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gpu {
-    /// How its driver names it: `GPU-...`; the number of its device file where the driver says nothing.
+    /// The driver's ID (`GPU-...`), or the device node's number if the driver reports none.
     pub id: String,
-    /// Its device file.
+    /// Path of the device node.
     pub path: PathBuf,
 }
 
-/// A limit of processes. `None` is no limit.
+/// A process resource limit. `None` means unlimited.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ulimit {
-    /// What is limited, as in the shell and in ECS: `nofile`.
+    /// The resource name as used by ECS, such as `nofile`.
     pub name: String,
-    /// What holds; a process may raise it up to the other.
+    /// The soft limit, which a process may raise up to the hard limit.
     pub soft: Option<u64>,
-    /// What it can be raised to.
+    /// The hard limit.
     pub hard: Option<u64>,
 }
 
-/// Whose processes, or whose shared memory, semaphores and queues the containers of a task see.
+/// How a task's containers share a PID or IPC namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Sharing {
-    /// Each its own.
+pub enum NamespaceMode {
+    /// Each container has a private namespace.
     #[default]
-    Own,
-    /// Those of the task.
+    #[serde(rename = "own")]
+    Private,
+    /// The containers share one namespace per task.
     Task,
-    /// Those of the machine.
+    /// The containers use the host's namespace.
     Host,
 }

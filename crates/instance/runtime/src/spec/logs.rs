@@ -1,20 +1,20 @@
-//! Where the output of a container goes.
+//! Container log settings.
 
 use std::collections::BTreeMap;
 
-/// Who takes what a container writes, and how.
+/// The log driver of a container and its options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LogSettings {
-    /// Docker's name of the driver; empty means `json-file`: files on this machine.
+    /// Docker's name for the driver. Empty means `json-file`, which writes files on this host.
     pub driver: String,
-    /// The driver's own settings. For files: `max-size` (such as `10m`) and `max-file`.
+    /// Driver options. For `json-file`: `max-size` (such as `10m`) and `max-file`.
     pub options: BTreeMap<String, String>,
-    /// The container waits while its log files are full of lines that have not been delivered
-    /// ([`Runtime::log_delivered`](crate::Runtime::log_delivered)), instead of losing the oldest.
+    /// Whether the container blocks while its log files are full of undelivered lines
+    /// ([`Runtime::acknowledge_logs`](crate::Runtime::acknowledge_logs)), instead of losing the oldest lines.
     pub waits_for_delivery: bool,
 }
 
-/// Reads `10m`, as Docker does. `None` if it is no number of bytes, or 0.
+/// Parses a size such as `10m`, as Docker does. Returns `None` if it is invalid or 0.
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();

@@ -1,23 +1,23 @@
-//! Whom a container finds by name.
+//! Name resolution settings of a container.
 
-/// How names are looked up in a container, beside what its network says.
+/// Name resolution settings that supplement or override those of the container's network.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NameSettings {
-    /// Name servers, in place of the machine's.
+    /// Name servers, which replace the host's.
     pub dns_servers: Vec<String>,
-    /// Domains that short names are looked up in, in place of the machine's.
+    /// Search domains, which replace the host's.
     pub dns_search_domains: Vec<String>,
-    /// Names with their addresses, for `/etc/hosts`.
+    /// Additional (name, address) entries for `/etc/hosts`.
     pub extra_hosts: Vec<(String, String)>,
-    /// Containers of the task that are found by name. They run already.
+    /// Linked containers of the same task, which must already be running.
     pub links: Vec<Link>,
 }
 
-/// Another container of the task under a name.
+/// A link to another container of the task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// The other's name in the task definition.
+    /// The linked container's name in the task definition.
     pub container: String,
-    /// What it is called here.
+    /// The name under which the linked container is reachable.
     pub alias: String,
 }

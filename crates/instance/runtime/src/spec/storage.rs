@@ -1,93 +1,94 @@
-//! What is mounted into a container.
+//! Container mounts and volumes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// What Docker's own driver mounts.
+/// The option that names the source for Docker's `local` driver.
 const DEVICE: &str = "device";
 
-/// Storage at a path of a container.
+/// A mount in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
-    /// What is there.
+    /// The volume or host path to mount.
     pub source: MountSource,
-    /// Where; absolute.
+    /// The absolute path in the container.
     pub container_path: String,
-    /// No writes.
+    /// Whether the mount is read-only.
     pub read_only: bool,
 }
 
-/// What is mounted.
+/// The source of a mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MountSource {
-    /// A path of this machine, named without symbolic links. A directory is made if nothing is there.
+    /// A host path without symbolic links. A directory is created if the path does not exist.
     Host(PathBuf),
-    /// A volume with a name. A new one gets what the image has where it is mounted, as with Docker.
+    /// A named volume. As in Docker, a new volume is populated with the image's content at the mount point.
     Volume(Volume),
 }
 
-/// A volume with a name.
+/// A named volume.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Volume {
-    /// Its name; for those of a task, unique in the task.
+    /// The name. For task-scoped volumes it is unique within the task.
     pub name: String,
-    /// How long it lives.
+    /// The lifetime of the volume.
     pub scope: VolumeScope,
-    /// Who makes it; empty means `local`.
+    /// The volume driver; empty means `local`.
     pub driver: String,
-    /// The driver's own settings.
+    /// Driver options.
     pub options: BTreeMap<String, String>,
     /// Labels of the volume.
     pub labels: BTreeMap<String, String>,
 }
 
 impl Volume {
-    /// The path of the machine that Docker's own driver binds, if its options say so: `o=bind,device=/path`.
+    /// Returns the host path that Docker's `local` driver bind-mounts, if the options specify one:
+    /// `o=bind,device=/path`.
     pub fn bound_path(&self) -> Option<&Path> {
         let is_local = matches!(self.driver.as_str(), "" | "local");
         let flags = self.options.get("o").map(|flags| flags.to_ascii_lowercase()).unwrap_or_default();
-        // The kernel takes this flag at its word, whatever the type.
+        // The kernel honours the bind flag regardless of the file system type.
         let is_bound = flags.split(',').any(|flag| matches!(flag.trim(), "bind" | "rbind"));
         self.options.get(DEVICE).filter(|_| is_local && is_bound).map(Path::new)
     }
 
-    /// Another path for the driver to bind.
+    /// Replaces the host path that the driver bind-mounts.
     pub fn bind(&mut self, path: &Path) {
         self.options.insert(DEVICE.to_owned(), path.display().to_string());
     }
 }
 
-/// How long a volume lives.
+/// The lifetime of a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum VolumeScope {
-    /// As long as its task, whose containers share it.
+    /// Shared by the containers of a task and removed with the task.
     #[default]
     Task,
-    /// Until somebody removes it; all tasks of this machine that name it share it.
+    /// Shared by all tasks on this host that name it, and kept until it is removed explicitly.
     Shared {
-        /// Make it if it is not there.
+        /// Whether to create the volume if it does not exist.
         autoprovision: bool,
     },
 }
 
-/// All mounts of another container of the task, at the same places.
+/// Inherits all mounts of another container of the task, at the same paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumesFrom {
-    /// The other's name. It has been created already.
+    /// The name of the source container, which must already exist.
     pub container: String,
-    /// No writes, whatever the other may do.
+    /// Whether the mounts are read-only, even if they are writable in the source container.
     pub read_only: bool,
 }
 
-/// A file system in memory. Also what shims are told: fields are only added, with a default.
+/// A tmpfs mount. It is part of the shim protocol, so fields may only be added, with a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tmpfs {
-    /// Where it is mounted.
+    /// The mount point in the container.
     pub container_path: String,
-    /// Most it can hold, in MiB.
+    /// Maximum size in MiB.
     pub size_mib: u32,
-    /// Options of `mount`, over `nosuid`, `nodev` and `noexec`.
+    /// Mount options, which override the defaults `nosuid`, `nodev` and `noexec`.
     pub options: Vec<String>,
 }

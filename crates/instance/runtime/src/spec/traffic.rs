@@ -1,46 +1,47 @@
-//! What security groups allow tasks with an interface of their own.
+//! Security group rules for `awsvpc` tasks.
 
 use super::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-/// Security groups, as far as tasks of this machine need them. What no rule allows does not come through, but for answers.
+/// The security groups that tasks on this host need. Traffic that no rule allows is dropped, except for
+/// replies.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SecurityGroups {
-    /// What each group allows, by its id.
+    /// The rules of each group, by group ID.
     pub rules: BTreeMap<String, BTreeSet<TrafficRule>>,
-    /// Addresses of the tasks of the groups that rules name, wherever they run, by the group's id.
+    /// Task addresses on all hosts for each group that a rule refers to, by group ID.
     pub members: BTreeMap<String, Arc<BTreeSet<Ipv4Addr>>>,
 }
 
-/// Something that a group allows.
+/// A rule that allows traffic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TrafficRule {
-    /// Whether tasks of the group begin; else the peer does.
+    /// Whether the rule covers connections initiated by the group's tasks rather than by the peer.
     pub is_egress: bool,
-    /// What it is.
+    /// The protocol and ports.
     pub traffic: Traffic,
-    /// Who is at the other end.
+    /// The remote end.
     pub peer: TrafficPeer,
 }
 
 /// A kind of traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Traffic {
-    /// Any.
+    /// All traffic.
     All,
     /// ICMP.
     Icmp,
-    /// To ports from the first to the last one.
+    /// An inclusive range of destination ports.
     Ports(Protocol, u16, u16),
 }
 
-/// Who is at the other end.
+/// The remote end of allowed traffic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TrafficPeer {
-    /// Addresses that share so many bits with this one.
+    /// A CIDR block, as network address and prefix length.
     Addresses(Ipv4Addr, u8),
-    /// The tasks of a group.
+    /// The tasks in a security group.
     Group(String),
 }

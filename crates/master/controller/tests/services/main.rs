@@ -1,10 +1,10 @@
-//! Masters that drive services, with agents that do as they are told at once.
+//! Tests of masters that reconcile services, with simulated agents that comply immediately.
 
 #[path = "../../../replica/tests/fixture/mod.rs"]
 mod fixture;
 
 use barque_controller::ProviderError;
-use barque_controller::{AlarmSource, Controller, Headless, Hearsay, Retention, Traffic};
+use barque_controller::{AlarmSource, Controller, Headless, ManualAlarms, Retention, Traffic};
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
@@ -18,7 +18,7 @@ use barque_state::Command;
 use barque_state::command::{
     CreateService, DeleteService, DeregisterInstance, ReportTasks, ServiceChanges, UpdateService,
 };
-use fixture::{Masters, PATIENCE, accept, create_cluster, define, name, register_instance, spec, until};
+use fixture::{Masters, TIMEOUT, accept, create_cluster, define, name, register_instance, spec, wait_until};
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 fn key() -> ServiceKey {
-    ServiceKey { cluster: name("default"), name: ServiceName::new("site").expect("a good name") }
+    ServiceKey { cluster: name("default"), name: ServiceName::new("site").expect("the name is valid") }
 }
 
 fn create_service(definition: &TaskDefinitionId, desired_count: u32) -> Command {
@@ -70,8 +70,8 @@ fn report(task: TaskId, last_status: TaskStatus) -> TaskReport {
     }
 }
 
-/// Plays all agents: whatever is wanted of a task is reported as done.
-async fn play_agents(replica: Replica) {
+/// Simulates all agents by reporting each task as having reached its desired status.
+async fn simulate_agents(replica: Replica) {
     let mut applied = replica.applied();
     loop {
         let due: Vec<(InstanceId, TaskReport)> = replica.with_state(|state| {
@@ -86,7 +86,7 @@ async fn play_agents(replica: Replica) {
             due.collect()
         });
         for (instance, report) in due {
-            // Whoever cannot be told now is told when the next change comes.
+            // A failed report is retried after the next change.
             let _ = replica
                 .propose("test", Command::ReportTasks(ReportTasks { instance, reports: vec![report] }))
                 .await;
@@ -97,7 +97,7 @@ async fn play_agents(replica: Replica) {
     }
 }
 
-/// The tasks of the service that are RUNNING and should be.
+/// Returns the service's tasks whose last and desired status are both RUNNING.
 fn running(replica: &Replica) -> Vec<TaskId> {
     let key = key();
     replica.with_state(|state| {
@@ -110,16 +110,17 @@ fn running(replica: &Replica) -> Vec<TaskId> {
 }
 
 async fn until_running(replica: &Replica, count: usize) -> Vec<TaskId> {
-    let what = format!("{count} tasks run");
-    until(&what, || Some(running(replica)).filter(|tasks| tasks.len() == count)).await
+    let description = format!("{count} tasks are running");
+    wait_until(&description, || Some(running(replica)).filter(|tasks| tasks.len() == count)).await
 }
 
-/// One master with a cluster, a definition and two instances with room for ten tasks each, and its agents at work.
+/// Starts one master with a cluster, a task definition, two instances with capacity for ten tasks each, and
+/// simulated agents.
 async fn one_master() -> (Masters, Controller, TaskDefinitionId, JoinSet<()>) {
-    one_master_with(Arc::new(Headless), Arc::new(Hearsay)).await
+    one_master_with(Arc::new(Headless), Arc::new(ManualAlarms)).await
 }
 
-/// The same with somebody who directs traffic, and somebody who knows how alarms are.
+/// Like `one_master`, with the given traffic router and alarm source.
 async fn one_master_with(
     traffic: Arc<dyn Traffic>,
     alarms: Arc<dyn AlarmSource>,
@@ -133,12 +134,12 @@ async fn one_master_with(
     let definition = define(replica, spec("web", 100, 100, &[])).await;
     let controller = Controller::start_with(replica.clone(), Retention::default(), traffic, alarms);
     let mut agents = JoinSet::new();
-    agents.spawn(play_agents(replica.clone()));
+    agents.spawn(simulate_agents(replica.clone()));
     (masters, controller, definition, agents)
 }
 
 #[tokio::test]
-async fn a_service_reaches_its_count_up_and_down() {
+async fn service_scales_up_and_down() {
     let (masters, controller, definition, _agents) = one_master().await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 3)).await;
@@ -151,7 +152,7 @@ async fn a_service_reaches_its_count_up_and_down() {
 }
 
 #[tokio::test]
-async fn a_task_that_stopped_is_replaced() {
+async fn replaces_stopped_task() {
     let (masters, _controller, definition, _agents) = one_master().await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
@@ -159,15 +160,15 @@ async fn a_task_that_stopped_is_replaced() {
     let instance = replica.with_state(|state| state.task(first[0])?.instance).unwrap();
     let reports = vec![report(first[0], TaskStatus::Stopped)];
     accept(replica, Command::ReportTasks(ReportTasks { instance, reports })).await;
-    let second = until("another one runs", || {
+    let second = wait_until("a replacement task is running", || {
         Some(running(replica)).filter(|tasks| tasks.len() == 2 && !tasks.contains(&first[0]))
     })
     .await;
-    assert!(second.contains(&first[1]), "the other one was left alone");
+    assert!(second.contains(&first[1]), "the other task should be unaffected");
 }
 
 #[tokio::test]
-async fn a_service_that_found_no_place_starts_when_a_machine_comes() {
+async fn unplaced_service_starts_when_instance_joins() {
     let (masters, _controller, definition, _agents) = one_master().await;
     let replica = masters.only();
     for number in 1..=2 {
@@ -176,7 +177,7 @@ async fn a_service_that_found_no_place_starts_when_a_machine_comes() {
         accept(replica, Command::DeregisterInstance(deregister)).await;
     }
     accept(replica, create_service(&definition, 2)).await;
-    until("its events say that there is no place", || {
+    wait_until("an event reports the placement failure", || {
         replica.with_state(|state| {
             let service = state.service(&key())?;
             service.events.iter().any(|event| event.message.contains("unable to place")).then_some(())
@@ -188,13 +189,13 @@ async fn a_service_that_found_no_place_starts_when_a_machine_comes() {
 }
 
 #[tokio::test]
-async fn a_deleted_service_ends() {
+async fn deleted_service_becomes_inactive() {
     let (masters, _controller, definition, _agents) = one_master().await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
     until_running(replica, 2).await;
     accept(replica, Command::DeleteService(DeleteService { key: key(), force: true })).await;
-    until("it is INACTIVE", || {
+    wait_until("the service is INACTIVE", || {
         let status = replica.with_state(|state| state.service(&key()).map(|service| service.status));
         (status == Some(ServiceStatus::Inactive)).then_some(())
     })
@@ -203,13 +204,13 @@ async fn a_deleted_service_ends() {
 }
 
 #[tokio::test]
-async fn nothing_is_proposed_while_nothing_changes() {
+async fn steady_state_proposes_nothing() {
     let (masters, _controller, definition, _agents) = one_master().await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
     until_running(replica, 2).await;
     let applied = || replica.with_state(barque_state::State::last_applied);
-    // Whatever proposes again and again does it more often than once a second.
+    // A proposal loop would propose more than once per second.
     let since = Instant::now();
     let mut seen = (applied(), Instant::now());
     while seen.1.elapsed() < Duration::from_secs(1) {
@@ -218,12 +219,12 @@ async fn nothing_is_proposed_while_nothing_changes() {
         if applied() != seen.0 {
             seen = (applied(), Instant::now());
         }
-        assert!(since.elapsed() < PATIENCE, "the log never comes to rest");
+        assert!(since.elapsed() < TIMEOUT, "the log should become idle");
     }
 }
 
 #[tokio::test]
-async fn the_next_leader_goes_on() {
+async fn new_leader_continues_reconciliation() {
     let mut masters = Masters::three().await;
     let leader = masters.leader().await;
     let replica = &masters.running[&leader];
@@ -235,7 +236,7 @@ async fn the_next_leader_goes_on() {
         masters.running.iter().map(|(id, replica)| (*id, start(replica))).collect();
     let survivor = masters.followers().await[0];
     let mut agents = JoinSet::new();
-    agents.spawn(play_agents(masters.running[&survivor].clone()));
+    agents.spawn(simulate_agents(masters.running[&survivor].clone()));
     accept(replica, create_service(&definition, 4)).await;
     let before = until_running(&masters.running[&survivor], 4).await;
 
@@ -245,25 +246,25 @@ async fn the_next_leader_goes_on() {
     let replica = &masters.running[&survivor];
     accept(replica, scale(6)).await;
     let after = until_running(replica, 6).await;
-    assert!(before.iter().all(|task| after.contains(task)), "no running task was touched");
-    let ever = replica.with_state(|state| state.tasks_of_service(&key()).count());
-    assert_eq!(ever, 6, "none was started twice");
+    assert!(before.iter().all(|task| after.contains(task)), "no running task should be replaced");
+    let total = replica.with_state(|state| state.tasks_of_service(&key()).count());
+    assert_eq!(total, 6, "no task should be started twice");
 }
 
 #[tokio::test]
-async fn a_driver_stops_in_the_middle_of_its_work() {
+async fn shutdown_interrupts_work_in_progress() {
     let (masters, controller, definition, mut agents) = one_master().await;
     agents.shutdown().await;
     accept(masters.only(), create_service(&definition, 20)).await;
-    tokio::time::timeout(PATIENCE, controller.shutdown()).await.expect("it waits for nothing");
+    tokio::time::timeout(TIMEOUT, controller.shutdown()).await.expect("shutdown should not wait for tasks");
 }
 
-/// A load balancer that takes no production traffic over before it is `open`.
+/// A load balancer that rejects production traffic shifts until it is opened.
 #[derive(Debug, Default)]
 struct Balancer {
     is_open: AtomicBool,
-    has_refused: AtomicBool,
-    /// Production traffic of the new revision, in percent, as it was directed.
+    has_rejected: AtomicBool,
+    /// The new revision's share of production traffic after each shift, in percent.
     directed: Mutex<Vec<u32>>,
 }
 
@@ -272,23 +273,29 @@ impl Traffic for Balancer {
         let percent = shift.production.thousandths() / 1000;
         let is_ready = percent == 0 || self.is_open.load(Ordering::SeqCst);
         if is_ready {
-            self.directed.lock().expect("nobody panics with it").push(percent);
+            self.directed.lock().expect("the lock is not poisoned").push(percent);
         } else {
-            self.has_refused.store(true, Ordering::SeqCst);
+            self.has_rejected.store(true, Ordering::SeqCst);
         }
-        Box::pin(std::future::ready(if is_ready { Ok(()) } else { Err("not now".into()) }))
+        Box::pin(std::future::ready(if is_ready {
+            Ok(())
+        } else {
+            Err("the load balancer is not ready".into())
+        }))
     }
 }
 
 #[tokio::test]
-async fn old_tasks_serve_until_the_traffic_has_gone_over() {
+async fn old_tasks_serve_until_traffic_has_shifted() {
     let balancer = Arc::new(Balancer::default());
     let (masters, _controller, definition, _agents) =
-        one_master_with(balancer.clone(), Arc::new(Hearsay)).await;
+        one_master_with(balancer.clone(), Arc::new(ManualAlarms)).await;
     let replica = masters.only();
     let rollout = Rollout { strategy: DeploymentStrategy::BlueGreen, ..Rollout::default() };
     let configuration = DeploymentConfiguration { rollout, ..DeploymentConfiguration::REPLICA };
-    let Command::CreateService(new) = create_service(&definition, 2) else { panic!("it creates a service") };
+    let Command::CreateService(new) = create_service(&definition, 2) else {
+        panic!("expected a CreateService command")
+    };
     accept(replica, Command::CreateService(CreateService { deployment_configuration: configuration, ..new }))
         .await;
     let old = until_running(replica, 2).await;
@@ -296,30 +303,30 @@ async fn old_tasks_serve_until_the_traffic_has_gone_over() {
     let changes = ServiceChanges { definition: Some(next), ..ServiceChanges::default() };
     let deployment = DeploymentId::from_entropy(2);
     accept(replica, Command::UpdateService(UpdateService { key: key(), changes, deployment })).await;
-    until("the shift is refused", || balancer.has_refused.load(Ordering::SeqCst).then_some(())).await;
+    wait_until("the shift is rejected", || balancer.has_rejected.load(Ordering::SeqCst).then_some(())).await;
     let all = until_running(replica, 4).await;
     assert!(old.iter().all(|task| all.contains(task)));
     balancer.is_open.store(true, Ordering::SeqCst);
     let new = until_running(replica, 2).await;
     assert!(old.iter().all(|task| !new.contains(task)));
-    // Whoever is told the same again does nothing.
+    // Repeated shifts are idempotent.
     let mut directed = balancer.directed.lock().unwrap().clone();
     directed.dedup();
-    assert_eq!(directed, [0, 100], "test traffic first");
+    assert_eq!(directed, [0, 100], "test traffic should shift first");
 }
 
-/// Alarms that are all on, or all off.
+/// An alarm source whose alarms are all in the same state.
 #[derive(Debug, Default)]
-struct Panel {
-    is_on: AtomicBool,
+struct FakeAlarms {
+    is_triggered: AtomicBool,
 }
 
-impl AlarmSource for Panel {
-    fn look<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
-        let state = if self.is_on.load(Ordering::SeqCst) { AlarmState::Alarm } else { AlarmState::Ok };
+impl AlarmSource for FakeAlarms {
+    fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>> {
+        let state = if self.is_triggered.load(Ordering::SeqCst) { AlarmState::Alarm } else { AlarmState::Ok };
         let alarm = |name: &String| {
             let (name, reason) = (name.clone(), "5 of 5 datapoints".to_owned());
-            // The masters' clocks may be behind: it is taken to be now.
+            // A time ahead of the masters' clocks is treated as now.
             Alarm { name, state, reason, changed_at: Timestamp(u64::MAX) }
         };
         Box::pin(std::future::ready(Ok(names.iter().map(alarm).collect())))
@@ -327,36 +334,39 @@ impl AlarmSource for Panel {
 }
 
 #[tokio::test]
-async fn an_alarm_that_goes_off_takes_a_deployment_back() {
-    let panel = Arc::new(Panel::default());
+async fn triggered_alarm_rolls_back_deployment() {
+    let source = Arc::new(FakeAlarms::default());
     let (masters, _controller, definition, _agents) =
-        one_master_with(Arc::new(Headless), panel.clone()).await;
+        one_master_with(Arc::new(Headless), source.clone()).await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
     let latest = || replica.with_state(|state| state.service(&key())?.history.first().cloned());
-    until("it is whole", || latest().filter(|record| !record.is_under_way())).await;
+    wait_until("the first deployment completes", || latest().filter(|record| !record.is_in_progress())).await;
 
     let next = define(replica, spec("web", 100, 100, &[])).await;
     let alarms = AlarmGuard { enable: true, rollback: true, names: vec!["errors".to_owned()] };
-    let rollout = RolloutChange { bake_min: Some(60), alarms: Some(alarms), ..RolloutChange::default() };
+    let rollout = RolloutChange { bake_minutes: Some(60), alarms: Some(alarms), ..RolloutChange::default() };
     let deployment_configuration = DeploymentConfigurationChange { rollout, ..Default::default() };
     let changes =
         ServiceChanges { definition: Some(next), deployment_configuration, ..ServiceChanges::default() };
     let deployment = DeploymentId::from_entropy(2);
     accept(replica, Command::UpdateService(UpdateService { key: key(), changes, deployment })).await;
-    until("it bakes", || latest()?.progress).await;
-    panel.is_on.store(true, Ordering::SeqCst);
-    let record = until("it is over", || latest().filter(|record| !record.is_under_way())).await;
+    wait_until("the deployment is baking", || latest()?.progress).await;
+    source.is_triggered.store(true, Ordering::SeqCst);
+    let record =
+        wait_until("the deployment finishes", || latest().filter(|record| !record.is_in_progress())).await;
     assert_eq!(record.status, ServiceDeploymentStatus::RollbackSuccessful);
     assert_eq!(record.triggered_alarms, ["errors"]);
 }
 
 #[tokio::test]
-async fn a_service_with_the_largest_tags_starts() {
+async fn service_with_maximum_tags_starts() {
     let (masters, controller, _, _agents) = one_master().await;
     let replica = masters.only();
     let small = define(replica, spec("small", 10, 10, &[])).await;
-    let Command::CreateService(mut service) = create_service(&small, 60) else { panic!("not a service") };
+    let Command::CreateService(mut service) = create_service(&small, 60) else {
+        panic!("expected a CreateService command")
+    };
     let tag = |number: u32| barque_model::Tag { key: format!("{number:k>128}"), value: "v".repeat(256) };
     service.tags = (0..50).map(tag).collect();
     service.settings.propagate_tags = barque_model::PropagateTags::Service;
@@ -365,7 +375,7 @@ async fn a_service_with_the_largest_tags_starts() {
     controller.shutdown().await;
 }
 
-/// A load balancer that cannot be reached.
+/// An unreachable load balancer.
 #[derive(Debug)]
 struct Unreachable;
 
@@ -376,22 +386,22 @@ impl Traffic for Unreachable {
 }
 
 #[tokio::test]
-async fn a_plan_that_keeps_failing_appears_among_the_events() {
+async fn repeated_plan_failure_emits_service_event() {
     let (masters, controller, definition, _agents) =
-        one_master_with(Arc::new(Unreachable), Arc::new(Hearsay)).await;
+        one_master_with(Arc::new(Unreachable), Arc::new(ManualAlarms)).await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 1)).await;
     let event = |text: &str| {
         let service = replica.with_state(|state| state.service(&key()).cloned())?;
         service.events.iter().any(|event| event.message.contains(text)).then_some(())
     };
-    until("the service is steady", || event("steady state")).await;
+    wait_until("the service is steady", || event("steady state")).await;
     let rollout = RolloutChange { strategy: Some(DeploymentStrategy::BlueGreen), ..RolloutChange::default() };
     let deployment_configuration = DeploymentConfigurationChange { rollout, ..Default::default() };
     let changes =
         ServiceChanges { deployment_configuration, force_new_deployment: true, ..Default::default() };
     let update = UpdateService { key: key(), changes, deployment: DeploymentId::from_entropy(2) };
     accept(replica, Command::UpdateService(update)).await;
-    until("an event names the cause", || event("failed to direct traffic: connection refused")).await;
+    wait_until("an event names the cause", || event("failed to direct traffic: connection refused")).await;
     controller.shutdown().await;
 }

@@ -6,13 +6,13 @@ use barque_replica::MasterAction;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Reports a duplicate that was refused. `origin` names its machine.
-pub(crate) fn report_refused(inner: &Arc<Inner>, instance: InstanceId, origin: &str) {
-    let detail = format!("the copy on {origin} was refused; follow the instructions in that agent's log");
+/// Reports a duplicate agent that was rejected. `origin` names its host.
+pub(crate) fn report_rejected(inner: &Arc<Inner>, instance: InstanceId, origin: &str) {
+    let detail = format!("the copy on {origin} was rejected; follow the instructions in that agent's log");
     report(inner, instance, &detail);
 }
 
-/// Reports two agents that masters cannot tell apart.
+/// Reports two agents that masters cannot distinguish.
 pub(crate) fn report_conflict(inner: &Arc<Inner>, instance: InstanceId) {
     let detail = "two agents keep replacing each other's session; shut down the cloned machine, then follow \
                   \"Copied agents and lost directories\" in the runbook";
@@ -33,7 +33,7 @@ pub(super) fn report(inner: &Arc<Inner>, instance: InstanceId, detail: &str) {
         let master = replica.consensus().name().unwrap_or_default();
         let (action, instance) = ("barque:ReportDuplicateAgent", instance.to_string());
         replica
-            .record(MasterAction { action, master: &master, others: &[&instance], message: &message })
+            .record_action(MasterAction { action, master: &master, others: &[&instance], message: &message })
             .await;
     });
 }

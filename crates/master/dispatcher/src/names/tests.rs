@@ -1,4 +1,4 @@
-//! Which tasks a service's name stands for.
+//! Tests of which tasks a service name resolves to.
 
 use super::*;
 use barque_model::container_definition::{HealthCheck, PortMapping};
@@ -14,7 +14,7 @@ use barque_state::builder::{Builder, task_report};
 use barque_state::command::{RegisterInstance, ReportTasks};
 use std::time::Duration;
 
-/// Machines 1 to 3 at 192.0.2.1 to 3, each with a task of the service `site` of the same number.
+/// Creates instances 1 to 3 at 192.0.2.1 to 3, each with the task of the same number in service `site`.
 fn world(health_check: Option<HealthCheck>) -> Builder {
     let mut world = Builder::new("default");
     let mapping = PortMapping { container_port: 8080, name: "http".into(), ..PortMapping::default() };
@@ -49,17 +49,17 @@ fn world(health_check: Option<HealthCheck>) -> Builder {
     world
 }
 
-fn runs(world: &mut Builder, task: u128, health: HealthStatus) {
+fn report_running(world: &mut Builder, task: u128, health: HealthStatus) {
     let report = TaskReport { health, ..task_report(TaskId(task), TaskStatus::Running) };
     let instance = InstanceId(task);
     world.accept(Command::ReportTasks(ReportTasks { instance, reports: vec![report] }));
 }
 
-/// The last numbers of the addresses that the name stands for.
-fn found(world: &Builder) -> Vec<u32> {
-    let (names, wanted) = (Names::default(), [name_of(&world.key("site"))].into());
-    let (now, _listener) = names.listen(world.state(), &wanted);
-    numbers(&now[0])
+/// Returns the last octet of each address that the name resolves to.
+fn resolve(world: &Builder) -> Vec<u32> {
+    let (names, requested) = (Names::default(), [name_of(&world.key("site"))].into());
+    let (current, _subscription) = names.subscribe(world.state(), &requested);
+    numbers(&current[0])
 }
 
 fn numbers(service: &NamedService) -> Vec<u32> {
@@ -69,23 +69,23 @@ fn numbers(service: &NamedService) -> Vec<u32> {
 }
 
 #[test]
-fn a_name_stands_for_the_tasks_that_run_and_stay() {
+fn resolves_to_running_tasks_not_being_stopped() {
     let mut world = world(None);
-    assert_eq!(found(&world), [0; 0], "none runs yet");
+    assert_eq!(resolve(&world), [0; 0], "no task is running yet");
     for task in 1..=3 {
-        runs(&mut world, task, HealthStatus::Unknown);
+        report_running(&mut world, task, HealthStatus::Unknown);
     }
-    assert_eq!(found(&world), [1, 2, 3]);
+    assert_eq!(resolve(&world), [1, 2, 3]);
     world.stop(TaskId(2));
-    assert_eq!(found(&world), [1, 3], "at once, not when it has ended");
+    assert_eq!(resolve(&world), [1, 3], "a task should be removed as soon as its stop is requested");
     world.set_connected(InstanceId(1), false);
-    assert_eq!(found(&world), [3]);
+    assert_eq!(resolve(&world), [3]);
     world.set_connected(InstanceId(3), false);
-    assert_eq!(found(&world), [1, 3], "a doubtful address is better than none");
+    assert_eq!(resolve(&world), [1, 3], "all running tasks should be returned if none is healthy");
 }
 
 #[test]
-fn a_task_with_health_checks_has_to_pass_them() {
+fn prefers_tasks_that_pass_health_checks() {
     let check = HealthCheck {
         command: vec!["CMD".into(), "true".into()],
         interval_s: 5,
@@ -94,64 +94,68 @@ fn a_task_with_health_checks_has_to_pass_them() {
         start_period_s: None,
     };
     let mut world = world(Some(check));
-    runs(&mut world, 1, HealthStatus::Unknown);
-    runs(&mut world, 2, HealthStatus::Unhealthy);
-    assert_eq!(found(&world), [1, 2], "better than none");
-    runs(&mut world, 3, HealthStatus::Healthy);
-    assert_eq!(found(&world), [3]);
+    report_running(&mut world, 1, HealthStatus::Unknown);
+    report_running(&mut world, 2, HealthStatus::Unhealthy);
+    assert_eq!(resolve(&world), [1, 2], "all running tasks should be returned if none is healthy");
+    report_running(&mut world, 3, HealthStatus::Healthy);
+    assert_eq!(resolve(&world), [3]);
 }
 
-/// What a listener hears at once; `None` if nothing.
-async fn heard(listener: &mut Listener<'_>) -> Option<NamedService> {
-    let mut news = tokio::time::timeout(Duration::ZERO, listener.next()).await.ok()?.unwrap();
-    assert_eq!(news.len(), 1);
-    news.pop()
+/// Returns the update that is immediately available, if any.
+async fn try_next(subscription: &mut Subscription<'_>) -> Option<NamedService> {
+    let mut update = tokio::time::timeout(Duration::ZERO, subscription.next()).await.ok()?.unwrap();
+    assert_eq!(update.len(), 1);
+    update.pop()
 }
 
 #[tokio::test]
-async fn who_asks_for_a_service_hears_what_changes_and_nothing_else() {
+async fn subscriber_receives_only_relevant_changes() {
     let mut world = world(None);
     let (names, site) = (Names::default(), world.key("site"));
-    let (wanted, others) = ([("DEFAULT", "Site")], [("default", "other")]);
-    let [wanted, others] = [wanted, others].map(|names| {
+    let (requested, others) = ([("DEFAULT", "Site")], [("default", "other")]);
+    let [requested, others] = [requested, others].map(|names| {
         names.map(|(cluster, name)| (cluster.to_ascii_lowercase(), name.to_ascii_lowercase())).into()
     });
-    let (now, mut listener) = names.listen(world.state(), &wanted);
-    assert!(!now[0].is_gone && now[0].tasks.is_empty());
-    let (now, mut other) = names.listen(world.state(), &others);
-    assert!(now[0].is_gone);
+    let (current, mut subscription) = names.subscribe(world.state(), &requested);
+    assert!(!current[0].is_gone && current[0].tasks.is_empty());
+    let (current, mut other) = names.subscribe(world.state(), &others);
+    assert!(current[0].is_gone);
 
-    // Each task with the events of its own, as the follower has them.
+    // Publish each task separately, as the publisher loop does.
     let task = |number: u128| (site.clone(), Some(TaskId(number)));
     for number in 1..=2 {
-        runs(&mut world, number, HealthStatus::Unknown);
-        names.tell(world.state(), [task(number)]);
-        let news = heard(&mut listener).await.unwrap();
-        assert_eq!((news.is_change, numbers(&news)), (true, vec![u32::try_from(number).unwrap()]));
+        report_running(&mut world, number, HealthStatus::Unknown);
+        names.publish(world.state(), [task(number)]);
+        let update = try_next(&mut subscription).await.unwrap();
+        assert_eq!((update.is_change, numbers(&update)), (true, vec![u32::try_from(number).unwrap()]));
     }
-    names.tell(world.state(), [task(1), task(2)]);
-    assert_eq!(heard(&mut listener).await, None, "that is known");
+    names.publish(world.state(), [task(1), task(2)]);
+    assert_eq!(try_next(&mut subscription).await, None, "unchanged tasks should not be sent again");
     world.stop(TaskId(1));
-    names.tell(world.state(), [task(1)]);
-    let news = heard(&mut listener).await.unwrap();
-    assert_eq!((news.tasks, news.left), (vec![], vec![TaskId(1).to_string()]));
-    // The other one is doubtful now, and better than none.
+    names.publish(world.state(), [task(1)]);
+    let update = try_next(&mut subscription).await.unwrap();
+    assert_eq!((update.tasks, update.left), (vec![], vec![TaskId(1).to_string()]));
+    // The remaining task is unhealthy, but stays published because there is no other.
     world.set_connected(InstanceId(2), false);
-    names.tell(world.state(), [task(2)]);
-    assert_eq!(heard(&mut listener).await, None);
+    names.publish(world.state(), [task(2)]);
+    assert_eq!(try_next(&mut subscription).await, None);
 
-    names.tell(&State::default(), names.all(&State::default()));
-    assert!(heard(&mut listener).await.unwrap().is_gone);
-    names.tell(world.state(), names.all(world.state()));
-    let news = heard(&mut listener).await.unwrap();
-    assert_eq!((news.is_change, numbers(&news)), (false, vec![2]), "it is there again");
-    assert_eq!(heard(&mut other).await, None);
-    drop((listener, other));
-    assert!(names.asked.lock().is_empty(), "nobody asks any more");
+    names.publish(&State::default(), names.all_subjects(&State::default()));
+    assert!(try_next(&mut subscription).await.unwrap().is_gone);
+    names.publish(world.state(), names.all_subjects(world.state()));
+    let update = try_next(&mut subscription).await.unwrap();
+    assert_eq!(
+        (update.is_change, numbers(&update)),
+        (false, vec![2]),
+        "the recreated service should be sent in full"
+    );
+    assert_eq!(try_next(&mut other).await, None);
+    drop((subscription, other));
+    assert!(names.watched.lock().is_empty(), "names without subscribers should be removed");
 }
 
 #[test]
-fn a_service_with_many_ports_is_sent_in_several_messages() {
+fn splits_large_service_into_several_messages() {
     let port = NamedPort { name: "p".repeat(64), number: 80, is_udp: false };
     let task =
         barque_proto::agent::v1::TaskAddress { task: String::new(), address: 1, ports: vec![port; 100] };

@@ -10,66 +10,67 @@ use tokio::sync::{broadcast, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-/// Tells an agent until it goes or this master stops. One that is cut off from the others loses its agents, and their questions with
-/// them.
+/// Streams updates to an agent until it disconnects or this master stops. A partitioned master loses its
+/// agents, and their subscriptions with them.
 pub(crate) fn watch(inner: &Arc<Inner>, request: WatchNamesRequest) -> Result<NameStream, Status> {
-    let wanted = request.services.into_iter();
-    let wanted: BTreeSet<Name> =
-        wanted.map(|name| (name.cluster.to_ascii_lowercase(), name.name.to_ascii_lowercase())).collect();
-    if wanted.len() > limits::NAMED_SERVICES_MAX {
+    let requested = request.services.into_iter();
+    let requested: BTreeSet<Name> =
+        requested.map(|name| (name.cluster.to_ascii_lowercase(), name.name.to_ascii_lowercase())).collect();
+    if requested.len() > limits::NAMED_SERVICES_MAX {
         return Err(Status::invalid_argument(format!(
-            "an agent may ask for {} services at a time",
+            "an agent may subscribe to at most {} services at a time",
             limits::NAMED_SERVICES_MAX
         )));
     }
-    let (down, rx) = mpsc::channel(DOWN_MAX);
+    let (outbound, rx) = mpsc::channel(OUTBOUND_CAPACITY);
     let inner = Arc::clone(inner);
     inner.tasks.clone().spawn(async move {
         let stop = inner.stop.clone();
-        stop.run_until_cancelled(tell_agent(&inner, &wanted, &down)).await;
+        stop.run_until_cancelled(stream_to_agent(&inner, &requested, &outbound)).await;
     });
     Ok(Box::pin(ReceiverStream::new(rx)))
 }
 
-pub(super) async fn tell_agent(
+pub(super) async fn stream_to_agent(
     inner: &Inner,
-    wanted: &BTreeSet<Name>,
-    down: &mpsc::Sender<Result<NamedServices, Status>>,
+    requested: &BTreeSet<Name>,
+    outbound: &mpsc::Sender<Result<NamedServices, Status>>,
 ) {
     loop {
-        let (now, mut listener) = inner.replica.with_state(|state| inner.names.listen(state, wanted));
-        if !send(down, now).await {
+        let (current, mut subscription) =
+            inner.replica.with_state(|state| inner.names.subscribe(state, requested));
+        if !send(outbound, current).await {
             return;
         }
         loop {
-            let news = tokio::select! {
-                () = down.closed() => return,
-                news = listener.next() => news,
+            let updates = tokio::select! {
+                () = outbound.closed() => return,
+                updates = subscription.next() => updates,
             };
-            let services = match news {
+            let services = match updates {
                 Ok(services) => services,
                 Err(broadcast::error::RecvError::Lagged(_)) => break,
                 Err(broadcast::error::RecvError::Closed) => return,
             };
-            if !send(down, services).await {
+            if !send(outbound, services).await {
                 return;
             }
         }
     }
 }
 
-/// Returns false if the agent has gone.
+/// Returns `false` if the agent has disconnected.
 pub(super) async fn send(
-    down: &mpsc::Sender<Result<NamedServices, Status>>,
+    outbound: &mpsc::Sender<Result<NamedServices, Status>>,
     services: Vec<NamedService>,
 ) -> bool {
     for message in messages(services) {
-        if down.send(Ok(message)).await.is_err() {
+        if outbound.send(Ok(message)).await.is_err() {
             return false;
         }
     }
     true
 }
 
-/// Messages that may wait for an agent's connection.
-pub(super) const DOWN_MAX: usize = 4;
+/// Capacity of the message queue to an agent.
+pub(super) const OUTBOUND_CAPACITY: usize = 4;

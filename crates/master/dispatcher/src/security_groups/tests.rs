@@ -1,4 +1,4 @@
-//! What agents hear of security groups: everything they need, once.
+//! Agents receive all of the security group data that they need, exactly once.
 
 use super::*;
 use barque_model::security_group::{Direction, Peer, Traffic};
@@ -12,13 +12,13 @@ use barque_state::builder::{Builder, new_task};
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, NewTask, RegisterInstance};
 use expect_test::{Expect, expect};
 
-/// Two instances, and the groups `front` and `back`, of which the second is reached by the first.
+/// Two instances and the groups `front` and `back`, where `back` admits traffic from `front`.
 struct World {
     builder: Builder,
     definition: TaskDefinitionId,
     members: Members,
-    news: broadcast::Receiver<Arc<News>>,
-    told: Told,
+    updates: broadcast::Receiver<Arc<MembershipUpdate>>,
+    sent: SentGroups,
 }
 
 impl World {
@@ -57,8 +57,8 @@ impl World {
                 .accept(Command::CreateSecurityGroup(CreateSecurityGroup { name: name.into(), description }));
         }
         let members = Members::default();
-        let news = members.listen();
-        let mut world = Self { builder, definition, members, news, told: Told::default() };
+        let updates = members.subscribe();
+        let mut world = Self { builder, definition, members, updates, sent: SentGroups::default() };
         world.allow("back", "front");
         world
     }
@@ -76,64 +76,65 @@ impl World {
         let network = Some(NetworkConfiguration { security_groups, ..NetworkConfiguration::default() });
         let task = NewTask { network, ..new_task(number, &self.definition, InstanceId(instance)) };
         self.builder.start(task);
-        self.members.tell(self.builder.state(), [TaskId(number)]);
+        self.members.publish(self.builder.state(), [TaskId(number)]);
     }
 
     fn end(&mut self, number: u128) {
         self.builder.stop(TaskId(number)).report(TaskId(number), TaskStatus::Stopped);
-        self.members.tell(self.builder.state(), [TaskId(number)]);
+        self.members.publish(self.builder.state(), [TaskId(number)]);
     }
 
-    /// What the agent of the first instance hears, as a session tells it.
-    fn hear(&mut self) -> String {
-        let new = crate::assignment::Told::default().news(self.builder.state(), InstanceId(1)).unwrap();
-        let mut text = show(self.told.groups(&self.members, &new.security_groups));
-        while let Ok(news) = self.news.try_recv() {
-            text += &show(self.told.news(&news));
+    /// Returns what a session would send to the agent of the first instance.
+    fn receive(&mut self) -> String {
+        let delta =
+            crate::assignment::SentAssignments::default().delta(self.builder.state(), InstanceId(1)).unwrap();
+        let mut text = show(self.sent.groups(&self.members, &delta.security_groups));
+        while let Ok(updates) = self.updates.try_recv() {
+            text += &show(self.sent.members_delta(&updates));
         }
         text
     }
 }
 
-fn show(told: Option<SecurityGroups>) -> String {
-    let Some(told) = told else { return String::new() };
+fn show(sent: Option<SecurityGroups>) -> String {
+    let Some(sent) = sent else { return String::new() };
     let name = |id: &str| {
         let names = ["default", "front", "back"].into_iter();
         names.filter(|name| SecurityGroupId::of(name).to_string() == id).collect::<String>()
     };
-    let addresses = |of: &[u32]| of.iter().map(|address| address & 0xff).collect::<Vec<_>>();
-    let mut text = if told.complete { "anew\n".to_owned() } else { String::new() };
-    for group in &told.groups {
+    let addresses = |list: &[u32]| list.iter().map(|address| address & 0xff).collect::<Vec<_>>();
+    let mut text = if sent.complete { "anew\n".to_owned() } else { String::new() };
+    for group in &sent.groups {
         text += &format!("{} has {} rules\n", name(&group.id), group.rules.len());
     }
-    for members in &told.members {
+    for members in &sent.members {
         let (joined, left) = (addresses(&members.joined), addresses(&members.left));
-        let how = if members.complete { "are" } else { "join" };
-        text += &format!("{}: {joined:?} {how}, {left:?} leave\n", name(&members.group));
+        let verb = if members.complete { "are" } else { "join" };
+        text += &format!("{}: {joined:?} {verb}, {left:?} leave\n", name(&members.group));
     }
     text
 }
 
-fn check(story: impl FnOnce(&mut World) -> String, expected: Expect) {
-    expected.assert_eq(&story(&mut World::new()));
+fn check(scenario: impl FnOnce(&mut World) -> String, expected: Expect) {
+    expected.assert_eq(&scenario(&mut World::new()));
 }
 
 #[test]
-fn an_instance_hears_who_is_in_the_groups_that_its_rules_name() {
+fn sends_members_of_groups_referenced_by_rules() {
     check(
         |world| {
             world.start(1, 2, "front");
-            let mut text = "nothing here\n".to_owned() + &world.hear();
+            let mut text = "no task on this instance\n".to_owned() + &world.receive();
             world.start(2, 1, "back");
-            text += &("a task comes\n".to_owned() + &world.hear());
+            text += &("a task starts\n".to_owned() + &world.receive());
             world.start(3, 2, "front");
-            text += &("another may reach it\n".to_owned() + &world.hear());
+            text += &("a peer task starts\n".to_owned() + &world.receive());
             world.start(4, 2, "back");
-            text += &("one that is no concern of it\n".to_owned() + &world.hear());
+            text += &("an unrelated task starts\n".to_owned() + &world.receive());
             world.end(1);
-            text += &("one ends\n".to_owned() + &world.hear());
+            text += &("a peer task stops\n".to_owned() + &world.receive());
             world.allow("back", "back");
-            text + "they may reach each other\n" + &world.hear()
+            text + "the group admits its own members\n" + &world.receive()
         },
         expect![[r#"
             nothing here
@@ -154,19 +155,19 @@ fn an_instance_hears_who_is_in_the_groups_that_its_rules_name() {
 }
 
 #[test]
-fn an_address_that_another_task_of_the_group_has_by_now_stays() {
-    let mut known = Known::default();
+fn keeps_address_taken_over_by_another_task() {
+    let mut known = MembershipIndex::default();
     let mut changes = BTreeMap::new();
     let group = SecurityGroupId::of("front");
-    known.note(TaskId(1), Some((7, vec![group])), &mut changes);
-    known.note(TaskId(2), Some((7, vec![group])), &mut changes);
-    known.note(TaskId(1), None, &mut changes);
+    known.update_task(TaskId(1), Some((7, vec![group])), &mut changes);
+    known.update_task(TaskId(2), Some((7, vec![group])), &mut changes);
+    known.update_task(TaskId(1), None, &mut changes);
     assert_eq!(changes[&group], BTreeMap::from([(7, true)]));
     assert_eq!(known.groups[&group], BTreeMap::from([(7, TaskId(2))]));
 }
 
 #[test]
-fn a_large_update_is_split_and_only_its_last_part_ends_it() {
+fn splits_large_update_and_marks_last_part() {
     let members = |group: u32| SecurityGroupMembers {
         group: group.to_string(),
         complete: true,

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Streaming;
 
-/// Streams that agents were asked to attach for.
+/// Streams that have been requested from agents but not yet attached.
 #[derive(Debug, Default)]
-pub(crate) struct Pending {
-    pub(super) waiting: Mutex<BTreeMap<String, Waiting>>,
+pub(crate) struct PendingStreams {
+    pub(super) waiting: Mutex<BTreeMap<String, PendingStream>>,
 }
 
-/// Where the agent's frames are waited for, and the frames that wait for it.
-pub(super) type Waiting = (oneshot::Sender<Streaming<StreamFrame>>, mpsc::Receiver<StreamFrame>);
+/// The channel that receives the agent's inbound stream, and the frames queued for the agent.
+pub(super) type PendingStream = (oneshot::Sender<Streaming<StreamFrame>>, mpsc::Receiver<StreamFrame>);

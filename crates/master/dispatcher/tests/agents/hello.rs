@@ -1,4 +1,4 @@
-//! The first word.
+//! The hello that opens a session.
 
 use crate::fixture::accept;
 use crate::world::{A, Agent, World, hello};
@@ -8,24 +8,24 @@ use barque_proto::types::v1::{Attribute, Port, Resources, Tag};
 use expect_test::{Expect, expect};
 
 #[tokio::test]
-async fn the_welcome_tells_who_the_agent_is_and_where_the_masters_are() {
+async fn welcome_contains_instance_id_and_masters() {
     let world = World::one().await;
     let mut agent = world.connect(1, Hello { instance: String::new(), ..hello(1) }).await.unwrap();
     let welcome = agent.welcome().await;
-    let id: InstanceId = welcome.instance.parse().expect("the master drew one");
+    let id: InstanceId = welcome.instance.parse().expect("the master generates an instance ID");
     assert!(world.instance(id).is_some_and(|instance| instance.connected && instance.name == "i-a"));
     assert_eq!(welcome.heartbeat_interval_ms, 50);
     assert_eq!(welcome.lost_after_ms, 60_000);
     assert_eq!((welcome.cluster_id.as_str(), welcome.cluster.as_str()), ("test", "default"));
     assert_eq!((welcome.region.as_str(), welcome.account.as_str()), ("us-east-1", "000000000000"));
     assert_eq!(welcome.masters.unwrap().grpc, [world.addresses[&1].clone()]);
-    let set = agent.set().await;
+    let set = agent.next_set().await;
     assert_eq!(set.kind(), barque_proto::agent::v1::assignment_set::Kind::Complete);
     assert!(set.assignments.is_empty() && set.results_in > 0);
 }
 
 #[tokio::test]
-async fn an_instance_without_tags_gets_those_of_its_agent() {
+async fn untagged_instance_gets_agent_tags() {
     let world = World::one().await;
     let tagged = |number, value: &str| {
         let tags = vec![Tag { key: "stack".into(), value: value.into() }];
@@ -39,7 +39,7 @@ async fn an_instance_without_tags_gets_those_of_its_agent() {
 }
 
 #[tokio::test]
-async fn a_hello_that_is_none_is_refused() {
+async fn rejects_invalid_hello() {
     let world = World::one().await;
     let check = async |hello: Hello, expected: Expect| {
         let Err(status) = world.connect(1, hello).await else { panic!("accepted") };
@@ -84,25 +84,26 @@ async fn a_hello_that_is_none_is_refused() {
         expect!["InvalidArgument: hello: protocol: '' is not a known value"],
     )
     .await;
-    assert!(world.instance(A).is_none(), "nothing was registered");
+    assert!(world.instance(A).is_none(), "no instance should be registered");
 
     let beat = agent_message::Message::Heartbeat(Heartbeat { number: 1 });
-    let Err(status) = Agent::say_first(&world.addresses[&1], beat).await else { panic!("accepted") };
+    let Err(status) = Agent::connect_with(&world.addresses[&1], beat).await else { panic!("accepted") };
     expect!["the first message of a session must be a hello"].assert_eq(status.message());
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_not_waited_for() {
-    let world = World::of(1, |config| config.hello_timeout = std::time::Duration::from_millis(50)).await;
+async fn session_without_hello_times_out() {
+    let world =
+        World::with_config(1, |config| config.hello_timeout = std::time::Duration::from_millis(50)).await;
     let (_up, rx) = tokio::sync::mpsc::channel(1);
     let mut client = Agent::connect(&world.addresses[&1], hello(1)).await.unwrap().client;
     let silent = client.session(tokio_stream::wrappers::ReceiverStream::new(rx));
-    let status = tokio::time::timeout(crate::fixture::PATIENCE, silent).await.unwrap().unwrap_err();
+    let status = tokio::time::timeout(crate::fixture::TIMEOUT, silent).await.unwrap().unwrap_err();
     assert_eq!(status.code(), tonic::Code::DeadlineExceeded, "{status}");
 }
 
 #[tokio::test]
-async fn an_attribute_given_first_cannot_be_replaced() {
+async fn first_duplicate_attribute_wins() {
     let world = World::one().await;
     let zone = |value: &str| Attribute { name: "ecs.availability-zone".into(), value: Some(value.into()) };
     world.agent(Hello { attributes: vec![zone("us-east-1b"), zone("a-mine")], ..hello(1) }).await;
@@ -110,7 +111,7 @@ async fn an_attribute_given_first_cannot_be_replaced() {
 }
 
 #[tokio::test]
-async fn a_machine_that_comes_back_unchanged_costs_no_write() {
+async fn unchanged_reconnect_writes_nothing() {
     let world = World::one().await;
     let _first = world.agent(hello(1)).await;
     let applied = *world.replica().applied().borrow();
@@ -119,7 +120,7 @@ async fn a_machine_that_comes_back_unchanged_costs_no_write() {
 }
 
 #[tokio::test]
-async fn a_machine_that_comes_back_is_the_same_instance() {
+async fn reconnect_keeps_instance_identity() {
     let world = World::one().await;
     drop(world.agent(hello(1)).await);
     let resources = Some(Resources { cpu_units: 8192, memory_mib: 8192 });

@@ -1,68 +1,69 @@
-//! Who is alive.
+//! Agent liveness and the heartbeat timeout.
 
-use crate::fixture::{PATIENCE, until};
+use crate::fixture::{TIMEOUT, wait_until};
 use crate::world::{A, Agent, World, hello};
 use std::time::Duration;
 
-/// Nobody beats by himself here, so an agent is lost as soon as this has passed.
-async fn hasty(count: usize) -> World {
-    World::of(count, |config| config.lost_after = Duration::from_millis(300)).await
+/// Starts masters with a short heartbeat timeout. Test agents send no heartbeats on their own, so they time
+/// out quickly.
+async fn with_short_timeout(count: usize) -> World {
+    World::with_config(count, |config| config.heartbeat_timeout = Duration::from_millis(300)).await
 }
 
-async fn connected(world: &World, expected: bool) {
-    let what = format!("connected = {expected}");
-    until(&what, || (world.instance(A)?.connected == expected).then_some(())).await;
+async fn wait_for_connected(world: &World, expected: bool) {
+    let description = format!("connected = {expected}");
+    wait_until(&description, || (world.instance(A)?.connected == expected).then_some(())).await;
 }
 
-/// The agent beats until the masters call it connected.
-async fn back(world: &World, agent: &Agent) {
+/// Sends heartbeats until the masters mark the instance as connected.
+async fn heartbeat_until_connected(world: &World, agent: &Agent) {
     let beats = async {
         let mut pace = tokio::time::interval(Duration::from_millis(50));
         for number in 1.. {
             pace.tick().await;
-            agent.beat(number).await;
+            agent.heartbeat(number).await;
         }
     };
     tokio::select! {
-        () = connected(world, true) => {}
+        () = wait_for_connected(world, true) => {}
         () = beats => {}
     }
 }
 
 #[tokio::test]
-async fn a_silent_agent_is_lost_and_one_that_speaks_again_is_back() {
+async fn silent_agent_is_lost_and_reconnects_on_heartbeat() {
     for count in [1, 3] {
-        let world = hasty(count).await;
+        let world = with_short_timeout(count).await;
         let follower = if count == 1 { 1 } else { world.masters.followers().await[0] };
         let agent = world.agent_at(follower, hello(1)).await;
-        connected(&world, false).await;
-        back(&world, &agent).await;
-        connected(&world, false).await;
+        wait_for_connected(&world, false).await;
+        heartbeat_until_connected(&world, &agent).await;
+        wait_for_connected(&world, false).await;
         drop(agent);
         let agent = world.agent_at(follower, hello(2)).await;
-        back(&world, &agent).await;
+        heartbeat_until_connected(&world, &agent).await;
     }
 }
 
 #[tokio::test]
-async fn a_master_that_is_too_busy_to_listen_loses_nobody() {
-    const LOST_AFTER: Duration = Duration::from_secs(2);
-    let world = World::of(3, |config| config.lost_after = LOST_AFTER).await;
+async fn overloaded_master_loses_no_agents() {
+    const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
+    let world = World::with_config(3, |config| config.heartbeat_timeout = HEARTBEAT_TIMEOUT).await;
     let _agent = world.agent_at(world.masters.followers().await[0], hello(1)).await;
-    connected(&world, true).await;
-    // This thread serves the sessions and is kept from it; consensus and the judge have their own.
+    wait_for_connected(&world, true).await;
+    // Block the thread that serves sessions. Consensus and the failure detector have their own threads.
     let since = std::time::Instant::now();
-    while since.elapsed() < LOST_AFTER * 2 {
+    while since.elapsed() < HEARTBEAT_TIMEOUT * 2 {
         assert!(world.instance(A).unwrap().connected);
         std::thread::yield_now();
     }
-    // Now the silence is the agent's.
-    connected(&world, false).await;
+    // With the master responsive again, the agent's silence counts.
+    wait_for_connected(&world, false).await;
 }
 
 #[tokio::test]
-async fn an_agent_that_speaks_is_not_lost_when_the_leader_changes() {
-    let mut world = World::of(3, |config| config.lost_after = PATIENCE).await;
+async fn active_agent_survives_leader_change() {
+    let mut world = World::with_config(3, |config| config.heartbeat_timeout = TIMEOUT).await;
     let leader = world.masters.leader().await;
     let follower = world.other_than(leader);
     let mut agent = world.agent_at(follower, hello(1)).await;
@@ -70,24 +71,24 @@ async fn an_agent_that_speaks_is_not_lost_when_the_leader_changes() {
     world.dispatchers.remove(&leader).unwrap().shutdown().await;
     world.masters.stop(leader).await;
     world.masters.leader().await;
-    // Acknowledged again: the new leader has heard of it.
-    agent.beat(1).await;
+    // An acknowledgement shows that the new leader is receiving liveness reports.
+    agent.heartbeat(1).await;
     let mut number = 1;
     while !matches!(
         tokio::time::timeout(Duration::from_millis(100), agent.next()).await,
         Ok(Some(barque_proto::agent::v1::master_message::Message::HeartbeatAck(_)))
     ) {
         number += 1;
-        assert!(number < 200, "never acknowledged");
-        agent.beat(number).await;
+        assert!(number < 200, "a heartbeat should be acknowledged");
+        agent.heartbeat(number).await;
     }
     let instance = world.masters.running[&follower].with_state(|state| state.instance(A).cloned()).unwrap();
     assert!(instance.connected);
-    assert_eq!(instance.version, version, "it never was lost");
+    assert_eq!(instance.version, version, "the instance should never have been lost");
 }
 
 #[tokio::test]
-async fn a_master_that_is_cut_off_acknowledges_no_heartbeat() {
+async fn partitioned_master_stops_acknowledging_heartbeats() {
     let mut world = World::three().await;
     let leader = world.masters.leader().await;
     let alone = world.other_than(leader);
@@ -96,15 +97,15 @@ async fn a_master_that_is_cut_off_acknowledges_no_heartbeat() {
         world.dispatchers.remove(&id).unwrap().shutdown().await;
         world.masters.stop(id).await;
     }
-    // It was heard of a moment ago; from some beat on it is not any more.
+    // Heartbeats are acknowledged until the last liveness report is too old.
     let since = std::time::Instant::now();
     for number in 1.. {
-        agent.beat(number).await;
+        agent.heartbeat(number).await;
         if tokio::time::timeout(Duration::from_millis(300), agent.next()).await.is_err() {
             return;
         }
         // polls: the condition above.
         tokio::time::sleep(Duration::from_millis(5)).await;
-        assert!(since.elapsed() < PATIENCE, "still acknowledged");
+        assert!(since.elapsed() < TIMEOUT, "acknowledgements should stop");
     }
 }

@@ -1,11 +1,11 @@
-//! Masters that serve scripted agents, over real connections on loopback.
+//! Tests of masters that serve scripted agents over loopback connections.
 
 mod duplicates;
 #[path = "../../../replica/tests/fixture/mod.rs"]
 mod fixture;
 mod hello;
 mod life;
+mod multi_master;
 mod session;
-mod several;
 mod streams;
 mod world;

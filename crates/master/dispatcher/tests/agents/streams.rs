@@ -1,19 +1,21 @@
 //! Streams to agents.
 
-use crate::fixture::PATIENCE;
+use crate::fixture::TIMEOUT;
 use crate::world::{A, Agent, World, hello};
 use barque_model::InstanceId;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
-use barque_proto::agent::v1::{LogsWanted, Output, StreamEnd, StreamFrame, StreamOpen, master_message};
+use barque_proto::agent::v1::stream_open::StreamRequest;
+use barque_proto::agent::v1::{
+    ContainerLogsRequest, Output, StreamEnd, StreamFrame, StreamOpen, master_message,
+};
 use barque_streams::{AgentStream, NotConnected, Streams};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-fn want() -> Want {
-    Want::Logs(LogsWanted { task: "t".to_owned(), ..LogsWanted::default() })
+fn logs_request() -> StreamRequest {
+    StreamRequest::Logs(ContainerLogsRequest { task: "t".to_owned(), ..ContainerLogsRequest::default() })
 }
 
 fn frame(frame: Frame) -> StreamFrame {
@@ -26,59 +28,67 @@ fn end(exit_code: i32) -> Frame {
 
 /// The agent's end of an attached stream.
 struct Attached {
-    up: mpsc::Sender<StreamFrame>,
-    down: Streaming<StreamFrame>,
+    outbound: mpsc::Sender<StreamFrame>,
+    inbound: Streaming<StreamFrame>,
 }
 
 impl Attached {
     async fn next(&mut self) -> Option<Frame> {
-        let next = tokio::time::timeout(PATIENCE, self.down.message()).await.expect("the stream goes on");
+        let next =
+            tokio::time::timeout(TIMEOUT, self.inbound.message()).await.expect("a frame arrives in time");
         next.ok().flatten().and_then(|frame| frame.frame)
     }
 }
 
-/// Waits until a stream is asked for, and attaches.
+/// Waits for a stream request and attaches to it.
 async fn attach(agent: &mut Agent) -> Attached {
     let open = match agent.next().await {
-        Some(master_message::Message::OpenStream(open)) => open.open.expect("what is wanted"),
+        Some(master_message::Message::OpenStream(open)) => {
+            open.open.expect("the request describes the stream")
+        }
         other => panic!("{other:?}"),
     };
-    assert_eq!((open.instance.as_str(), open.want.as_ref()), (A.to_string().as_str(), Some(&want())));
-    let (up, rx) = mpsc::channel(16);
-    up.try_send(frame(Frame::Open(open))).expect("there is room");
-    let down = agent.client.attach(ReceiverStream::new(rx)).await.expect("somebody waits").into_inner();
-    Attached { up, down }
+    assert_eq!(
+        (open.instance.as_str(), open.stream_request.as_ref()),
+        (A.to_string().as_str(), Some(&logs_request()))
+    );
+    let (outbound, rx) = mpsc::channel(16);
+    outbound.try_send(frame(Frame::Open(open))).expect("the channel has capacity");
+    let inbound =
+        agent.client.attach(ReceiverStream::new(rx)).await.expect("a caller is waiting").into_inner();
+    Attached { outbound, inbound }
 }
 
-/// Opens a stream at one master to an agent whose session is at another, or the same.
+/// Opens a stream through master `caller_at` to an agent whose session is on master `agent_at`.
 async fn open(world: &World, caller_at: u64, agent_at: u64) -> (AgentStream, Attached, Agent) {
-    // Each of its sessions has a greater number than those before.
+    // Each session needs a higher number than the previous ones.
     static SESSIONS: AtomicU64 = AtomicU64::new(1);
     let mut agent = world.agent_at(agent_at, hello(SESSIONS.fetch_add(1, Ordering::Relaxed))).await;
-    let opened = world.dispatchers[&caller_at].open(A, want());
+    let opened = world.dispatchers[&caller_at].open(A, logs_request());
     let (stream, attached) = tokio::join!(opened, attach(&mut agent));
     (stream.expect("the agent attached"), attached, agent)
 }
 
 async fn next(stream: &mut AgentStream) -> Option<Frame> {
-    let next = tokio::time::timeout(PATIENCE, stream.from_agent.recv()).await.expect("the stream goes on");
+    let next =
+        tokio::time::timeout(TIMEOUT, stream.from_agent.recv()).await.expect("a frame arrives in time");
     next.and_then(|frame| frame.frame)
 }
 
 #[tokio::test]
-async fn frames_go_both_ways_whichever_master_holds_the_session() {
+async fn frames_flow_both_ways_through_any_master() {
     let world = World::three().await;
     for (caller_at, agent_at) in [(1, 1), (2, 1), (1, 3)] {
         let (mut stream, mut attached, agent) = open(&world, caller_at, agent_at).await;
         let input = Frame::Input(b"in".to_vec().into());
         stream.to_agent.send(frame(input.clone())).await.unwrap();
         assert_eq!(attached.next().await, Some(input));
-        // A caller with nothing more to say still hears the rest.
+        // A caller that has finished sending still receives the remaining output.
         let AgentStream { to_agent, from_agent } = stream;
         drop(to_agent);
         let output = Frame::Output(Output { data: b"out".to_vec().into(), stderr: false });
-        attached.up.send(frame(output.clone())).await.unwrap();
-        attached.up.send(frame(end(3))).await.unwrap();
+        attached.outbound.send(frame(output.clone())).await.unwrap();
+        attached.outbound.send(frame(end(3))).await.unwrap();
         stream = AgentStream { to_agent: mpsc::channel(1).0, from_agent };
         assert_eq!(next(&mut stream).await, Some(output));
         assert_eq!(next(&mut stream).await, Some(end(3)));
@@ -89,7 +99,7 @@ async fn frames_go_both_ways_whichever_master_holds_the_session() {
 }
 
 #[tokio::test]
-async fn a_stream_that_breaks_ends_with_an_end() {
+async fn broken_stream_ends_with_end_frame() {
     let world = World::three().await;
     for (caller_at, agent_at) in [(1, 1), (2, 1)] {
         let (mut stream, attached, agent) = open(&world, caller_at, agent_at).await;
@@ -104,7 +114,7 @@ async fn a_stream_that_breaks_ends_with_an_end() {
 }
 
 #[tokio::test]
-async fn an_agent_sees_that_the_caller_has_gone() {
+async fn dropping_stream_closes_it_on_agent() {
     let world = World::three().await;
     for (caller_at, agent_at) in [(1, 1), (2, 1)] {
         let (stream, mut attached, _agent) = open(&world, caller_at, agent_at).await;
@@ -114,20 +124,20 @@ async fn an_agent_sees_that_the_caller_has_gone() {
 }
 
 #[tokio::test]
-async fn nobody_reaches_an_agent_that_is_nowhere() {
+async fn open_fails_for_unconnected_agent() {
     let world = World::three().await;
-    let nobody = InstanceId(0xffff);
-    assert_eq!(world.dispatchers[&1].open(nobody, want()).await.err(), Some(NotConnected(nobody)));
+    let unknown = InstanceId(0xffff);
+    assert_eq!(world.dispatchers[&1].open(unknown, logs_request()).await.err(), Some(NotConnected(unknown)));
 }
 
 #[tokio::test]
-async fn a_stream_is_attached_to_once_and_only_if_it_was_asked_for() {
+async fn rejects_attach_to_unrequested_stream() {
     let world = World::one().await;
     let (_stream, attached, mut agent) = open(&world, 1, 1).await;
     for stream_id in ["", "00000000000000000000000000000000"] {
-        let asked = StreamOpen { stream_id: stream_id.to_owned(), ..StreamOpen::default() };
-        let (up, rx) = mpsc::channel(16);
-        up.try_send(frame(Frame::Open(asked))).unwrap();
+        let request = StreamOpen { stream_id: stream_id.to_owned(), ..StreamOpen::default() };
+        let (outbound, rx) = mpsc::channel(16);
+        outbound.try_send(frame(Frame::Open(request))).unwrap();
         let status = agent.client.attach(ReceiverStream::new(rx)).await.unwrap_err();
         assert_eq!(status.code(), tonic::Code::NotFound, "{status}");
     }
@@ -135,13 +145,13 @@ async fn a_stream_is_attached_to_once_and_only_if_it_was_asked_for() {
 }
 
 #[tokio::test]
-async fn open_streams_do_not_keep_a_master_from_stopping() {
+async fn open_streams_do_not_block_shutdown() {
     let world = World::one().await;
     let (mut stream, _attached, _agent) = open(&world, 1, 1).await;
-    let stopped = tokio::time::timeout(PATIENCE, world.dispatchers[&1].shutdown()).await;
-    stopped.expect("nothing waits for the agent to say more");
+    let stopped = tokio::time::timeout(TIMEOUT, world.dispatchers[&1].shutdown()).await;
+    stopped.expect("shutdown should not wait for the agent");
     match next(&mut stream).await {
-        Some(Frame::End(end)) => assert_eq!(end.error, "this master stops"),
+        Some(Frame::End(end)) => assert_eq!(end.error, "this master is shutting down"),
         other => panic!("{other:?}"),
     }
 }

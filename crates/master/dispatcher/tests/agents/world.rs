@@ -1,6 +1,6 @@
-//! Masters with their gRPC ports, and an agent that does what the test says.
+//! Masters with their gRPC ports, and a scripted agent.
 
-use crate::fixture::{CLUSTER_ID, Masters, PATIENCE, accept, create_cluster, define, name, spec};
+use crate::fixture::{CLUSTER_ID, Masters, TIMEOUT, accept, create_cluster, define, name, spec};
 use barque_consensus::ConsensusConfig;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
 use barque_model::{ContainerInstance, InstanceId, Scope, StopCode, TaskDefinitionId, TaskId};
@@ -26,7 +26,7 @@ use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Endpoint, Server};
 use tonic::{Status, Streaming};
 
-/// Masters with the cluster `default`, and their dispatchers by id.
+/// Masters with the cluster `default`, and their dispatchers by node ID.
 pub(crate) struct World {
     pub(crate) masters: Masters,
     pub(crate) dispatchers: BTreeMap<u64, Dispatcher>,
@@ -36,22 +36,23 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn one() -> Self {
-        Self::of(1, |_| {}).await
+        Self::with_config(1, |_| {}).await
     }
 
     pub(crate) async fn three() -> Self {
-        Self::of(3, |_| {}).await
+        Self::with_config(3, |_| {}).await
     }
 
-    /// `tune` changes how agents are served. By default nobody is lost within the patience of a test.
-    pub(crate) async fn of(count: usize, tune: fn(&mut DispatcherConfig)) -> Self {
+    /// Starts `count` masters, adjusting each dispatcher's configuration with `tune`. By default the
+    /// heartbeat timeout exceeds the test timeout.
+    pub(crate) async fn with_config(count: usize, tune: fn(&mut DispatcherConfig)) -> Self {
         let mut listeners = Vec::new();
         for _ in 0..count {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports"));
         }
         let addresses: Vec<String> =
             listeners.iter().map(|listener| listener.local_addr().expect("bound").to_string()).collect();
-        let masters = Masters::founded_at(addresses.clone(), |_: &mut ConsensusConfig| {}).await;
+        let masters = Masters::bootstrap_at(addresses.clone(), |_: &mut ConsensusConfig| {}).await;
         let mut world = Self {
             masters,
             dispatchers: BTreeMap::new(),
@@ -61,7 +62,7 @@ impl World {
         for (id, listener) in (1..).zip(listeners) {
             let mut config = DispatcherConfig::new(id, CLUSTER_ID.to_owned(), scope());
             config.heartbeat_interval = Duration::from_millis(50);
-            config.lost_after = 2 * PATIENCE;
+            config.heartbeat_timeout = 2 * TIMEOUT;
             tune(&mut config);
             let dispatcher = Dispatcher::start(config, world.masters.running[&id].clone());
             let server = Server::builder()
@@ -76,9 +77,9 @@ impl World {
         world
     }
 
-    /// Any master.
+    /// Returns any running master.
     pub(crate) fn replica(&self) -> &Replica {
-        self.masters.running.values().next().expect("one runs")
+        self.masters.running.values().next().expect("a master is running")
     }
 
     /// Opens a session with a master.
@@ -86,19 +87,19 @@ impl World {
         Agent::connect(&self.addresses[&master], hello).await
     }
 
-    /// Opens a session with the first master, and takes in welcome and complete set.
+    /// Opens a session with the first master and consumes the welcome and the COMPLETE set.
     pub(crate) async fn agent(&self, hello: Hello) -> Agent {
         self.agent_at(1, hello).await
     }
 
     pub(crate) async fn agent_at(&self, master: u64, hello: Hello) -> Agent {
-        let mut agent = self.connect(master, hello).await.expect("the hello is good");
+        let mut agent = self.connect(master, hello).await.expect("the hello is accepted");
         agent.welcome().await;
-        agent.set().await;
+        agent.next_set().await;
         agent
     }
 
-    /// Registers a revision of `web`, its container's command `padding_bytes` long.
+    /// Registers a revision of `web` whose container command is `padding_bytes` long.
     pub(crate) async fn definition(&self, padding_bytes: usize) -> TaskDefinitionId {
         let mut web = spec("web", 10, 64, &[]);
         web.containers[0].command = vec!["x".repeat(padding_bytes)];
@@ -114,7 +115,7 @@ impl World {
         let new = new_task(task, definition, instance);
         let start = StartTasks { cluster: name("default"), tasks: vec![new], token: None };
         let output = accept(self.replica(), Command::StartTasks(start)).await;
-        let Output::Tasks { accepted, refused } = output else { panic!("{output:?}") };
+        let Output::Tasks { accepted, rejected: refused } = output else { panic!("{output:?}") };
         assert_eq!(refused, []);
         accepted[0].id
     }
@@ -133,9 +134,9 @@ impl World {
         self.replica().with_state(|state| state.instance(id).cloned())
     }
 
-    /// The first other master than `id`.
+    /// Returns the first master other than `id`.
     pub(crate) fn other_than(&self, id: u64) -> u64 {
-        *self.addresses.keys().find(|other| **other != id).expect("there are several")
+        *self.addresses.keys().find(|other| **other != id).expect("there is more than one master")
     }
 }
 
@@ -145,7 +146,7 @@ pub(crate) fn scope() -> Scope {
 
 pub(crate) const A: InstanceId = InstanceId(0xa);
 
-/// What the agent of instance A says at first.
+/// Returns the hello of instance A's agent.
 pub(crate) fn hello(session_number: u64) -> Hello {
     Hello {
         instance: A.to_string(),
@@ -162,42 +163,44 @@ pub(crate) fn hello(session_number: u64) -> Hello {
 /// The agent's end of a session.
 pub(crate) struct Agent {
     pub(crate) client: AgentServiceClient<tonic::transport::Channel>,
-    pub(crate) up: mpsc::Sender<AgentMessage>,
-    pub(crate) down: Streaming<MasterMessage>,
+    pub(crate) outbound: mpsc::Sender<AgentMessage>,
+    pub(crate) inbound: Streaming<MasterMessage>,
 }
 
 impl Agent {
     pub(crate) async fn connect(address: &str, hello: Hello) -> Result<Self, Status> {
-        Self::say_first(address, agent_message::Message::Hello(hello)).await
+        Self::connect_with(address, agent_message::Message::Hello(hello)).await
     }
 
-    pub(crate) async fn say_first(address: &str, first: agent_message::Message) -> Result<Self, Status> {
+    pub(crate) async fn connect_with(address: &str, first: agent_message::Message) -> Result<Self, Status> {
         let mut client = client(address).await;
-        let (up, rx) = mpsc::channel(1024);
-        up.try_send(AgentMessage { message: Some(first) }).expect("there is room");
-        let called = tokio::time::timeout(PATIENCE, client.session(ReceiverStream::new(rx))).await;
-        let down = called.expect("the master answers")?.into_inner();
-        Ok(Self { client, up, down })
+        let (outbound, rx) = mpsc::channel(1024);
+        outbound.try_send(AgentMessage { message: Some(first) }).expect("the channel has capacity");
+        let called = tokio::time::timeout(TIMEOUT, client.session(ReceiverStream::new(rx))).await;
+        let inbound = called.expect("the master responds")?.into_inner();
+        Ok(Self { client, outbound, inbound })
     }
 
-    pub(crate) async fn say(&self, message: agent_message::Message) {
-        self.up.send(AgentMessage { message: Some(message) }).await.expect("the session goes on");
+    pub(crate) async fn send(&self, message: agent_message::Message) {
+        self.outbound.send(AgentMessage { message: Some(message) }).await.expect("the session stays open");
     }
 
-    pub(crate) async fn beat(&self, number: u64) {
-        self.say(agent_message::Message::Heartbeat(Heartbeat { number })).await;
+    pub(crate) async fn heartbeat(&self, number: u64) {
+        self.send(agent_message::Message::Heartbeat(Heartbeat { number })).await;
     }
 
     pub(crate) async fn report(&self, number: u64, reports: Vec<TaskReport>) {
-        self.say(agent_message::Message::StatusBatch(StatusBatch { number, reports })).await;
+        self.send(agent_message::Message::StatusBatch(StatusBatch { number, reports })).await;
     }
 
-    /// The next message but for the network of tasks, which every agent hears of; `None` when the master ended the session.
+    /// Returns the next message, skipping task network updates. Returns `None` once the master has ended the
+    /// session.
     pub(crate) async fn next(&mut self) -> Option<master_message::Message> {
         loop {
-            let message =
-                tokio::time::timeout(PATIENCE, self.down.message()).await.expect("the master goes on");
-            let message = message.ok()??.message.expect("messages have something in them");
+            let message = tokio::time::timeout(TIMEOUT, self.inbound.message())
+                .await
+                .expect("a message arrives in time");
+            let message = message.ok()??.message.expect("the message is not empty");
             if !matches!(message, master_message::Message::TaskNetwork(_)) {
                 return Some(message);
             }
@@ -211,20 +214,20 @@ impl Agent {
         }
     }
 
-    /// The next set of assignments.
-    pub(crate) async fn set(&mut self) -> AssignmentSet {
+    /// Returns the next assignment set.
+    pub(crate) async fn next_set(&mut self) -> AssignmentSet {
         match self.next().await {
             Some(master_message::Message::Assignments(set)) => set,
             other => panic!("{other:?}"),
         }
     }
 
-    /// Reads on until the master says goodbye: whether the agent may come back, and why.
+    /// Reads until the master's goodbye, and returns whether the agent may reconnect and the reason.
     pub(crate) async fn goodbye(&mut self) -> (bool, String) {
         loop {
             match self.next().await {
                 Some(master_message::Message::Goodbye(goodbye)) => {
-                    return (goodbye.come_back, goodbye.reason);
+                    return (goodbye.may_reconnect, goodbye.reason);
                 }
                 Some(_) => {}
                 None => panic!("the session ended without a goodbye"),
@@ -233,15 +236,15 @@ impl Agent {
     }
 }
 
-/// A client with windows as small as they may be, so that what is not read is soon felt.
+/// Returns a client with minimal flow control windows, so that unread messages cause backpressure quickly.
 async fn client(address: &str) -> AgentServiceClient<tonic::transport::Channel> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("the address is valid");
     let endpoint = endpoint.initial_stream_window_size(65_535).initial_connection_window_size(65_535);
     let channel = endpoint.connect().await.expect("the port is served");
     AgentServiceClient::new(channel).max_decoding_message_size(16 << 20).max_encoding_message_size(16 << 20)
 }
 
-/// `RUNNING` or the like of a task.
+/// Returns a report with the given last status, such as `RUNNING`.
 pub(crate) fn report(task: TaskId, last_status: &str) -> TaskReport {
     TaskReport {
         task: task.to_string(),

@@ -1,41 +1,43 @@
-//! What surfaces say of their calls.
+//! Types with which a surface describes its calls for authorization.
 
-use super::question;
-use barque_policy::Fact;
+use super::access_request;
+use barque_policy::ConditionValue;
 use serde_json::Value;
 
-/// What a call does, as policies name it, and where its input says to what.
+/// The IAM action of a call, and the input fields that name its resources.
 #[derive(Debug, Clone, Copy)]
 pub struct Rule {
-    /// `ecs:RunTask`.
+    /// The IAM action, such as `ecs:RunTask`.
     pub action: &'static str,
-    /// Whether it changes anything.
+    /// Whether the call is a mutation.
     pub effect: Effect,
-    /// Fields with the names of what it is about. None: the action is about no resource.
-    pub resources: &'static [(Noun, &'static str)],
-    /// Fields that name what it changes where policies do not ask for that: for the audit trail.
-    pub also: &'static [(Noun, &'static str)],
-    /// Fields whose value conditions can ask for, besides those of the [`Vocabulary`].
+    /// The input fields that name the resources. Empty if the action has no resource.
+    pub resources: &'static [(ResourceType, &'static str)],
+    /// Input fields that name changed resources for the audit trail only. Policies are not evaluated against
+    /// them.
+    pub audit_resources: &'static [(ResourceType, &'static str)],
+    /// Input fields that supply condition keys, in addition to those of the [`Vocabulary`].
     pub fields: &'static [Field],
-    /// Whether policies can ask for the cluster (`ecs:cluster`) that the call is for.
+    /// Whether the `ecs:cluster` condition key is available.
     pub is_in_cluster: bool,
-    /// The field that the action is about, where a call can be more than one; empty if it always is this one.
-    pub given: &'static str,
+    /// For calls that map to several actions, the field whose presence selects this rule. Empty if the rule
+    /// always applies.
+    pub trigger_field: &'static str,
 }
 
-/// What is different after a call.
+/// Whether a call reads or mutates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing.
+    /// The call is read-only.
     Reads,
-    /// Something, if it succeeds.
+    /// The call changes something if it succeeds.
     Changes,
 }
 
-/// What a field names.
+/// The type of resource that a field names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Noun {
-    /// A cluster; no name means `default`.
+pub enum ResourceType {
+    /// A cluster. Defaults to `default`.
     Cluster,
     /// A service of the call's cluster.
     Service,
@@ -45,133 +47,138 @@ pub enum Noun {
     Instance,
     /// A capacity provider.
     CapacityProvider,
-    /// A revision of a task definition; without a number the latest.
+    /// A task definition revision. Defaults to the latest revision.
     TaskDefinition,
     /// All revisions of a family.
     Family,
     /// A task set of the call's service.
     TaskSet,
-    /// A deployment of a service, by its ARN.
+    /// A service deployment, by ARN.
     ServiceDeployment,
-    /// A revision of a service, by its ARN.
+    /// A service revision, by ARN.
     ServiceRevision,
-    /// Whatever has this ARN.
+    /// Any taggable resource, by ARN.
     Tagged,
-    /// A role that tasks get: the question is `iam:PassRole`.
+    /// A role assigned to tasks. Checked with `iam:PassRole`.
     Role,
-    /// The roles that tasks of this definition get, likewise.
+    /// The roles of a task definition. Checked with `iam:PassRole`.
     RolesOf,
     /// A user.
     User,
-    /// The user who has this access key.
+    /// The user that owns this access key.
     UserOfKey,
     /// A policy.
     Policy,
-    /// Something that has no ARN, by its name.
+    /// A resource without an ARN, by name.
     Named,
 }
 
-/// How a surface's inputs say what conditions of policies ask for.
+/// The input fields from which a surface supplies condition keys for all its calls.
 #[derive(Debug, Clone, Copy)]
 pub struct Vocabulary {
-    /// Fields with the cluster of the call.
+    /// Fields that name the call's cluster.
     pub clusters: &'static [&'static str],
-    /// Fields with the value of a condition key.
+    /// Fields that supply a condition key.
     pub fields: &'static [Field],
-    /// Fields with tags: lists of `key` and `value`.
+    /// Fields that hold tags, as lists of `key` and `value`.
     pub tags: &'static [&'static str],
-    /// Fields with keys of tags.
+    /// Fields that hold tag keys.
     pub tag_keys: &'static [&'static str],
 }
 
-/// A field whose value conditions can ask for.
+/// An input field that supplies a condition key.
 #[derive(Debug, Clone, Copy)]
 pub struct Field {
-    /// `ecs:subnet`.
+    /// The condition key, such as `ecs:subnet`.
     pub key: &'static str,
-    /// Where it is: names with dots between; lists on the way are gone through.
+    /// The dotted path of the field. Arrays along the path are flattened.
     pub path: &'static str,
-    /// How its value is to be read.
-    pub reading: Reading,
+    /// The conversion applied to the value.
+    pub conversion: Conversion,
 }
 
-/// How the value of a field becomes the value of a condition key.
+/// The conversion from a field's value to a condition key's value.
 #[derive(Debug, Clone, Copy)]
-pub enum Reading {
-    /// As it is.
+pub enum Conversion {
+    /// The value, unchanged.
     Text,
-    /// Each value, as a list.
+    /// All values, as a list.
     List,
-    /// The ARN of what it names.
-    Arn(Noun),
-    /// The ARNs of what it names, as a list.
-    Arns(Noun),
-    /// The ARNs of what it names: one question for each.
-    Each(Noun),
-    /// The container that it names; if it names none, the only one of the task that is named here.
+    /// The ARN of the named resource.
+    Arn(ResourceType),
+    /// The ARNs of the named resources, as a list.
+    Arns(ResourceType),
+    /// The ARNs of the named resources, each authorized separately.
+    Each(ResourceType),
+    /// The named container. Defaults to the only container of the task named by the given field.
     ContainerOf(&'static str),
-    /// As this says, of all values that are there.
-    With(fn(&[&Value]) -> Option<Fact>),
+    /// A custom function of all values at the path.
+    With(fn(&[&Value]) -> Option<ConditionValue>),
 }
 
 impl Field {
-    /// A field with the value of a condition key.
+    /// Creates a field that supplies the condition key `key`.
     #[must_use]
-    pub const fn new(key: &'static str, path: &'static str, reading: Reading) -> Self {
-        Self { key, path, reading }
+    pub const fn new(key: &'static str, path: &'static str, conversion: Conversion) -> Self {
+        Self { key, path, conversion }
     }
 }
 
 impl Rule {
-    /// A call that changes nothing.
+    /// Creates the rule for a read-only call.
     #[must_use]
-    pub const fn reads(action: &'static str, resources: &'static [(Noun, &'static str)]) -> Self {
+    pub const fn reads(action: &'static str, resources: &'static [(ResourceType, &'static str)]) -> Self {
         Self { effect: Effect::Reads, ..Self::changes(action, resources) }
     }
 
-    /// A call that changes something.
+    /// Creates the rule for a mutating call.
     #[must_use]
-    pub const fn changes(action: &'static str, resources: &'static [(Noun, &'static str)]) -> Self {
+    pub const fn changes(action: &'static str, resources: &'static [(ResourceType, &'static str)]) -> Self {
         Self {
             action,
             effect: Effect::Changes,
             resources,
-            also: &[],
+            audit_resources: &[],
             fields: &[],
             is_in_cluster: false,
-            given: "",
+            trigger_field: "",
         }
     }
 
-    /// The same where policies can ask for the call's cluster.
+    /// Makes the `ecs:cluster` condition key available.
     #[must_use]
     pub const fn in_cluster(self) -> Self {
         Self { is_in_cluster: true, ..self }
     }
 
-    /// The same with more fields that name what it changes.
+    /// Sets additional fields that name changed resources for the audit trail.
     #[must_use]
-    pub const fn naming(self, also: &'static [(Noun, &'static str)]) -> Self {
-        Self { also, ..self }
+    pub const fn with_audit_resources(
+        self,
+        audit_resources: &'static [(ResourceType, &'static str)],
+    ) -> Self {
+        Self { audit_resources, ..self }
     }
 
-    /// The same for calls that have this field.
+    /// Restricts the rule to calls in which this field is present.
     #[must_use]
-    pub const fn if_given(self, given: &'static str) -> Self {
-        Self { given, ..self }
+    pub const fn if_present(self, trigger_field: &'static str) -> Self {
+        Self { trigger_field, ..self }
     }
 
-    /// The rules that hold for a call with this input; the first if it has none of their fields.
-    pub fn holding<'r>(rules: &'r [Self], input: &Value) -> impl Iterator<Item = &'r Self> {
-        let holds = |rule: &&Self| rule.given.is_empty() || !question::items(input, rule.given).is_empty();
-        let holding: Vec<&Self> = rules.iter().filter(holds).collect();
+    /// Returns the rules that apply to `input`, or the first rule if none does.
+    pub fn applicable<'r>(rules: &'r [Self], input: &Value) -> impl Iterator<Item = &'r Self> {
+        let applies = |rule: &&Self| {
+            rule.trigger_field.is_empty() || !access_request::items(input, rule.trigger_field).is_empty()
+        };
+        let holding: Vec<&Self> = rules.iter().filter(applies).collect();
         let first = rules.first().filter(|_| holding.is_empty());
         holding.into_iter().chain(first)
     }
 
-    /// The same with fields of its own that conditions can ask for.
+    /// Sets the fields that supply condition keys specific to this rule.
     #[must_use]
-    pub const fn with(self, fields: &'static [Field]) -> Self {
+    pub const fn with_fields(self, fields: &'static [Field]) -> Self {
         Self { fields, ..self }
     }
 }

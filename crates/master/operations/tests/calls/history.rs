@@ -1,26 +1,26 @@
-//! Stopped tasks, also those that have left the state.
+//! Tests of stopped tasks, including archived ones.
 
 use crate::fixture::accept;
-use crate::world::{World, ids, refused, run};
+use crate::world::{World, assert_rejected, ids, run};
 use barque_model::{TaskId, TaskStatus, Timestamp};
 use barque_operations::history::StoppedFilter;
 use barque_operations::{Consistency, Page};
 use barque_state::Command;
-use barque_state::command::ForgetStoppedTasks;
+use barque_state::command::PurgeStoppedTasks;
 use expect_test::expect;
 
-async fn forget(world: &World, count_max: u32) {
-    let forget = ForgetStoppedTasks { stopped_before: Timestamp(u64::MAX), count_max };
-    accept(world.replica(), Command::ForgetStoppedTasks(forget)).await;
+async fn evict_stopped(world: &World, count_max: u32) {
+    let forget = PurgeStoppedTasks { stopped_before: Timestamp(u64::MAX), count_max };
+    accept(world.replica(), Command::PurgeStoppedTasks(forget)).await;
 }
 
-/// All stopped tasks, read in pages of two.
+/// Lists all stopped tasks in pages of two.
 async fn stopped(world: &World, filter: &StoppedFilter) -> Vec<TaskId> {
     let (mut page, mut found) = (Page { limit: 2, token: None }, Vec::new());
     loop {
         let listed =
             world.operations.list_stopped_tasks(None, filter, &page, Consistency::Linearizable).await;
-        let listed = listed.expect("the archive answers");
+        let listed = listed.expect("archive is readable");
         assert!(listed.items.len() <= 2);
         found.extend(listed.items.iter().map(|view| view.task.id));
         page.token = listed.next;
@@ -31,20 +31,20 @@ async fn stopped(world: &World, filter: &StoppedFilter) -> Vec<TaskId> {
 }
 
 #[tokio::test]
-async fn stopped_tasks_are_listed_wherever_they_are_the_last_one_first() {
+async fn lists_stopped_tasks_from_state_and_archive_newest_first() {
     let world = World::new().await;
     let mut tasks = ids(&world.run(run(5), None).await.unwrap());
     for task in &tasks {
         world.report(*task, TaskStatus::Stopped).await;
     }
-    // Those that stopped in the same millisecond are in the order of their ids.
+    // Tasks that stopped in the same millisecond are ordered by ID.
     let stopped_at = |id: &TaskId| {
         world.replica().with_state(|state| (state.task(*id).and_then(|task| task.times.stopped_at), *id))
     };
     tasks.sort_by_key(stopped_at);
     tasks.reverse();
-    for forgotten in [0, 3, 2] {
-        forget(&world, forgotten).await;
+    for evicted in [0, 3, 2] {
+        evict_stopped(&world, evicted).await;
         assert_eq!(stopped(&world, &StoppedFilter::default()).await, tasks);
     }
     let family = |name: &str| StoppedFilter { family: Some(name.to_owned()), ..StoppedFilter::default() };
@@ -54,16 +54,16 @@ async fn stopped_tasks_are_listed_wherever_they_are_the_last_one_first() {
 }
 
 #[tokio::test]
-async fn a_task_that_left_the_state_is_found_but_no_more_to_be_stopped() {
+async fn archived_task_is_found_but_cannot_be_stopped() {
     let world = World::new().await;
     let task = ids(&world.run(run(1), None).await.unwrap())[0];
     world.report(task, TaskStatus::Stopped).await;
-    forget(&world, 1).await;
+    evict_stopped(&world, 1).await;
     let id = task.to_string();
     for text in [&id, &id[..8]] {
         let found = world.operations.find_task(None, text, Consistency::Linearizable).await.unwrap();
         assert_eq!(found.task.id, task);
     }
     let stop = world.operations.stop_task(&world.caller, None, &id, None).await;
-    refused(stop, expect!["InvalidParameter: The referenced task was not found."]);
+    assert_rejected(stop, expect!["InvalidParameter: The referenced task was not found."]);
 }

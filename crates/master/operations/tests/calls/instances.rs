@@ -1,21 +1,21 @@
 //! Container instances.
 
-use crate::world::{UNKNOWN, World, failures, id, ids, launch, missing, refused, run};
+use crate::world::{UNKNOWN, World, assert_rejected, failures, id, ids, launch, missing, run};
 use barque_model::{InstanceStatus, Resources, TaskStatus};
 use barque_operations::instance::InstanceFilter;
 use barque_operations::{Consistency, Page};
 use expect_test::expect;
 
 #[tokio::test]
-async fn an_instance_shows_what_is_left_of_it() {
+async fn describe_reports_remaining_resources() {
     let world = World::new().await;
     let tasks = ids(&world.run(run(10), None).await.unwrap());
     world.report(tasks[0], TaskStatus::Running).await;
-    let asked = [id(1), id(2), UNKNOWN.into()];
+    let requested = [id(1), id(2), UNKNOWN.into()];
     let described =
-        world.operations.describe_instances(None, &asked, Consistency::Linearizable).await.unwrap();
-    let left: u32 = described.found.iter().map(|view| view.remaining.cpu_units).sum();
-    assert_eq!(left, 1000);
+        world.operations.describe_instances(None, &requested, Consistency::Linearizable).await.unwrap();
+    let remaining_cpu: u32 = described.found.iter().map(|view| view.remaining.cpu_units).sum();
+    assert_eq!(remaining_cpu, 1000);
     let counts = described.found.iter().map(|view| (view.running_task_count, view.pending_task_count));
     let sums = counts.fold((0, 0), |sums, counts| (sums.0 + counts.0, sums.1 + counts.1));
     assert_eq!(sums, (1, 9));
@@ -26,21 +26,27 @@ async fn an_instance_shows_what_is_left_of_it() {
 }
 
 #[tokio::test]
-async fn instances_are_found_by_name_and_by_the_beginning_of_their_ids() {
+async fn resolves_instances_by_name_and_id_prefix() {
     let world = World::new().await;
     let get = async |text: &str| world.operations.get_instance(None, text, Consistency::Linearizable).await;
     let two = get(&id(2)).await.unwrap();
     assert_eq!(get("i-2").await.unwrap(), two);
     assert_eq!(get(&two.arn).await.unwrap(), two);
-    refused(
+    assert_rejected(
         get(&id(2)[..31]).await,
         expect![
             "InvalidParameter: '0000000000000000000000000000000' is the beginning of more than one container instance: write more of the id."
         ],
     );
-    refused(get("000").await, expect!["InvalidParameter: The specified container instance was not found."]);
-    refused(get("nope").await, expect!["InvalidParameter: The specified container instance was not found."]);
-    refused(
+    assert_rejected(
+        get("000").await,
+        expect!["InvalidParameter: The specified container instance was not found."],
+    );
+    assert_rejected(
+        get("nope").await,
+        expect!["InvalidParameter: The specified container instance was not found."],
+    );
+    assert_rejected(
         get("arn:aws:ecs:eu-west-1:1:container-instance/default/x").await,
         expect!["InvalidParameter: The specified container instance was not found."],
     );
@@ -50,7 +56,7 @@ async fn instances_are_found_by_name_and_by_the_beginning_of_their_ids() {
 async fn instances_are_listed_by_expression_and_status() {
     let world = World::new().await;
     let list = async |filter: Option<&str>, status: Option<InstanceStatus>| {
-        let filter = InstanceFilter { filter: filter.map(str::to_owned), status, leaves_out_provided: false };
+        let filter = InstanceFilter { filter: filter.map(str::to_owned), status, excludes_fargate: false };
         let listed =
             world.operations.list_instances(None, &filter, &Page::default(), Consistency::Linearizable).await;
         listed.map(|paged| paged.items.len())
@@ -60,7 +66,7 @@ async fn instances_are_listed_by_expression_and_status() {
     assert_eq!(list(None, Some(InstanceStatus::Active)).await, Ok(1));
     assert_eq!(list(Some("attribute:ecs.availability-zone == a"), None).await, Ok(2));
     assert_eq!(list(Some("agentConnected == false"), None).await, Ok(0));
-    refused(
+    assert_rejected(
         list(Some("((("), None).await,
         expect![[r#"
         InvalidParameter: Invalid filter: (((
@@ -69,7 +75,7 @@ async fn instances_are_listed_by_expression_and_status() {
 }
 
 #[tokio::test]
-async fn only_up_to_ten_instances_become_active_or_draining() {
+async fn set_status_validates_status_and_count() {
     let world = World::new().await;
     let set = async |instances: &[String], status: &str| {
         world.operations.set_instances_status(&world.caller, None, instances, status).await
@@ -81,48 +87,48 @@ async fn only_up_to_ten_instances_become_active_or_draining() {
     "#]]
     .assert_eq(&missing(&done));
     assert_eq!(set(&[id(1)], "ACTIVE").await.unwrap().found[0].instance.status, InstanceStatus::Active);
-    refused(
+    assert_rejected(
         set(&[id(1)], "INACTIVE").await,
         expect!["InvalidParameter: Container instance status must be one of ACTIVE, DRAINING."],
     );
-    refused(
+    assert_rejected(
         set(&[], "ACTIVE").await,
         expect!["InvalidParameter: containerInstances must have 1 to 10 elements."],
     );
-    refused(
+    assert_rejected(
         set(&vec![id(1); 11], "ACTIVE").await,
         expect!["InvalidParameter: containerInstances must have 1 to 10 elements."],
     );
-    refused(
+    assert_rejected(
         set(&["nope".into()], "ACTIVE").await,
         expect!["InvalidParameter: The specified container instance was not found."],
     );
 }
 
 #[tokio::test]
-async fn an_instance_with_tasks_is_deregistered_only_by_force() {
+async fn deregister_with_tasks_requires_force() {
     let world = World::new().await;
     let started = world.operations.start_task(&world.caller, None, "web", &[id(1)], launch()).await.unwrap();
     let deregister = async |text: &str, force: bool| {
         world.operations.deregister_instance(&world.caller, None, text, force).await
     };
-    refused(
+    assert_rejected(
         deregister(&id(1), false).await,
         expect!["InvalidParameter: Found running tasks on the instance."],
     );
-    let gone = deregister(&id(1), true).await.unwrap();
-    assert_eq!(gone.instance.status, InstanceStatus::Inactive);
-    assert_eq!(gone.instance.registered, Resources { cpu_units: 1000, memory_mib: 1000 });
+    let deregistered = deregister(&id(1), true).await.unwrap();
+    assert_eq!(deregistered.instance.status, InstanceStatus::Inactive);
+    assert_eq!(deregistered.instance.registered, Resources { cpu_units: 1000, memory_mib: 1000 });
     let orphan = world.operations.get_task(None, &started.tasks[0].arn, Consistency::Stale).await.unwrap();
     expect!["Container instance deregistration forced by user"].assert_eq(&orphan.task.stopped_reason);
-    refused(
+    assert_rejected(
         deregister(&id(1), true).await,
         expect!["InvalidParameter: The specified container instance was not found."],
     );
 }
 
 #[tokio::test]
-async fn start_task_names_what_keeps_each_instance_from_it() {
+async fn start_task_reports_failure_per_instance() {
     let world = World::new().await;
     for number in 3..=6 {
         let register = crate::fixture::register_instance(number, 50, 1000);
@@ -135,8 +141,8 @@ async fn start_task_names_what_keeps_each_instance_from_it() {
     let start = async |definition: &str, instances: &[String]| {
         world.operations.start_task(&world.caller, None, definition, instances, launch()).await
     };
-    let asked: Vec<String> = (1..=6).map(id).chain([UNKNOWN.into()]).collect();
-    let started = start("web", &asked).await.unwrap();
+    let requested: Vec<String> = (1..=6).map(id).chain([UNKNOWN.into()]).collect();
+    let started = start("web", &requested).await.unwrap();
     assert_eq!(started.tasks.len(), 2);
     expect![[r#"
         123456789abcdef0123456789abcdef MISSING ()
@@ -153,21 +159,25 @@ async fn start_task_names_what_keeps_each_instance_from_it() {
         1 RESOURCE:PORTS (Port 80/tcp of container instance 00000000000000000000000000000001 is taken.)
     "#]]
     .assert_eq(&failures(&twice.failures));
-    refused(start("web", &[]).await, expect!["InvalidParameter: Container instances cannot be empty."]);
-    refused(
+    assert_rejected(
+        start("web", &[]).await,
+        expect!["InvalidParameter: Container instances cannot be empty."],
+    );
+    assert_rejected(
         start("web", &vec![id(1); 11]).await,
         expect!["InvalidParameter: Container instances cannot have more than 10 elements."],
     );
-    refused(
+    assert_rejected(
         start("web", &["nope".into()]).await,
         expect![
             "InvalidParameter: container instance longArn, shortId or id should be 32 hexadecimal digits: nope"
         ],
     );
-    refused(start("nope", &[id(1)]).await, expect!["Client: Unable to describe task definition."]);
-    let by = barque_operations::run_task::Launch { started_by: Some("x".repeat(37)), ..launch() };
-    refused(
-        world.operations.start_task(&world.caller, None, "web", &[id(1)], by).await,
+    assert_rejected(start("nope", &[id(1)]).await, expect!["Client: Unable to describe task definition."]);
+    let long_started_by =
+        barque_operations::run_task::Launch { started_by: Some("x".repeat(37)), ..launch() };
+    assert_rejected(
+        world.operations.start_task(&world.caller, None, "web", &[id(1)], long_started_by).await,
         expect!["InvalidParameter: startedBy cannot be above 36 characters."],
     );
 }

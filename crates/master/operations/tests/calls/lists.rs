@@ -1,6 +1,6 @@
-//! Lists of tasks: filters and pages.
+//! Tests of task list filters and pagination.
 
-use crate::world::{World, id, ids, launch, refused, run, service};
+use crate::world::{World, assert_rejected, id, ids, launch, run, service};
 use barque_model::{DesiredStatus, LaunchType, TaskId};
 use barque_operations::run_task::{Launch, RunTask};
 use barque_operations::task::TaskFilter;
@@ -17,11 +17,11 @@ async fn list(
 }
 
 async fn all(world: &World, filter: TaskFilter) -> Vec<TaskId> {
-    list(world, &filter, &Page::default()).await.expect("the filter is good").0
+    list(world, &filter, &Page::default()).await.expect("filter is valid").0
 }
 
 #[tokio::test]
-async fn tasks_are_listed_by_what_they_are() {
+async fn list_tasks_applies_filters() {
     let world = World::new().await;
     let web = ids(&world.run(run(4), None).await.unwrap());
     crate::fixture::define(world.replica(), crate::fixture::spec("web-2", 10, 10, &[])).await;
@@ -30,7 +30,7 @@ async fn tasks_are_listed_by_what_they_are() {
     let mine = ids(&world.run(mine, None).await.unwrap());
     world.stop(web[0]).await;
 
-    assert_eq!(all(&world, TaskFilter::default()).await.len(), 4, "those that should run");
+    assert_eq!(all(&world, TaskFilter::default()).await.len(), 4, "only tasks with desired status RUNNING");
     let stopped = TaskFilter { desired_status: Some(DesiredStatus::Stopped), ..TaskFilter::default() };
     assert_eq!(all(&world, stopped).await, [web[0]]);
     let any = TaskFilter { desired_status: None, ..TaskFilter::default() };
@@ -48,35 +48,35 @@ async fn tasks_are_listed_by_what_they_are() {
     assert_eq!(counts, 5);
     world.operations.create_service(&world.caller, None, service("site", 1), None).await.unwrap();
     let of_service = TaskFilter { service: Some("site".into()), ..any.clone() };
-    assert!(all(&world, of_service).await.is_empty(), "nobody drives it here");
+    assert!(all(&world, of_service).await.is_empty(), "no reconciler runs in this test");
 
     let first = Page::default();
     let two = TaskFilter { family: Some("web".into()), ..started_by };
-    refused(
+    assert_rejected(
         list(&world, &two, &first).await,
         expect!["InvalidParameter: startedBy cannot be combined with another filter."],
     );
-    refused(
+    assert_rejected(
         list(&world, &TaskFilter { service: Some("nope".into()), ..any.clone() }, &first).await,
         expect!["ServiceNotFound: Service not found."],
     );
-    refused(
+    assert_rejected(
         list(&world, &TaskFilter { instance: Some("nope".into()), ..any.clone() }, &first).await,
         expect!["InvalidParameter: The specified container instance was not found."],
     );
-    refused(
+    assert_rejected(
         list(&world, &any, &Page { limit: 10, token: Some("zz".into()) }).await,
         expect!["InvalidParameter: Invalid token: nextToken must come from the response before."],
     );
     let foreign = Page { limit: 10, token: Some(hex::encode("web:1")) };
-    refused(
+    assert_rejected(
         list(&world, &any, &foreign).await,
         expect!["InvalidParameter: Invalid token: nextToken must come from the response before."],
     );
 }
 
 #[tokio::test]
-async fn pages_together_are_the_list_whatever_comes_and_goes() {
+async fn pagination_is_complete_while_tasks_are_added() {
     let world = World::new().await;
     let before: Vec<TaskId> = ids(&world.run(run(10), None).await.unwrap());
     let filters = [
@@ -91,13 +91,13 @@ async fn pages_together_are_the_list_whatever_comes_and_goes() {
             let (tasks, next) = list(&world, &filter, &page).await.unwrap();
             assert!(tasks.len() <= 3);
             seen.extend(tasks);
-            // What comes meanwhile may be listed or not, and disturbs nothing.
+            // A task added during pagination may or may not be listed, but must not affect the others.
             world.run(run(1), None).await.unwrap();
             let Some(next) = next else { break };
             page.token = Some(next);
         }
         assert!(expected.iter().all(|task| seen.contains(task)));
-        assert!(seen.is_sorted_by(|a, b| a < b), "each once, in order");
+        assert!(seen.is_sorted_by(|a, b| a < b), "each task appears once, in order");
     }
     assert!(before.iter().all(|task| world.replica().with_state(|state| state.task(*task).is_some())));
 }

@@ -1,4 +1,5 @@
-//! The operations on one real master without agents: instances are registered and tasks reported by the tests.
+//! Tests of the operations against one real master without agents. The tests register instances and report
+//! task states themselves.
 
 mod access;
 mod definitions;

@@ -1,14 +1,14 @@
-//! What masters say of themselves, and what they cannot do alone.
+//! Tests of the overview, membership validation and watches.
 
-use crate::fixture::{PATIENCE, accept, create_cluster};
-use crate::world::{World, refused};
+use crate::fixture::{TIMEOUT, accept, create_cluster};
+use crate::world::{World, assert_rejected};
 use barque_consensus::Node;
 use barque_operations::master::Role;
 use barque_operations::{Consistency, ErrorKind};
 use expect_test::expect;
 
 #[tokio::test]
-async fn the_overview_counts_what_there_is() {
+async fn overview_counts_resources() {
     let world = World::new().await;
     world.run(crate::world::run(3), None).await.unwrap();
     world.disconnect(2).await;
@@ -22,29 +22,29 @@ async fn the_overview_counts_what_there_is() {
 }
 
 #[tokio::test]
-async fn members_are_checked_before_they_are_asked_for() {
+async fn validates_membership_changes() {
     let world = World::empty().await;
     let operations = &world.operations;
-    let known = world.masters.nodes[&1].clone();
-    refused(
+    let existing = world.masters.nodes[&1].clone();
+    assert_rejected(
         operations.remove_master("nope").await,
         expect!["ResourceNotFound: There is no master 'nope'. The masters are: master-1."],
     );
-    refused(
+    assert_rejected(
         operations.transfer_leadership(Some("nope")).await,
         expect!["ResourceNotFound: There is no master 'nope'. The masters are: master-1."],
     );
-    refused(
+    assert_rejected(
         operations.add_learner(9, &Node::default()).await,
         expect!["InvalidParameter: A master needs a name of 1 to 255 characters."],
     );
-    let clash = Node { raft_addr: "127.0.0.1:1".into(), ..known };
-    let error = operations.add_learner(9, &clash).await.unwrap_err();
+    let conflicting = Node { raft_addr: "127.0.0.1:1".into(), ..existing };
+    let error = operations.add_learner(9, &conflicting).await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::InvalidParameter, "{error}");
 }
 
 #[tokio::test]
-async fn a_watch_gives_every_change_in_order_and_ends_with_the_master() {
+async fn watch_delivers_changes_in_order_until_shutdown() {
     let mut world = World::empty().await;
     let mut watch = world.operations.watch(None);
     let start = watch.cursor();
@@ -53,18 +53,19 @@ async fn a_watch_gives_every_change_in_order_and_ends_with_the_master() {
     }
     let mut indexes = Vec::new();
     while indexes.len() < 300 {
-        let changes = tokio::time::timeout(PATIENCE, watch.next()).await.expect("there are changes");
-        let changes = changes.unwrap().expect("the master goes on");
+        let changes =
+            tokio::time::timeout(TIMEOUT, watch.next()).await.expect("changes arrive before the timeout");
+        let changes = changes.unwrap().expect("master is still running");
         assert_eq!(changes.last().unwrap().index, watch.cursor());
         indexes.extend(changes.iter().map(|change| change.index));
     }
     assert!(indexes.is_sorted_by(|a, b| a < b) && indexes[0] > start);
-    // A watcher that comes back goes on where it was.
-    let mut again = world.operations.watch(Some(indexes[149]));
-    assert_eq!(again.next().await.unwrap().unwrap()[0].index, indexes[150]);
+    // A watcher that reconnects resumes at its cursor.
+    let mut resumed = world.operations.watch(Some(indexes[149]));
+    assert_eq!(resumed.next().await.unwrap().unwrap()[0].index, indexes[150]);
 
     world.masters.stop(1).await;
-    let end = tokio::time::timeout(PATIENCE, watch.next()).await.expect("it does not wait for ever");
+    let end = tokio::time::timeout(TIMEOUT, watch.next()).await.expect("watch ends before the timeout");
     assert!(end.unwrap().is_none());
     let error = world.operations.create_cluster(&world.caller, None, Vec::new()).await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::Server, "{error}");

@@ -1,7 +1,7 @@
-//! RunTask.
+//! Tests of `RunTask`.
 
 use crate::fixture::{accept, define, register_instance, spec};
-use crate::world::{World, failures, id, ids, launch, refused, run};
+use crate::world::{World, assert_rejected, failures, id, ids, launch, run};
 use barque_model::placement::BinpackField;
 use barque_model::task::ContainerOverride;
 use barque_model::{InstanceId, PlacementConstraint, PlacementStrategy, Tag, TaskOverride, TaskStatus};
@@ -9,7 +9,7 @@ use barque_operations::run_task::{Launch, RunTask};
 use expect_test::expect;
 
 #[tokio::test]
-async fn tasks_are_placed_and_answered_as_pending() {
+async fn places_tasks_as_pending() {
     let world = World::new().await;
     let request = RunTask {
         placement_strategy: vec![PlacementStrategy::Binpack(BinpackField::Cpu)],
@@ -20,7 +20,10 @@ async fn tasks_are_placed_and_answered_as_pending() {
     assert_eq!(started.failures, []);
     assert_eq!(started.tasks.len(), 10);
     let instances: Vec<InstanceId> = started.tasks.iter().filter_map(|view| view.task.instance).collect();
-    assert!(instances.iter().all(|instance| *instance == instances[0]), "packed onto one");
+    assert!(
+        instances.iter().all(|instance| *instance == instances[0]),
+        "all tasks are packed onto one instance"
+    );
     let task = &started.tasks[0].task;
     assert_eq!(task.last_status, TaskStatus::Pending);
     assert_eq!((task.group.as_str(), task.started_by.as_str()), ("family:web", "me"));
@@ -28,7 +31,7 @@ async fn tasks_are_placed_and_answered_as_pending() {
 }
 
 #[tokio::test]
-async fn what_finds_no_place_is_a_failure_per_instance() {
+async fn reports_placement_failure_per_instance() {
     let world = World::new().await;
     accept(world.replica(), register_instance(3, 50, 1000)).await;
     accept(world.replica(), register_instance(4, 1000, 50)).await;
@@ -37,7 +40,7 @@ async fn what_finds_no_place_is_a_failure_per_instance() {
     accept(world.replica(), register_instance(6, 1000, 1000)).await;
     world.operations.set_instances_status(&world.caller, None, &[id(6)], "DRAINING").await.unwrap();
     define(world.replica(), spec("port", 10, 10, &[80])).await;
-    // One each on the four that take tasks.
+    // One task on each of the four eligible instances.
     let port = RunTask { task_definition: "port".into(), ..run(4) };
     assert_eq!(world.run(port, None).await.unwrap().tasks.len(), 4);
     for _ in 0..2 {
@@ -57,7 +60,7 @@ async fn what_finds_no_place_is_a_failure_per_instance() {
 }
 
 #[tokio::test]
-async fn calls_that_race_for_the_last_room_lose_no_task_without_a_word() {
+async fn racing_calls_report_every_unplaced_task() {
     let world = std::sync::Arc::new(World::new().await);
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..5 {
@@ -66,14 +69,14 @@ async fn calls_that_race_for_the_last_room_lose_no_task_without_a_word() {
     }
     let calls = calls.join_all().await;
     let started: usize = calls.iter().map(|call| call.tasks.len()).sum();
-    assert_eq!(started, 20, "all room is used");
+    assert_eq!(started, 20, "all capacity is used");
     for call in calls {
         assert_eq!(call.tasks.len() < 7, !call.failures.is_empty(), "{:?}", call.failures);
     }
 }
 
 #[tokio::test]
-async fn a_call_with_the_same_token_is_the_same_call() {
+async fn client_token_makes_call_idempotent() {
     let world = World::new().await;
     let first = world.run(run(2), Some("t-1")).await.unwrap();
     let again = world.run(run(2), Some("t-1")).await.unwrap();
@@ -85,46 +88,49 @@ async fn a_call_with_the_same_token_is_the_same_call() {
         conflict.as_ref().unwrap_err().resource_ids,
         [first.tasks[0].arn.clone(), first.tasks[1].arn.clone()]
     );
-    refused(conflict, expect!["Conflict: The client token was used before with other parameters."]);
+    assert_rejected(conflict, expect!["Conflict: The client token was used before with other parameters."]);
 
-    // Also when it could not be made anew.
+    // A retry succeeds even if the request is no longer valid.
     world.operations.deregister_task_definition(&world.caller, "web:1").await.unwrap();
-    refused(world.run(run(2), Some("t-3")).await, expect!["Client: Unable to describe task definition."]);
+    assert_rejected(
+        world.run(run(2), Some("t-3")).await,
+        expect!["Client: Unable to describe task definition."],
+    );
     assert_eq!(ids(&world.run(run(2), Some("t-1")).await.unwrap()), ids(&first));
 }
 
 #[tokio::test]
-async fn a_repeated_call_hears_again_why_tasks_were_not_started() {
+async fn retry_returns_original_failures() {
     let world = World::new().await;
     world.disconnect(2).await;
     let before = world.run(run(4), None).await.unwrap();
     let first = world.run(run(10), Some("t")).await.unwrap();
     assert_eq!((first.tasks.len(), first.failures.len()), (6, 2));
-    // Room that comes later is for others.
+    // Capacity that is freed later does not change the response to a retry.
     world.report(before.tasks[0].task.id, TaskStatus::Stopped).await;
     let again = world.run(run(10), Some("t")).await.unwrap();
     assert_eq!((ids(&again), again.failures), (ids(&first), first.failures));
 }
 
 #[tokio::test]
-async fn of_many_instances_those_that_came_closest_are_failures() {
+async fn truncates_failures_to_closest_instances() {
     let world = World::empty().await;
     define(world.replica(), spec("web", 100, 100, &[])).await;
     for number in 1..=120 {
-        // The last ones lack memory only.
+        // The last 60 instances lack only memory.
         let cpu_units = if number > 60 { 1000 } else { 50 };
         accept(world.replica(), register_instance(number, cpu_units, 50)).await;
     }
-    let refused = world.run(run(1), None).await.unwrap().failures;
-    let count = |reason: &str| refused.iter().filter(|failure| failure.reason == reason).count();
+    let failures = world.run(run(1), None).await.unwrap().failures;
+    let count = |reason: &str| failures.iter().filter(|failure| failure.reason == reason).count();
     assert_eq!((count("RESOURCE:MEMORY"), count("RESOURCE:CPU")), (60, 40));
-    assert!(refused.is_sorted_by_key(|failure| &failure.arn));
+    assert!(failures.is_sorted_by_key(|failure| &failure.arn));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn calls_with_the_same_token_at_once_start_their_tasks_once() {
+async fn concurrent_duplicates_start_tasks_once() {
     let world = std::sync::Arc::new(World::new().await);
-    // Room for one of the calls only: the others must not be told that there is none.
+    // There is capacity for only one call. The duplicates must not report a lack of capacity.
     world.disconnect(2).await;
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..40 {
@@ -140,10 +146,10 @@ async fn calls_with_the_same_token_at_once_start_their_tasks_once() {
 }
 
 #[tokio::test]
-async fn a_token_that_started_nothing_is_still_good() {
+async fn token_is_reusable_if_no_task_started() {
     let world = World::empty().await;
     define(world.replica(), spec("web", 100, 100, &[])).await;
-    refused(
+    assert_rejected(
         world.run(run(1), Some("t")).await,
         expect!["InvalidParameter: No Container Instances were found in your cluster."],
     );
@@ -154,10 +160,10 @@ async fn a_token_that_started_nothing_is_still_good() {
 }
 
 #[tokio::test]
-async fn run_task_refuses_what_it_cannot_do() {
+async fn rejects_invalid_parameters() {
     let world = World::new().await;
     let check = async |request: RunTask, expected: expect_test::Expect| {
-        refused(world.run(request, None).await, expected);
+        assert_rejected(world.run(request, None).await, expected);
     };
     check(run(0), expect!["InvalidParameter: Count must be between 1 and 10."]).await;
     check(run(11), expect!["InvalidParameter: Count must be between 1 and 10."]).await;
@@ -192,8 +198,8 @@ async fn run_task_refuses_what_it_cannot_do() {
         expect!["InvalidParameter: Invalid tag key: 'aws:x'"],
     )
     .await;
-    let over = ContainerOverride { name: "nope".into(), ..ContainerOverride::default() };
-    let overrides = TaskOverride { containers: vec![over], ..TaskOverride::default() };
+    let container_override = ContainerOverride { name: "nope".into(), ..ContainerOverride::default() };
+    let overrides = TaskOverride { containers: vec![container_override], ..TaskOverride::default() };
     check(
         RunTask { launch: Launch { overrides, ..launch() }, ..run(1) },
         expect![
@@ -204,10 +210,10 @@ async fn run_task_refuses_what_it_cannot_do() {
 }
 
 #[tokio::test]
-async fn run_task_refuses_rules_that_are_none_or_too_many() {
+async fn rejects_invalid_or_excess_placement_rules() {
     let world = World::new().await;
     let check = async |request: RunTask, expected: expect_test::Expect| {
-        refused(world.run(request, None).await, expected);
+        assert_rejected(world.run(request, None).await, expected);
     };
     let member_of = |text: &str| PlacementConstraint::MemberOf(text.into());
     let any = member_of("attribute:ecs.availability-zone exists");
@@ -223,49 +229,54 @@ async fn run_task_refuses_rules_that_are_none_or_too_many() {
         expect!["InvalidParameter: Too many placement strategies: at most 5."],
     )
     .await;
-    let mut picky = spec("picky", 10, 10, &[]);
-    picky.placement_constraints = vec![any.clone(); 4];
-    define(world.replica(), picky).await;
-    let picky = RunTask { task_definition: "picky".into(), ..run(1) };
-    check(RunTask { placement_constraints: vec![any.clone(); 7], ..picky.clone() }, expect!["InvalidParameter: Too many placement constraints: at most 10 together with those of the task definition."]).await;
+    let mut constrained = spec("picky", 10, 10, &[]);
+    constrained.placement_constraints = vec![any.clone(); 4];
+    define(world.replica(), constrained).await;
+    let constrained = RunTask { task_definition: "picky".into(), ..run(1) };
+    check(RunTask { placement_constraints: vec![any.clone(); 7], ..constrained.clone() }, expect!["InvalidParameter: Too many placement constraints: at most 10 together with those of the task definition."]).await;
     assert_eq!(
-        world.run(RunTask { placement_constraints: vec![any; 6], ..picky }, None).await.unwrap().tasks.len(),
+        world
+            .run(RunTask { placement_constraints: vec![any; 6], ..constrained }, None)
+            .await
+            .unwrap()
+            .tasks
+            .len(),
         1
     );
     let tasks = world.replica().with_state(|state| state.tasks().count());
-    assert_eq!(tasks, 1, "a call that is refused starts nothing");
+    assert_eq!(tasks, 1, "rejected calls start no tasks");
 }
 
 #[tokio::test]
-async fn run_task_refuses_clusters_and_tokens_that_are_none() {
+async fn rejects_invalid_cluster_or_token() {
     let world = World::new().await;
     let run_in = async |cluster: &str, token: &str| {
         world.operations.run_task(&world.caller, Some(cluster), run(1), Some(token)).await
     };
-    refused(run_in("nope", "t").await, expect!["ClusterNotFound: Cluster not found."]);
-    refused(
+    assert_rejected(run_in("nope", "t").await, expect!["ClusterNotFound: Cluster not found."]);
+    assert_rejected(
         run_in("a b", "t").await,
         expect![
             "InvalidParameter: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."
         ],
     );
-    refused(
+    assert_rejected(
         run_in("default", &"x".repeat(65)).await,
         expect!["InvalidParameter: clientToken must be up to 64 characters of ASCII 33 to 126."],
     );
-    refused(
+    assert_rejected(
         run_in("default", "a b").await,
         expect!["InvalidParameter: clientToken must be up to 64 characters of ASCII 33 to 126."],
     );
     world.operations.create_cluster(&world.caller, Some("bare"), Vec::new()).await.unwrap();
-    refused(
+    assert_rejected(
         run_in("bare", "t").await,
         expect!["InvalidParameter: No Container Instances were found in your cluster."],
     );
 }
 
 #[tokio::test]
-async fn ten_tasks_of_the_largest_size_start_once() {
+async fn maximum_size_request_is_idempotent() {
     let world = World::new().await;
     let wide = |length: usize| "\u{20000}".repeat(length);
     let mut request = run(10);

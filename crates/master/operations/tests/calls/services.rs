@@ -1,12 +1,12 @@
-//! Services.
+//! Tests of service operations.
 
 use crate::fixture::{define, name, spec};
-use crate::world::{World, missing, refused, service};
+use crate::world::{World, assert_rejected, missing, service};
 use barque_model::id::{InstanceId, ServiceKey, ServiceName, TaskId};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, DeploymentStatus, LaunchType,
-    NetworkConfiguration, PlacementConstraint, PlacementStrategy, PlacementWish, SchedulingStrategy,
+    NetworkConfiguration, PlacementConstraint, PlacementRules, PlacementStrategy, SchedulingStrategy,
     ServiceStatus, TaskOverride, TaskStatus,
 };
 use barque_operations::service::{ServiceFilter, ServiceRequest, ServiceUpdate};
@@ -15,9 +15,10 @@ use barque_state::Command;
 use barque_state::command::{CloseService, NewTask, StartTasks};
 use expect_test::expect;
 
-/// Otherwise `services_stable` would never come true after an instance was lost and its tasks replaced.
+/// Otherwise the `services_stable` waiter would never succeed after an instance is lost and its tasks are
+/// replaced.
 #[tokio::test]
-async fn tasks_of_a_silent_instance_do_not_count() {
+async fn counts_exclude_tasks_on_disconnected_instance() {
     let world = World::new().await;
     let created =
         world.operations.create_service(&world.caller, None, service("site", 2), None).await.unwrap();
@@ -33,7 +34,7 @@ async fn tasks_of_a_silent_instance_do_not_count() {
             service: Some((created.service.key.name.clone(), deployment)),
             launch_type: LaunchType::Ec2,
             capacity_provider: None,
-            placement: PlacementWish::default(),
+            placement: PlacementRules::default(),
             tags: Vec::new(),
             enable_execute_command: false,
             distinct_instance: false,
@@ -44,8 +45,8 @@ async fn tasks_of_a_silent_instance_do_not_count() {
         world.report(TaskId(number), TaskStatus::Running).await;
     }
     let counts = async || {
-        let asked = ["site".into()];
-        let described = world.operations.describe_services(None, &asked, Consistency::Linearizable);
+        let names = ["site".into()];
+        let described = world.operations.describe_services(None, &names, Consistency::Linearizable);
         let view = described.await.unwrap().found.remove(0);
         (view.running_count, view.deployments[&deployment])
     };
@@ -55,7 +56,7 @@ async fn tasks_of_a_silent_instance_do_not_count() {
 }
 
 #[tokio::test]
-async fn a_service_lives_from_creation_to_inactive() {
+async fn service_lifecycle_from_creation_to_inactive() {
     let world = World::new().await;
     let (operations, caller) = (&world.operations, &world.caller);
     let created = operations.create_service(caller, None, service("site", 2), None).await.unwrap();
@@ -78,66 +79,83 @@ async fn a_service_lives_from_creation_to_inactive() {
     let constraints = Some(vec![PlacementConstraint::DistinctInstance]);
     let constrained =
         update(ServiceUpdate { placement_constraints: constraints, ..ServiceUpdate::default() });
-    assert_eq!(constrained.await.unwrap().service.deployments.len(), 3, "no deployment for that");
+    assert_eq!(
+        constrained.await.unwrap().service.deployments.len(),
+        3,
+        "changing constraints starts no deployment"
+    );
 
-    refused(
+    assert_rejected(
         operations.delete_service(caller, None, "site", false).await,
         expect!["InvalidParameter: The service cannot be stopped while it is scaled above 0."],
     );
     let draining = operations.delete_service(caller, None, "site", true).await.unwrap();
     assert_eq!(draining.service.status, ServiceStatus::Draining);
-    refused(
+    assert_rejected(
         operations.create_service(caller, None, service("site", 1), None).await,
         expect!["InvalidParameter: Unable to Start a service that is still Draining."],
     );
-    refused(update(ServiceUpdate::default()).await, expect!["ServiceNotActive: Service was not ACTIVE."]);
+    assert_rejected(
+        update(ServiceUpdate::default()).await,
+        expect!["ServiceNotActive: Service was not ACTIVE."],
+    );
     let listed = operations
         .list_services(None, ServiceFilter::default(), &Page::default(), Consistency::Linearizable)
         .await
         .unwrap();
-    assert!(listed.items.is_empty(), "DRAINING ones are not listed");
+    assert!(listed.items.is_empty(), "DRAINING services are not listed");
 
     let key = ServiceKey { cluster: name("default"), name: ServiceName::new("site").unwrap() };
     crate::fixture::accept(world.replica(), Command::CloseService(CloseService { key })).await;
-    let asked = ["site".into(), "nope".into()];
-    let described = operations.describe_services(None, &asked, Consistency::Linearizable).await.unwrap();
-    assert_eq!(described.found[0].service.status, ServiceStatus::Inactive, "it stays describable");
+    let names = ["site".into(), "nope".into()];
+    let described = operations.describe_services(None, &names, Consistency::Linearizable).await.unwrap();
+    assert_eq!(
+        described.found[0].service.status,
+        ServiceStatus::Inactive,
+        "INACTIVE services can still be described"
+    );
     expect![[r#"
         nope MISSING ()
     "#]]
     .assert_eq(&missing(&described));
-    refused(
+    assert_rejected(
         operations.delete_service(caller, None, "site", true).await,
         expect!["ServiceNotFound: Service not found."],
     );
-    operations.create_service(caller, None, service("site", 1), None).await.expect("the name is free again");
+    operations.create_service(caller, None, service("site", 1), None).await.expect("name can be reused");
 }
 
 #[tokio::test]
-async fn a_creation_with_the_same_token_is_the_same_creation() {
+async fn client_token_makes_creation_idempotent() {
     let world = World::new().await;
     let create = async |count: u32, token: Option<&str>| {
         world.operations.create_service(&world.caller, None, service("site", count), token).await
     };
     let first = create(2, Some("t")).await.unwrap();
     assert_eq!(create(2, Some("t")).await.unwrap(), first);
-    refused(
+    assert_rejected(
         create(3, Some("t")).await,
         expect!["Conflict: The client token was used before with other parameters."],
     );
-    refused(create(2, Some("u")).await, expect!["InvalidParameter: Creation of service was not idempotent."]);
-    refused(create(2, None).await, expect!["InvalidParameter: Creation of service was not idempotent."]);
-    refused(
+    assert_rejected(
+        create(2, Some("u")).await,
+        expect!["InvalidParameter: Creation of service was not idempotent."],
+    );
+    assert_rejected(
+        create(2, None).await,
+        expect!["InvalidParameter: Creation of service was not idempotent."],
+    );
+    assert_rejected(
         create(2, Some(&"x".repeat(37))).await,
         expect!["InvalidParameter: clientToken must be up to 36 characters of ASCII 33 to 126."],
     );
 }
 
 #[tokio::test]
-async fn what_no_service_can_be() {
+async fn rejects_invalid_create_requests() {
     let world = World::new().await;
     let check = async |request: ServiceRequest, expected: expect_test::Expect| {
-        refused(world.operations.create_service(&world.caller, None, request, None).await, expected);
+        assert_rejected(world.operations.create_service(&world.caller, None, request, None).await, expected);
     };
     let bounds = |min, max| ServiceRequest {
         deployment_configuration: DeploymentConfiguration::between(min, max).into(),
@@ -161,10 +179,10 @@ async fn what_no_service_can_be() {
     let daemon = |request| ServiceRequest { scheduling_strategy: SchedulingStrategy::Daemon, ..request };
     check(daemon(service("a", 1)), expect!["InvalidParameter: The daemon scheduling strategy does not support a desired count for services. Remove the desired count value and try again."])
         .await;
-    let counted = ServiceRequest { desired_count: None, ..bounds(0, 200) };
-    check(daemon(counted.clone()), expect!["InvalidParameter: The daemon scheduling strategy does not support values other than 100 for maximumPercent."]).await;
+    let without_count = ServiceRequest { desired_count: None, ..bounds(0, 200) };
+    check(daemon(without_count.clone()), expect!["InvalidParameter: The daemon scheduling strategy does not support values other than 100 for maximumPercent."]).await;
     check(
-        counted,
+        without_count,
         expect!["InvalidParameter: desiredCount must be given for the REPLICA scheduling strategy."],
     )
     .await;
@@ -180,12 +198,13 @@ async fn what_no_service_can_be() {
     .await;
     let member_of = PlacementConstraint::MemberOf("a ==".into());
     check(ServiceRequest { placement_constraints: vec![member_of], ..service("a", 1) }, expect!["InvalidParameter: Invalid placement constraint expression: found `a`, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(` (at byte 0)"]).await;
-    let mut picky = spec("picky", 10, 10, &[]);
-    picky.placement_constraints = vec![PlacementConstraint::MemberOf("agentConnected == true".into()); 6];
-    define(world.replica(), picky).await;
+    let mut constrained_spec = spec("picky", 10, 10, &[]);
+    constrained_spec.placement_constraints =
+        vec![PlacementConstraint::MemberOf("agentConnected == true".into()); 6];
+    define(world.replica(), constrained_spec).await;
     let distinct = vec![PlacementConstraint::DistinctInstance; 5];
-    let together = ServiceRequest { placement_constraints: distinct.clone(), ..service("a", 1) };
-    check(ServiceRequest { task_definition: "picky".into(), ..together.clone() }, expect!["InvalidParameter: Too many placement constraints: at most 10 together with those of the task definition."]).await;
+    let with_constraints = ServiceRequest { placement_constraints: distinct.clone(), ..service("a", 1) };
+    check(ServiceRequest { task_definition: "picky".into(), ..with_constraints.clone() }, expect!["InvalidParameter: Too many placement constraints: at most 10 together with those of the task definition."]).await;
     world.operations.deregister_task_definition(&world.caller, "picky:1").await.unwrap();
     check(
         ServiceRequest { task_definition: "picky:1".into(), ..service("a", 1) },
@@ -193,22 +212,23 @@ async fn what_no_service_can_be() {
     )
     .await;
     let elsewhere = world.operations.create_service(&world.caller, Some("nope"), service("a", 1), None);
-    refused(elsewhere.await, expect!["ClusterNotFound: Cluster not found."]);
+    assert_rejected(elsewhere.await, expect!["ClusterNotFound: Cluster not found."]);
 }
 
 #[tokio::test]
-async fn what_no_service_can_become() {
+async fn rejects_invalid_update_requests() {
     let world = World::new().await;
     let distinct = vec![PlacementConstraint::DistinctInstance; 5];
     let constrained = ServiceRequest { placement_constraints: distinct, ..service("a", 1) };
     world.operations.create_service(&world.caller, None, constrained, None).await.unwrap();
-    let mut picky = spec("picky", 10, 10, &[]);
-    picky.placement_constraints = vec![PlacementConstraint::MemberOf("agentConnected == true".into()); 6];
-    define(world.replica(), picky).await;
+    let mut constrained_spec = spec("picky", 10, 10, &[]);
+    constrained_spec.placement_constraints =
+        vec![PlacementConstraint::MemberOf("agentConnected == true".into()); 6];
+    define(world.replica(), constrained_spec).await;
     define(world.replica(), spec("old", 10, 10, &[])).await;
     world.operations.deregister_task_definition(&world.caller, "old:1").await.unwrap();
     let update = async |update: ServiceUpdate, expected: expect_test::Expect| {
-        refused(world.operations.update_service(&world.caller, None, "a", update).await, expected);
+        assert_rejected(world.operations.update_service(&world.caller, None, "a", update).await, expected);
     };
     let blank = ServiceUpdate::default;
     update(
@@ -227,18 +247,18 @@ async fn what_no_service_can_become() {
         expect!["Client: TaskDefinition is inactive"],
     )
     .await;
-    // The other percentage is the service's: what a change leaves out is judged with it.
+    // An omitted percentage is validated with the service's current value.
     let blocked = DeploymentConfigurationChange { maximum_percent: Some(100), ..Default::default() };
     update(ServiceUpdate { deployment_configuration: blocked, ..blank() }, expect!["InvalidParameter: Both maximumPercent and minimumHealthyPercent cannot be 100 as this will block deployments."]).await;
-    refused(
+    assert_rejected(
         world.operations.update_service(&world.caller, None, "nope", blank()).await,
         expect!["ServiceNotFound: Service not found."],
     );
     let describe = async |services: Vec<String>| {
         world.operations.describe_services(None, &services, Consistency::Stale).await
     };
-    refused(describe(Vec::new()).await, expect!["InvalidParameter: Services cannot be empty."]);
-    refused(
+    assert_rejected(describe(Vec::new()).await, expect!["InvalidParameter: Services cannot be empty."]);
+    assert_rejected(
         describe(vec!["a".into(); 11]).await,
         expect!["InvalidParameter: Services cannot have more than 10 elements."],
     );
@@ -258,7 +278,7 @@ async fn services_are_listed_in_pages() {
             .await
             .unwrap();
         seen.extend(listed.items.iter().map(|view| view.service.key.name.to_string()));
-        // The one that the token names goes: the next page begins after where it was.
+        // Delete the service that the token refers to. The next page must still start after its position.
         if seen.last().is_some_and(|last| last == "a-2") {
             world.operations.delete_service(&world.caller, None, "a-2", true).await.unwrap();
         }
@@ -269,7 +289,7 @@ async fn services_are_listed_in_pages() {
 }
 
 #[tokio::test]
-async fn whoever_goes_back_to_a_revision_without_a_network_has_none() {
+async fn rollback_restores_absent_network_configuration() {
     let world = World::new().await;
     let (operations, caller) = (&world.operations, &world.caller);
     let mut awsvpc = spec("own", 100, 100, &[]);
@@ -286,7 +306,7 @@ async fn whoever_goes_back_to_a_revision_without_a_network_has_none() {
     let update = ServiceUpdate { network: network.clone(), ..ServiceUpdate::default() };
     let updated = operations.update_service(caller, None, "site", update).await.unwrap();
     assert_eq!(updated.service.network, network);
-    let back = operations.roll_back_service(caller, None, "site", Some(&first)).await.unwrap();
-    assert_eq!(back.service.network, None);
-    assert_eq!(back.service.deployments.len(), 3, "another network is another deployment");
+    let rolled_back = operations.roll_back_service(caller, None, "site", Some(&first)).await.unwrap();
+    assert_eq!(rolled_back.service.network, None);
+    assert_eq!(rolled_back.service.deployments.len(), 3, "changing the network starts a deployment");
 }

@@ -1,4 +1,4 @@
-//! A master, and what is asked of it.
+//! A single-master test fixture, and request builders.
 
 use crate::fixture::{Masters, accept, create_cluster, define, name, register_instance, spec};
 use barque_model::id::{InstanceId, TaskId};
@@ -10,7 +10,7 @@ use barque_operations::capacity_provider::Capacity;
 use barque_operations::run_task::{Launch, RunTask, Started};
 use barque_operations::service::ServiceRequest;
 use barque_operations::{Caller, Described, OperationError, Operations};
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::Replica;
 use barque_state::Command;
 use barque_state::command::{ReportTasks, SetInstancesConnected, StopTasks};
@@ -25,12 +25,12 @@ pub(crate) struct NoAgents;
 
 #[async_trait::async_trait]
 impl Streams for NoAgents {
-    async fn open(&self, instance: InstanceId, _want: Want) -> Result<AgentStream, NotConnected> {
+    async fn open(&self, instance: InstanceId, _request: StreamRequest) -> Result<AgentStream, NotConnected> {
         Err(NotConnected(instance))
     }
 }
 
-/// A master with the cluster `default`, and its operations.
+/// A master with the cluster `default`, and its `Operations`.
 pub(crate) struct World {
     pub(crate) masters: Masters,
     pub(crate) operations: Operations,
@@ -38,7 +38,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Nothing but the cluster.
+    /// Creates a fixture that contains only the cluster.
     pub(crate) async fn empty() -> Self {
         let masters = Masters::one().await;
         let replica = masters.only().clone();
@@ -49,7 +49,8 @@ impl World {
         Self { masters, operations, caller }
     }
 
-    /// Also two instances with 1000 CPU units and 1000 MiB, and `web:1` that takes 100 of both.
+    /// Creates a fixture with two instances of 1000 CPU units and 1000 MiB, and a definition `web:1` that
+    /// needs 100 of each.
     pub(crate) async fn new() -> Self {
         let world = Self::empty().await;
         for number in 1..=2 {
@@ -71,7 +72,7 @@ impl World {
         self.operations.run_task(&self.caller, None, request, client_token).await
     }
 
-    /// The agent of the task's instance says that it got so far.
+    /// Reports a task status on behalf of the task's agent.
     pub(crate) async fn report(&self, task: TaskId, last_status: TaskStatus) {
         let instance = self.replica().with_state(|state| state.task(task)?.instance);
         let report = TaskReport {
@@ -86,7 +87,7 @@ impl World {
             started_at: None,
             execution_stopped_at: None,
         };
-        let instance = instance.expect("the task is there and on an instance");
+        let instance = instance.expect("task exists and is placed");
         accept(self.replica(), Command::ReportTasks(ReportTasks { instance, reports: vec![report] })).await;
     }
 
@@ -106,7 +107,7 @@ impl World {
     }
 }
 
-/// `count` tasks of the newest `web`.
+/// Builds a request for `count` tasks of the latest `web` revision.
 pub(crate) fn run(count: u32) -> RunTask {
     RunTask {
         task_definition: "web".to_owned(),
@@ -126,7 +127,7 @@ pub(crate) fn launch() -> Launch {
         launch_type: LaunchType::Ec2,
         network: None,
         tags: Vec::new(),
-        propagate_tags: PropagateTags::Nobody,
+        propagate_tags: PropagateTags::None,
         enable_managed_tags: false,
         enable_execute_command: false,
     }
@@ -158,13 +159,13 @@ pub(crate) fn ids(started: &Started) -> Vec<TaskId> {
     started.tasks.iter().map(|view| view.task.id).collect()
 }
 
-/// Checks kind and message of a refusal.
-pub(crate) fn refused<T: Debug>(result: Result<T, OperationError>, expected: Expect) {
-    let error = result.expect_err("it is refused");
+/// Asserts the kind and message of an error.
+pub(crate) fn assert_rejected<T: Debug>(result: Result<T, OperationError>, expected: Expect) {
+    let error = result.expect_err("call is rejected");
     expected.assert_eq(&format!("{:?}: {}", error.kind, error.message));
 }
 
-/// Failures one a line: the last part of the ARN, the reason, the detail.
+/// Formats failures, one per line: the last ARN segment, the reason and the detail.
 pub(crate) fn failures(failures: &[barque_operations::Failure]) -> String {
     let line = |failure: &barque_operations::Failure| {
         let name = failure.arn.rsplit('/').next().unwrap_or_default().trim_start_matches('0');

@@ -1,6 +1,6 @@
-//! A disk that fills up: a small file system in memory is the data directory.
+//! Disk exhaustion, using a small tmpfs as the data directory.
 
-use crate::fixture::{accept, create_cluster, has_cluster, linearizable, register_instance, until};
+use crate::fixture::{accept, create_cluster, has_cluster, linearizable, register_instance, wait_until};
 use barque_consensus::{ConsensusConfig, Node};
 use barque_replica::{ProposeError, Replica, ReplicaConfig};
 use barque_state::command::{DeleteCluster, RegisterInstance};
@@ -15,36 +15,36 @@ use tempfile::TempDir;
 const SIZE_MIB: usize = 64;
 const AGENT: &str = "barque:agent/1";
 
-/// A small file system. `None`, said aloud, where this process may not mount one.
+/// A small file system. Mounting it logs a message and returns `None` if the process lacks the privilege.
 struct SmallDisk(TempDir);
 
 impl SmallDisk {
     fn mount() -> Option<Self> {
-        let dir = TempDir::new().expect("a temporary folder");
+        let dir = TempDir::new().expect("a temporary directory");
         let size = format!("size={SIZE_MIB}m");
         let mount =
             Program::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output();
         if mount.is_ok_and(|output| output.status.success()) {
             return Some(Self(dir));
         }
-        eprintln!("skipped: no file system can be mounted here (that needs root)");
+        eprintln!("skipped: mounting a file system requires root");
         assert!(!std::env::var("BARQUE_REQUIRE").unwrap_or_default().contains("root"), "root is required");
         None
     }
 
-    /// Writes a file until so many MiB are left.
+    /// Fills the disk until `left_mib` MiB remain.
     fn fill(&self, left_mib: usize) {
         let mut junk = File::create(self.0.path().join("junk")).expect("a file");
-        let piece = vec![1; 1 << 18];
+        let chunk = vec![1; 1 << 18];
         while free_bytes(self.0.path()) > left_mib << 20 {
-            if junk.write_all(&piece).is_err() {
+            if junk.write_all(&chunk).is_err() {
                 return;
             }
         }
     }
 
     fn clear(&self) {
-        std::fs::remove_file(self.0.path().join("junk")).expect("it is there");
+        std::fs::remove_file(self.0.path().join("junk")).expect("the file is removed");
     }
 }
 
@@ -56,7 +56,7 @@ impl Drop for SmallDisk {
 }
 
 fn free_bytes(dir: &Path) -> usize {
-    let space = barque_storage::Reserve::of(dir).space().expect("the disk answers");
+    let space = barque_storage::Reserve::for_data_dir(dir).space().expect("statvfs succeeds");
     usize::try_from(space.free_bytes).expect("a small disk")
 }
 
@@ -64,53 +64,59 @@ async fn master(dir: &Path) -> Replica {
     let node = Node { name: "master-1".to_owned(), ..Node::default() };
     let consensus = ConsensusConfig::new(1, node.clone(), dir.to_owned(), "test".to_owned());
     let replica = Replica::start(ReplicaConfig::new(consensus)).await.expect("the master starts");
-    replica.consensus().initialize([(1, node)].into()).await.expect("it is founded");
-    until("it leads", || replica.consensus().leader_token()).await;
+    replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is bootstrapped");
+    wait_until("the master is the leader", || replica.consensus().leader_token()).await;
     replica
 }
 
-/// An agent describes a machine at length.
-async fn describe(replica: &Replica, number: u128, bytes: usize) -> Result<(), ProposeError> {
+/// Registers an instance with a payload of `bytes`, as an agent.
+async fn register_large(replica: &Replica, number: u128, bytes: usize) -> Result<(), ProposeError> {
     let Command::RegisterInstance(instance) = register_instance(number, 1000, 1000) else { unreachable!() };
     let command = RegisterInstance { runtime_version: "x".repeat(bytes), ..instance };
-    let (request, patience) = (RequestId(number), Duration::from_secs(2));
-    let applied = replica.propose_as(request, AGENT, Command::RegisterInstance(command), patience).await?;
-    applied.outcome.expect("it is accepted");
+    let (request, timeout) = (RequestId(number), Duration::from_secs(2));
+    let applied =
+        replica.propose_with_id(request, AGENT, Command::RegisterInstance(command), timeout).await?;
+    applied.outcome.expect("the command is accepted");
     Ok(())
 }
 
 #[tokio::test]
-async fn a_full_disk_stops_what_is_new_and_kills_no_master() {
+async fn full_disk_rejects_new_work_without_halting() {
     let Some(disk) = SmallDisk::mount() else { return };
     let replica = master(disk.0.path()).await;
     for cluster in ["default", "old"] {
         accept(&replica, create_cluster(cluster)).await;
     }
-    until("the reserve is taken", || disk.0.path().join("raft/RESERVE").exists().then_some(())).await;
+    wait_until("the reserve is allocated", || disk.0.path().join("raft/RESERVE").exists().then_some(()))
+        .await;
 
     disk.fill(4);
-    until("the alarm is raised", || replica.disks().own()).await;
-    let refused = replica.propose("test", create_cluster("new")).await.expect_err("nothing new is taken");
-    let text = refused.to_string();
-    assert!(matches!(refused, ProposeError::DiskFull(_)) && text.contains("master-1"), "{text}");
+    wait_until("the alarm is raised", || replica.disks().local_shortage()).await;
+    let error =
+        replica.propose("test", create_cluster("new")).await.expect_err("new work should be rejected");
+    let text = error.to_string();
+    assert!(matches!(error, ProposeError::DiskFull(_)) && text.contains("master-1"), "{text}");
     linearizable(&replica).await;
     let delete = DeleteCluster { name: crate::fixture::name("old") };
     accept(&replica, Command::DeleteCluster(delete)).await;
-    describe(&replica, 1, 10).await.expect("agents are heard");
+    register_large(&replica, 1, 10).await.expect("agent commands are still accepted");
 
-    // Now somebody takes the rest, and the log needs more than the reserve: the master stands still.
+    // Fill the rest of the disk. Once the log has used up the reserve, the master stalls.
     disk.fill(0);
     let mut number = 2;
-    while describe(&replica, number, 400_000).await.is_ok() {
+    while register_large(&replica, number, 400_000).await.is_ok() {
         number += 1;
-        assert!(number < 100, "the disk is not full at all");
+        assert!(number < 100, "the disk should have filled up");
     }
-    assert!(!disk.0.path().join("raft/RESERVE").exists(), "the reserve was let go");
+    assert!(!disk.0.path().join("raft/RESERVE").exists(), "the reserve should have been released");
 
     disk.clear();
-    until("the alarm ends", || replica.disks().own().is_none().then_some(())).await;
+    wait_until("the alarm clears", || replica.disks().local_shortage().is_none().then_some(())).await;
     accept(&replica, create_cluster("new")).await;
     assert!(has_cluster(&replica, "new"));
-    until("the reserve is taken again", || disk.0.path().join("raft/RESERVE").exists().then_some(())).await;
+    wait_until("the reserve is allocated again", || {
+        disk.0.path().join("raft/RESERVE").exists().then_some(())
+    })
+    .await;
     replica.shutdown().await;
 }

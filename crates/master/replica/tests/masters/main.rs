@@ -1,9 +1,9 @@
-//! The handle against real masters on loopback.
+//! Tests of the replica with real masters on loopback.
 
 mod archive;
 mod disk;
 #[path = "../fixture/mod.rs"]
 mod fixture;
-mod one;
-mod succession;
-mod three;
+mod recovery;
+mod single_master;
+mod three_masters;

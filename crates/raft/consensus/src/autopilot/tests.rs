@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The members in order of their ids, the first one leads: zone, then what it is. `a` a voter that answers, `a-` one that has been silent
-/// for an hour, `a?` one that was never heard of, `a+` a learner that has caught up, `a~` one that has not, `a+-` one that is silent, `a!` one that
-/// never votes.
+/// Builds a status from members in ID order; the first is the leader. Each is a zone letter plus markers: `a`
+/// responsive voter, `a-` voter silent for an hour, `a?` voter never seen, `a+` caught-up learner, `a~`
+/// lagging learner, `a+-` silent learner, `a!` permanent non-voter.
 fn status(members: &str) -> Status {
     let mut status = Status {
         node_id: 1,
@@ -40,16 +40,16 @@ fn status(members: &str) -> Status {
 
 fn check(members: &str, expected: &str) {
     let change = next_change(&status(members), 60 * MINUTE, Some(5 * MINUTE));
-    let said = match change {
+    let actual = match change {
         None => "-".to_owned(),
         Some(Change::Promote(id)) => format!("promote {id}"),
         Some(Change::Replace { old, new }) => format!("replace {old} by {new}"),
     };
-    assert_eq!(said, expected, "{members}");
+    assert_eq!(actual, expected, "{members}");
 }
 
 #[test]
-fn new_masters_get_votes_in_pairs_so_that_their_number_is_odd() {
+fn promotes_in_pairs_to_keep_voter_count_odd() {
     check("a", "-");
     check("a b+", "-");
     check("a b+ c+", "promote 2");
@@ -58,7 +58,7 @@ fn new_masters_get_votes_in_pairs_so_that_their_number_is_odd() {
     check("a b c d+", "-");
     check("a b c d+ e+", "promote 4");
     check("a b c d e f g h+ i+", "-");
-    // Still receiving what there is, silent, or there to be read from.
+    // Learners that are lagging, silent or permanent non-voters are not promoted.
     check("a b+ c~", "-");
     check("a b c~", "-");
     check("a b c+-", "-");
@@ -66,15 +66,15 @@ fn new_masters_get_votes_in_pairs_so_that_their_number_is_odd() {
 }
 
 #[test]
-fn a_second_master_of_a_zone_is_a_spare() {
+fn second_master_in_zone_stays_learner() {
     check("a b c a+ b+ c+", "-");
     check("a b a+", "-");
-    // Nobody has said where they are, or all are in one place.
+    // Zones are unset or all the same.
     check("a a+ a+", "promote 2");
 }
 
 #[test]
-fn a_dead_voter_is_replaced_by_a_spare_of_its_zone() {
+fn replaces_dead_voter_with_spare_in_same_zone() {
     check("a b- c b+", "replace 2 by 4");
     check("a b? c b+", "replace 2 by 4");
     check("a b- c a+", "-");
@@ -84,7 +84,7 @@ fn a_dead_voter_is_replaced_by_a_spare_of_its_zone() {
 }
 
 #[test]
-fn nothing_changes_that_would_leave_no_majority() {
+fn makes_no_change_that_would_lose_quorum() {
     check("a b- c- b+", "-");
     check("a b- c- d- e- b+", "-");
     check("a b- c+", "-");
@@ -92,18 +92,18 @@ fn nothing_changes_that_would_leave_no_majority() {
 }
 
 #[test]
-fn a_new_leader_waits_before_it_calls_anybody_dead() {
+fn new_leader_waits_before_replacing_voter() {
     let members = status("a b- c b+");
     let after = Some(5 * MINUTE);
     assert_eq!(next_change(&members, MINUTE, after), None);
     assert_eq!(next_change(&members, 6 * MINUTE, after), Some(Change::Replace { old: 2, new: 4 }));
-    assert_eq!(next_change(&members, 600 * MINUTE, None), None, "unless it is to leave them alone");
+    assert_eq!(next_change(&members, 600 * MINUTE, None), None, "replacement is disabled");
     let follower = Status { role: Role::Follower, ..members };
     assert_eq!(next_change(&follower, 6 * MINUTE, after), None);
 }
 
 #[test]
-fn the_vote_of_a_rejoining_master_is_reserved_until_it_counts_as_dead() {
+fn reserves_vote_of_rejoining_master_until_dead() {
     for (members, expected) in [("a b c~ c+", None), ("a b c~- c+", Some(Change::Promote(4)))] {
         let mut status = status(members);
         status.members.get_mut(&3).unwrap().is_rejoining = true;

@@ -17,15 +17,15 @@ use tokio::sync::Notify;
 /// This node's data directory.
 pub(crate) struct Directory {
     pub(super) path: PathBuf,
-    /// Never ahead of the disk.
+    /// Updated only after it is durable on disk.
     identity: Mutex<DirectoryIdentity>,
-    /// An entry that a leader reported as acknowledged and lost.
+    /// An entry that this node acknowledged but, according to a leader, no longer has.
     lost: Mutex<Option<LogId>>,
     reported: Notify,
 }
 
 impl Directory {
-    /// Reads the identity, or assigns one.
+    /// Reads the directory's identity, assigning one if it has none.
     pub(crate) async fn open<F: FileSystem>(storage: &Storage<F>, path: &Path) -> Result<Self, StartError> {
         let identity = match storage.log.identity() {
             Some(identity) => identity,
@@ -48,7 +48,7 @@ impl Directory {
         *self.identity.lock()
     }
 
-    /// Takes a leader's report that this directory no longer has an entry that it acknowledged.
+    /// Records a leader's report that this directory no longer has an entry that it acknowledged.
     pub(super) fn report_lost(&self, entry: LogId) {
         *self.lost.lock() = Some(entry);
         self.reported.notify_one();
@@ -66,13 +66,13 @@ fn new_identity() -> DirectoryIdentity {
 }
 
 impl Core {
-    /// The newest membership in this node's log.
+    /// Returns the newest membership in this node's log.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
     }
 
-    /// Whether this node's own membership means the directory that it has. It does not while a new directory replays memberships that
-    /// list its predecessor as a voter, possibly as the only one.
+    /// Returns whether the membership records this node's current data directory. This is false while a new
+    /// directory replays memberships that list its predecessor as a voter, possibly the only one.
     pub(crate) fn has_recorded_directory(&self) -> bool {
         let recorded = self.membership().membership().get_node(&self.node_id).map(|node| node.directory_id);
         self.directory.identity().matches(recorded.unwrap_or(0))
@@ -80,12 +80,13 @@ impl Core {
 }
 
 impl<S: StateMachine> Consensus<S> {
-    /// The id of this node's data directory.
+    /// Returns the ID of this node's data directory.
     pub fn directory_id(&self) -> u64 {
         self.core.directory.identity().id
     }
 
-    /// Whether the last committed membership that this node knows of gives it a vote with its current data directory, and is not joint.
+    /// Returns whether the last known committed membership is not joint and lists this node as a voter with
+    /// its current data directory.
     pub fn has_vote(&self) -> bool {
         let committed =
             Arc::clone(&self.core.raft.server_metrics().borrow_watched().committed_membership_config);
@@ -95,7 +96,8 @@ impl<S: StateMachine> Consensus<S> {
     }
 }
 
-/// Follows the membership until the node ends.
+/// Updates the directory identity, routes and election eligibility on each membership change, until the node
+/// shuts down.
 pub(crate) async fn maintain<F: FileSystem + 'static>(core: Arc<Core>, log: LogStore<F>) {
     let mut metrics = core.raft.server_metrics();
     loop {

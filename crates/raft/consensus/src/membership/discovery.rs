@@ -1,7 +1,8 @@
-//! Probes: asks a peer which data directory and addresses it has, and announces this node's own address.
+//! Discovery probes, which query a peer's data directory and addresses and announce this node's own address.
 //!
-//! A healthy cluster sends none. A leader probes members that are silent or whose record is incomplete. Any other node probes all
-//! members while it hears no leader or its own record is out of date, so moved masters find each other even without a quorum.
+//! A healthy cluster sends none. A leader probes members that are silent or whose record is incomplete. Any
+//! other node probes all members while it has no contact with a leader or its own record is out of date, so
+//! masters that have moved find each other even without a quorum.
 
 use crate::core::Core;
 use crate::operation::status::status;
@@ -19,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// How often a node decides whom to probe.
+/// Interval between probe rounds.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A member or leader is probed after this much silence. A needless probe costs one small call.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -40,14 +41,14 @@ pub(crate) struct Discovery {
     wake: Notify,
 }
 
-/// A peer's answer to a probe.
+/// A peer's response to a probe.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
-    /// As it is configured, with the id of the directory that it has.
+    /// The peer's configured name and addresses, with the ID of its actual directory.
     pub(super) node: Node,
     pub(super) has_log: bool,
     pub(super) is_established: bool,
-    /// Where it answered.
+    /// The address at which the peer responded.
     pub(super) reached_at: String,
 }
 
@@ -63,17 +64,17 @@ impl Discovery {
         }
     }
 
-    /// Starts the next round of probes at once.
+    /// Starts the next probe round immediately.
     pub(crate) fn probe_soon(&self) {
         self.wake.notify_one();
     }
 
-    /// Notes a call from a member of a cluster that already exists.
+    /// Records a call from a member of an existing cluster.
     pub(crate) fn note_existing_cluster(&self) {
         *self.quiet_since.lock() = Instant::now();
     }
 
-    /// Whether no such call has come for as long as a sole founder has to listen.
+    /// Returns whether no member of an existing cluster has called during the sole founder's delay.
     pub(super) fn has_been_quiet(&self) -> bool {
         self.quiet_since.lock().elapsed() >= self.sole_founder_delay
     }
@@ -83,22 +84,22 @@ impl Discovery {
     }
 }
 
-/// Whether two descriptions of a master have the same three addresses.
-pub(super) fn have_same_addresses(one: &Node, other: &Node) -> bool {
-    (&one.raft_addr, &one.control_addr, &one.aws_addr)
-        == (&other.raft_addr, &other.control_addr, &other.aws_addr)
+/// Returns whether two records of a master have the same three addresses.
+pub(super) fn have_same_addresses(left: &Node, right: &Node) -> bool {
+    (&left.raft_addr, &left.control_addr, &left.aws_addr)
+        == (&right.raft_addr, &right.control_addr, &right.aws_addr)
 }
 
-/// Probes peers until the node ends.
+/// Probes peers until the node shuts down.
 pub(crate) async fn run(core: Arc<Core>) {
-    let (mut visits, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+    let (mut probes, mut in_flight) = (FuturesUnordered::new(), BTreeSet::new());
     let (core, mut has_warned) = (&core, false);
     let mut next_round = Instant::now();
     loop {
         tokio::select! {
             biased;
-            Some(id) = visits.next() => {
-                busy.remove(&id);
+            Some(id) = probes.next() => {
+                in_flight.remove(&id);
                 continue;
             }
             () = core.discovery.wake.notified() => {}
@@ -112,14 +113,15 @@ pub(crate) async fn run(core: Arc<Core>) {
             tracing::warn!(
                 recorded = ?[&recorded.raft_addr, &recorded.control_addr, &recorded.aws_addr],
                 configured = ?[&configured.raft_addr, &configured.control_addr, &configured.aws_addr],
-                "this master's addresses differ from the recorded ones; the leader adopts them unless another Raft address is recorded and still answers"
+                "this master's addresses differ from the recorded ones; the leader adopts them unless \
+                 another Raft address is recorded and still responds"
             );
             has_warned = true;
         }
-        for id in due(core, outdated.is_some()).await {
-            if busy.insert(id) {
-                visits.push(async move {
-                    core.visit(id).await;
+        for id in due_members(core, outdated.is_some()).await {
+            if in_flight.insert(id) {
+                probes.push(async move {
+                    core.probe_and_repair(id).await;
                     id
                 });
             }
@@ -127,16 +129,16 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// The members to probe now. A leader includes itself when its own record needs a change.
-async fn due(core: &Core, has_moved: bool) -> Vec<u64> {
+/// Returns the members to probe now. A leader includes itself when its own record needs a change.
+async fn due_members(core: &Core, has_moved: bool) -> Vec<u64> {
     let status = status(core);
     let announced = core.discovery.announced.lock().clone();
     let is_leader = status.leader == Some(core.node_id);
-    let heard =
+    let last_contact =
         core.raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
-    let hears_leader =
-        heard.await.ok().flatten().is_some_and(|at| openraft::Instant::elapsed(&at) < SILENCE_MAX);
-    let must_announce = has_moved || !hears_leader || !core.has_recorded_directory();
+    let has_leader_contact =
+        last_contact.await.ok().flatten().is_some_and(|at| openraft::Instant::elapsed(&at) < SILENCE_MAX);
+    let must_announce = has_moved || !has_leader_contact || !core.has_recorded_directory();
     let is_due = |id: u64, node: &Node| match (is_leader, id == core.node_id) {
         (true, true) => {
             has_moved || node.directory_id == 0 || core.membership().membership().get_joint_config().len() > 1
@@ -161,15 +163,16 @@ async fn due(core: &Core, has_moved: bool) -> Vec<u64> {
 }
 
 impl Core {
-    /// Whether this node has any log entry. Asks Raft itself, because the metrics lag. A node that has stopped may have one.
+    /// Returns whether this node has any log entry, assuming that a halted node does. Queries Raft directly,
+    /// because the metrics lag.
     pub(super) async fn has_log(&self) -> bool {
         let has_members =
             self.raft.with_raft_state(|state| state.membership_state.effective().log_id().is_some());
         has_members.await.unwrap_or(true)
     }
 
-    /// Probes a member at its current address. Only if that fails are the addresses tried that it announced or that the configuration
-    /// gives it, so a copy of a running master cannot take its place.
+    /// Probes a member at its current address. Its announced and configured addresses are tried only if that
+    /// fails, so a copy of a running master cannot take its place.
     pub(super) async fn locate(&self, id: u64) -> Option<Peer> {
         let current = self.peers.routes.address(id)?;
         let announced = self.discovery.announced.lock().remove(&id);
@@ -190,7 +193,7 @@ impl Core {
         None
     }
 
-    /// Probes a node at one address, and reports to it any entry that it was found to have lost.
+    /// Probes a node at one address, and notifies it of any entry that it was found to have lost.
     pub(super) async fn probe(&self, id: u64, addr: &str) -> Result<Peer, Status> {
         let lost = self.peers.routes.lost_entry(id);
         let request = proto::ProbeRequest {
@@ -219,9 +222,9 @@ impl Core {
             ..request
         };
         let mut client = self.peers.client_at(id, addr, Lane::Forward)?;
-        let answer = tokio::time::timeout(PROBE_TIMEOUT, client.probe(request)).await;
-        let answer = answer.map_err(|_| Status::deadline_exceeded("the probe timed out"))??;
-        let proto::ProbeResponse { node, has_log, is_established } = answer.into_inner();
+        let response = tokio::time::timeout(PROBE_TIMEOUT, client.probe(request)).await;
+        let response = response.map_err(|_| Status::deadline_exceeded("the probe timed out"))??;
+        let proto::ProbeResponse { node, has_log, is_established } = response.into_inner();
         Ok(Peer {
             node: wire::read_node(node.unwrap_or_default()),
             has_log,
@@ -230,8 +233,8 @@ impl Core {
         })
     }
 
-    /// Answers the probe of another node.
-    pub(crate) async fn answer_probe(
+    /// Handles a probe from another node.
+    pub(crate) async fn handle_probe(
         &self,
         request: proto::ProbeRequest,
     ) -> Result<proto::ProbeResponse, Status> {

@@ -1,4 +1,5 @@
-//! The one path by which the leader changes the membership, whether for an operator, the autopilot or a repair.
+//! The only path by which the leader changes the membership, whether for an operator, the autopilot or a
+//! repair.
 
 use crate::core::{ChangeFailure, Core};
 use barque_storage::Node;
@@ -11,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A voter that has not answered a heartbeat within this time counts as down. Many round trips, on any supported link.
+/// A voter that has not acknowledged a heartbeat within this time counts as down. It allows many round trips
+/// on any supported link.
 const QUORUM_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A change to a membership.
@@ -22,13 +24,13 @@ pub(crate) struct Edit {
 }
 
 impl Edit {
-    /// The edit that changes nothing.
-    pub(crate) fn of(members: &Membership) -> Self {
+    /// Creates an edit that leaves `members` unchanged.
+    pub(crate) fn new(members: &Membership) -> Self {
         let voters = members.get_joint_config().last().cloned().unwrap_or_default();
         Self { voters, nodes: BTreeMap::new(), removed: None }
     }
 
-    /// The voters after the change.
+    /// Returns the voters after the change.
     pub(crate) const fn voters(&self) -> &BTreeSet<u64> {
         &self.voters
     }
@@ -56,15 +58,15 @@ impl Edit {
 }
 
 impl Core {
-    /// Commits the edit that `plan` makes of the current membership, if any. Changes run one at a time.
+    /// Commits the edit, if any, that `plan` derives from the current membership. Changes run one at a time.
     pub(crate) async fn reconfigure(
         &self,
         plan: impl FnOnce(&Membership) -> Result<Option<Edit>, ChangeFailure>,
     ) -> Result<(), ChangeFailure> {
-        let _alone = self.changing.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let mut current = self.committed_membership().await?;
         if let [old, new] = current.membership().get_joint_config().as_slice() {
-            // openraft does not finish a change whose leader or caller went away between its two entries.
+            // openraft does not finish a change if its leader or caller was lost between its two entries.
             let is_rejoining = |id| current.membership().get_node(id).is_some_and(|node| node.is_rejoining);
             let retain = old.difference(new).any(is_rejoining);
             self.commit(&current, ChangeMembers::ReplaceAllVoters(new.clone()), retain).await?;
@@ -83,16 +85,17 @@ impl Core {
         self.commit(&current, ChangeMembers::Batch(changes), removed.is_none()).await
     }
 
-    /// The membership, if this node leads and may change it.
+    /// Returns the membership if this node is the leader and may change it.
     async fn committed_membership(&self) -> Result<Arc<StoredMembership>, ChangeFailure> {
         let id = self.node_id;
         let members = self.raft.with_raft_state(move |state| {
             let members = state.membership_state.effective();
             let is_committed = members.log_id() == state.membership_state.committed().log_id();
-            let leads = state.vote_ref().committed && state.vote_ref().leader_id.node_id == id;
-            // A leader that has removed itself leads until it has handed over, and openraft takes no other change from it.
-            let votes = members.membership().voter_ids().any(|voter| voter == id);
-            (is_committed && leads && votes).then(|| Arc::clone(members))
+            let is_leader = state.vote_ref().committed && state.vote_ref().leader_id.node_id == id;
+            // A leader that has removed itself stays the leader until it has transferred leadership, and
+            // openraft accepts no further change from it.
+            let is_voter = members.membership().voter_ids().any(|voter| voter == id);
+            (is_committed && is_leader && is_voter).then(|| Arc::clone(members))
         });
         members.await.ok().flatten().ok_or(ChangeFailure::NotLeader(None))
     }
@@ -107,8 +110,9 @@ impl Core {
         self.raft.change_membership_if(change, retain, [unchanged]).await.map(drop).map_err(failure)
     }
 
-    /// Refuses new voters unless a majority of them, and of the current ones, answers a heartbeat sent from now on. A membership takes
-    /// effect as soon as it is appended, so one that cannot be committed cannot be taken back either.
+    /// Rejects a new voter set unless quorums of both it and the current set acknowledge a fresh heartbeat. A
+    /// membership takes effect as soon as it is appended, so one that cannot be committed cannot be reverted
+    /// either.
     pub(crate) async fn require_quorum(
         &self,
         members: &Membership,
@@ -120,25 +124,26 @@ impl Core {
         loop {
             let heartbeats =
                 metrics.borrow_and_update().heartbeat.clone().ok_or(ChangeFailure::NotLeader(None))?;
-            let has_answered = |id: &u64| {
+            let has_responded = |id: &u64| {
                 let sent_at = heartbeats.get(id).copied().flatten();
                 *id == self.node_id
                     || sent_at
                         .is_some_and(|at| openraft::Instant::elapsed(&at.into_inner()) <= since.elapsed())
             };
             let has_quorum = |voters: &BTreeSet<u64>| {
-                2 * voters.iter().filter(|id| has_answered(id)).count() > voters.len()
+                2 * voters.iter().filter(|id| has_responded(id)).count() > voters.len()
             };
             if has_quorum(old) && has_quorum(new) {
                 return Ok(());
             }
             if since.elapsed() >= QUORUM_CHECK_TIMEOUT {
                 let silent =
-                    old.union(new).filter(|id| !has_answered(id)).filter_map(|id| members.get_node(id));
+                    old.union(new).filter(|id| !has_responded(id)).filter_map(|id| members.get_node(id));
                 let silent: Vec<String> =
                     silent.map(|node| format!("{} ({})", node.name, node.raft_addr)).collect();
-                return Err(ChangeFailure::Refused(format!(
-                    "this change would leave the cluster without a quorum: no answer from {}. Start or remove the unresponsive masters first",
+                return Err(ChangeFailure::Rejected(format!(
+                    "this change would leave the cluster without a quorum: no response from {}. Start \
+                     or remove the unresponsive masters first",
                     silent.join(", ")
                 )));
             }
@@ -156,7 +161,7 @@ fn failure(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Change
         RaftError::APIError(
             ClientWriteError::ForwardToLeader(forward) | ClientWriteError::LogEntryDiscarded(forward),
         ) => ChangeFailure::NotLeader(forward.leader_id),
-        // A new leader has not committed anything yet, or another change came between: a retry will succeed.
+        // A new leader has not committed anything yet, or another change intervened; a retry will succeed.
         RaftError::APIError(
             ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
@@ -165,7 +170,7 @@ fn failure(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Change
         )
         | RaftError::Fatal(_) => ChangeFailure::NotLeader(None),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
-            ChangeFailure::Refused(error.to_string())
+            ChangeFailure::Rejected(error.to_string())
         }
     }
 }

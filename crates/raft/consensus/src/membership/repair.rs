@@ -1,4 +1,4 @@
-//! What the leader does when a probe shows that a member differs from its record.
+//! Repairs a member's record on the leader when a probe shows that it is out of date.
 
 use super::Edit;
 use super::discovery::{Peer, have_same_addresses};
@@ -9,16 +9,16 @@ use barque_storage::Node;
 /// One step towards a correct record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Takes the vote from a member that has lost its data.
+    /// Demotes a member that has lost its data to a learner.
     Demote,
-    /// Records the directory that the member has.
+    /// Records the member's actual directory.
     RecordDirectory,
-    /// Stops a member whose directory holds another history. Its log ids may collide with this cluster's, so replication could not
-    /// be trusted to correct it.
+    /// Halts a member whose directory holds another history. Its log IDs may collide with this cluster's, so
+    /// replication cannot be trusted to correct it.
     Reject,
-    /// Records the addresses that the member has.
+    /// Records the member's actual addresses.
     RecordAddresses,
-    /// Returns the vote to a rejoining member.
+    /// Promotes a rejoining member back to voter.
     Promote,
 }
 
@@ -31,7 +31,8 @@ fn next_step(recorded: &Node, peer: &Peer, is_voter: bool, has_caught_up: bool) 
             (false, false) => Step::RecordDirectory,
         });
     }
-    // A master that is reached at another address than it knows of is behind a proxy or an alias; the record is the better one.
+    // A master that responds at an address other than its configured one is behind a proxy or an alias, so
+    // keep the recorded address.
     if peer.reached_at == peer.node.raft_addr && !have_same_addresses(recorded, &peer.node) {
         return Some(Step::RecordAddresses);
     }
@@ -39,21 +40,21 @@ fn next_step(recorded: &Node, peer: &Peer, is_voter: bool, has_caught_up: bool) 
 }
 
 impl Core {
-    /// Probes a member and, on the leader, repairs its record as far as is possible now.
-    pub(super) async fn visit(&self, id: u64) {
+    /// Probes a member and, on the leader, repairs its record as far as currently possible.
+    pub(super) async fn probe_and_repair(&self, id: u64) {
         loop {
             match self.repair(id).await {
                 Ok(true) => {}
                 Ok(false) | Err(ChangeFailure::NotLeader(_)) => return,
-                Err(ChangeFailure::Refused(reason)) => {
+                Err(ChangeFailure::Rejected(reason)) => {
                     let master = self.member(id).unwrap_or_default().name;
-                    return tracing::warn!(master, reason, "cannot update the membership for this master");
+                    return tracing::warn!(master, reason, "failed to update the membership for this master");
                 }
             }
         }
     }
 
-    /// Takes one step. Returns whether the membership changed.
+    /// Performs one repair step. Returns whether the membership changed.
     async fn repair(&self, id: u64) -> Result<bool, ChangeFailure> {
         // Read before the probe: a step is valid only for the record that its evidence was gathered under.
         let before = self.membership();
@@ -72,11 +73,11 @@ impl Core {
             return Ok(false);
         };
         let (found, node) = (peer.node.clone(), recorded.clone());
-        let edit = Edit::of(before.membership());
+        let edit = Edit::new(before.membership());
         let (edit, message) = match step {
             Step::Reject => return self.reject(id, recorded, &peer).await.map(|()| false),
             Step::Demote => {
-                (edit.demote(id, recorded), "a master has lost its data, and rejoins as a learner")
+                (edit.demote(id, recorded), "a master has lost its data and is rejoining as a learner")
             }
             Step::RecordDirectory => (
                 edit.set(id, Node { directory_id: found.directory_id, ..node }),
@@ -89,7 +90,7 @@ impl Core {
                     "recorded the new addresses of a master",
                 )
             }
-            Step::Promote => (edit.promote(id, recorded), "a master has caught up, and has its vote back"),
+            Step::Promote => (edit.promote(id, recorded), "a master has caught up and is a voter again"),
         };
         let is_current = |members: &_| before.membership() == members;
         self.reconfigure(|members| {
@@ -101,7 +102,7 @@ impl Core {
         Ok(self.membership().log_id() != before.log_id())
     }
 
-    /// What a probe of this node would report about its directory. Needs no listener.
+    /// Returns what a probe of this node would report about its directory, without using the network.
     fn own_directory(&self, recorded: &Node) -> Peer {
         let identity = self.directory.identity();
         let node = Node { directory_id: identity.id, ..recorded.clone() };
@@ -114,7 +115,7 @@ impl Core {
     }
 
     async fn reject(&self, id: u64, recorded: &Node, peer: &Peer) -> Result<(), ChangeFailure> {
-        // A deposed leader may have missed the entry that recorded this very directory.
+        // A deposed leader may have missed the entry that recorded this directory.
         let is_confirmed = matches!(self.read_index().await, Ok(Ok(_)));
         if !is_confirmed || self.member(id).as_ref() != Some(recorded) {
             return Err(ChangeFailure::NotLeader(None));
@@ -125,7 +126,7 @@ impl Core {
         );
         let request =
             ProbeRequest { rejected_directory_id: peer.node.directory_id, ..ProbeRequest::default() };
-        // It answers with an error as it stops. If the call is lost, the next round repeats it.
+        // The peer returns an error as it halts. If the call is lost, the next round repeats it.
         let _ = self.send_probe(id, &peer.reached_at, request).await;
         Ok(())
     }
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_directory_is_recorded_only_for_a_learner() {
+    fn records_new_directory_only_for_learner() {
         let empty = peer(node(2, "a"), false, "a");
         for recorded in [node(1, "a"), node(0, "a")] {
             assert_eq!(next_step(&recorded, &empty, true, true), Some(Step::Demote));
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_with_data_is_adopted_only_where_none_is_recorded() {
+    fn adopts_established_directory_only_if_none_recorded() {
         let full = peer(node(2, "a"), true, "a");
         assert_eq!(next_step(&node(0, "a"), &full, true, true), Some(Step::RecordDirectory));
         assert_eq!(next_step(&node(1, "a"), &full, true, true), Some(Step::Reject));
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_recorded_only_if_the_master_was_reached_there() {
+    fn records_address_only_if_reached_there() {
         let step = |reached_at| next_step(&node(1, "a"), &peer(node(1, "b"), true, reached_at), true, true);
         assert_eq!((step("a"), step("b")), (None, Some(Step::RecordAddresses)));
     }

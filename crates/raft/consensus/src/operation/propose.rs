@@ -1,14 +1,14 @@
-//! Proposals: from any node to the leader, and back through the local state machine.
+//! Proposals: sent from any node to the leader, and resolved by the local state machine.
 
 use crate::config::PAYLOAD_BYTES_MAX;
 use crate::core::{Core, Submission};
 use crate::error::ProposeError;
-use crate::forwarded::REMEMBERED;
+use crate::forwarded::DEDUPLICATION_WINDOW;
 use crate::leadership::LeaderToken;
 use crate::node::Consensus;
+use crate::pending::{PendingProposal, Resolved};
 use crate::state_machine::{StateMachine, command};
 use crate::transport::{Lane, never_sent};
-use crate::waiting::{Resolved, Waiter};
 use barque_buggify::buggify;
 use barque_proto::raft::v1 as proto;
 use barque_proto::raft::v1::propose_response::Result as Answer;
@@ -21,27 +21,29 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
-/// One call carries no more, unless one command has more.
+/// Maximum size of a forwarded batch, unless a single command is larger.
 const BATCH_BYTES_MAX: usize = 2 << 20;
 
-/// A proposal that was applied on this node.
+/// A proposal that has been applied on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposed<O> {
-    /// Its index in the log.
+    /// The entry's log index.
     pub index: u64,
-    /// What the state machine of this node said.
+    /// The outcome computed by the local state machine.
     pub outcome: O,
 }
 
 impl<S: StateMachine> Consensus<S> {
-    /// Proposes a payload, on any node, and waits until **this** node has applied it.
+    /// Proposes a payload on any node and waits until **this** node has applied it.
     ///
-    /// A proposal that a leader lost is made again, as long as the log proves that the first one can never be applied:
-    /// a payload is applied at most once per call. A deadline beyond a minute counts as a minute.
+    /// A proposal lost by a leader is retried once the log proves that the earlier attempt can never be
+    /// applied, so a payload is applied at most once per call. `deadline` is capped at one minute.
     ///
     /// # Errors
-    /// [`ProposeError::NoLeader`], [`ProposeError::Busy`] and [`ProposeError::TooLarge`]: nothing was proposed.
-    /// [`ProposeError::OutcomeUnknown`] at the deadline, if it was.
+    ///
+    /// [`ProposeError::NoLeader`], [`ProposeError::Busy`] and [`ProposeError::TooLarge`] mean that nothing
+    /// was proposed. [`ProposeError::OutcomeUnknown`] means that the deadline passed after the payload was
+    /// proposed.
     pub async fn propose(
         &self,
         payload: Bytes,
@@ -50,11 +52,13 @@ impl<S: StateMachine> Consensus<S> {
         self.propose_in(None, payload, deadline).await
     }
 
-    /// As [`Consensus::propose`], but no other leader than this node in the token's term takes it: what a leader decides is
-    /// not to be carried out beside what the next one decides.
+    /// Like [`Consensus::propose`], but only this node, in the token's term, may append the payload. This
+    /// keeps a deposed leader's decisions from being applied alongside its successor's.
     ///
     /// # Errors
-    /// As [`Consensus::propose`]; [`ProposeError::NoLeader`] also when this node does not lead in that term any more.
+    ///
+    /// Same as [`Consensus::propose`]. Also returns [`ProposeError::NoLeader`] if this node is no longer the
+    /// leader in that term.
     pub async fn propose_under(
         &self,
         token: &LeaderToken,
@@ -74,20 +78,21 @@ impl<S: StateMachine> Consensus<S> {
         if size_bytes > PAYLOAD_BYTES_MAX {
             return Err(ProposeError::TooLarge { size_bytes, limit_bytes: PAYLOAD_BYTES_MAX });
         }
-        let until = Instant::now() + deadline.min(REMEMBERED);
-        let waiter = tokio::time::timeout_at(until, self.waiting.register()).await.ok().flatten();
+        let expires_at = Instant::now() + deadline.min(DEDUPLICATION_WINDOW);
+        let waiter = tokio::time::timeout_at(expires_at, self.waiting.register()).await.ok().flatten();
         let mut waiter = waiter.ok_or(ProposeError::Busy)?;
         let command = command(waiter.request_id(), &payload);
         let mut proposed = false;
         let leader = term.map(|term| LeaderId { term, node_id: self.core.node_id });
-        let attempts = attempts(&self.core, &mut waiter, (command, leader), until, &mut proposed);
-        let ended = tokio::select! {
+        let retries =
+            propose_with_retries(&self.core, &mut waiter, (command, leader), expires_at, &mut proposed);
+        let result = tokio::select! {
             biased;
             halt = self.core.until_halted() => return Err(ProposeError::Halted(halt)),
-            ended = tokio::time::timeout_at(until, attempts) => ended,
+            result = tokio::time::timeout_at(expires_at, retries) => result,
         };
-        match ended {
-            Ok(Some(Resolved::Applied { index, outcome })) => Ok(Proposed { index, outcome }),
+        match result {
+            Ok(Some(Resolved::ProgressSender { index, outcome })) => Ok(Proposed { index, outcome }),
             Ok(Some(Resolved::Skipped)) => Err(ProposeError::OutcomeUnknown),
             Ok(None) => Err(ProposeError::NoLeader),
             Err(_elapsed) if proposed => Err(ProposeError::OutcomeUnknown),
@@ -96,27 +101,29 @@ impl<S: StateMachine> Consensus<S> {
     }
 }
 
-/// Tries until the command is resolved. `proposed` is true while an attempt may have left an entry in some log. `None` if only
-/// one leader may take the command, and it leads no more without having taken it.
-async fn attempts<O>(
+/// Retries until the command is resolved. `proposed` is true while an attempt may have left an entry in some
+/// log. Returns `None` if the command is restricted to one leader and that leader was deposed without
+/// appending it.
+async fn propose_with_retries<O>(
     core: &Arc<Core>,
-    waiter: &mut Waiter<O>,
-    (command, only): (Bytes, Option<LeaderId>),
-    until: Instant,
+    waiter: &mut PendingProposal<O>,
+    (command, required_leader): (Bytes, Option<LeaderId>),
+    expires_at: Instant,
     proposed: &mut bool,
 ) -> Option<Resolved<O>> {
-    // Under this leadership the command may be in a log. Before that is settled it is proposed under no other.
+    // The leadership under which the command may be in a log. Until that is settled, it is proposed under no
+    // other.
     let mut unsettled: Option<LeaderId> = None;
     loop {
         let known = match unsettled {
             Some(leader) => Some(leader),
-            None => core.established_leader(until).await,
+            None => core.established_leader(expires_at).await,
         };
         let Some(leader) = known else {
-            core.pause(until).await;
+            core.retry_backoff(expires_at).await;
             continue;
         };
-        if only.is_some_and(|only| only != leader) {
+        if required_leader.is_some_and(|required_leader| required_leader != leader) {
             return None;
         }
         *proposed = true;
@@ -125,31 +132,32 @@ async fn attempts<O>(
             resolved = &mut waiter.resolved => return Some(resolved.unwrap_or(Resolved::Skipped)),
             submission = submit(core, leader, command.clone()) => submission,
         };
-        // A refusal settles only an attempt that is alone: an earlier one may still be on its way.
-        if let (Submission::Refused(_), None) = (&submission, unsettled) {
+        // A rejection is conclusive only if no earlier attempt may still be in flight.
+        if let (Submission::Rejected(_), None) = (&submission, unsettled) {
             *proposed = false;
-            core.pause(until).await;
+            core.retry_backoff(expires_at).await;
             continue;
         }
-        let is_lost = leader.node_id != core.node_id && submission != Submission::Taken;
+        let is_lost = leader.node_id != core.node_id && submission != Submission::Accepted;
         tokio::select! {
             biased;
             resolved = &mut waiter.resolved => return Some(resolved.unwrap_or(Resolved::Skipped)),
-            // An entry of a later leadership is applied, and ours was not before it: it never will be.
-            () = core.progress.passes(leader) => match waiter.resolved.try_recv() {
+            // An entry of a later leader was applied without this one before it, so this one can never be
+            // applied.
+            () = core.progress.wait_for_later_leader(leader) => match waiter.resolved.try_recv() {
                 Ok(resolved) => return Some(resolved),
                 Err(_) => {
                     *proposed = false;
                     unsettled = None;
                 }
             },
-            // The leader remembers what it took, so asking again is safe.
-            () = pause_before_again(), if is_lost => unsettled = Some(leader),
+            // The leader deduplicates requests, so a retry is safe.
+            () = resend_backoff(), if is_lost => unsettled = Some(leader),
         }
     }
 }
 
-async fn pause_before_again() {
+async fn resend_backoff() {
     tokio::time::sleep(Duration::from_millis(rand::random_range(100..200))).await;
 }
 
@@ -157,12 +165,13 @@ async fn submit(core: &Arc<Core>, leader: LeaderId, command: Bytes) -> Submissio
     if leader.node_id == core.node_id {
         return core.submit(command, leader).await;
     }
-    let forward = || core.calls.spawn_brief("forwards proposals", forward_all(Arc::clone(core)));
+    let forward = || core.calls.spawn_detached("forwards proposals", forward_all(Arc::clone(core)));
     core.proposals.add((leader, command), forward).await.unwrap_or(Submission::Unknown)
 }
 
-/// Sends what gathers to the leader, until nothing more does. This is nobody's own call: a proposal is often applied here before the
-/// leader's answer arrives, and a connection on which many calls are given up is closed by the other side.
+/// Forwards queued proposals to the leader until the queue is empty. This runs in its own task because a
+/// proposal is often applied locally before the leader responds, and the server closes a connection with many
+/// cancelled calls.
 async fn forward_all(core: Arc<Core>) {
     while let Some(mut batch) = core.proposals.next() {
         let Some(((leader, _), _)) = batch.first() else { continue };
@@ -171,32 +180,32 @@ async fn forward_all(core: Arc<Core>) {
             bytes += command.len();
             *expected != leader || bytes > BATCH_BYTES_MAX || buggify!(ForwardsOne)
         });
-        core.proposals.put_back(batch.split_off(end.unwrap_or(batch.len()).max(1)));
-        let (commands, waiting): (Vec<_>, Vec<_>) =
-            batch.into_iter().map(|((_, command), waiting)| (command, waiting)).unzip();
-        let (first, others) = fates(forward(&core, leader, commands).await);
-        for (waiting, submission) in waiting.into_iter().zip(iter::once(first).chain(iter::repeat(others))) {
-            // Who asked has mostly gone: the outcome has reached him.
-            let _ = waiting.send(submission);
+        core.proposals.requeue(batch.split_off(end.unwrap_or(batch.len()).max(1)));
+        let (commands, reply): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|((_, command), reply)| (command, reply)).unzip();
+        let (first, others) = submissions(forward(&core, leader, commands).await);
+        for (reply, submission) in reply.into_iter().zip(iter::once(first).chain(iter::repeat(others))) {
+            // The caller has often received its outcome already and dropped the receiver.
+            let _ = reply.send(submission);
         }
     }
 }
 
-/// What became of the first of forwarded commands, and of each other.
-fn fates(answer: Result<Option<Answer>, Status>) -> (Submission, Submission) {
-    let all = match answer {
-        Ok(Some(Answer::Taken(proto::Empty {}))) => Submission::Taken,
-        // A master of an earlier release takes one at a time.
-        Ok(Some(Answer::Committed(_))) => return (Submission::Taken, Submission::Refused(None)),
-        Ok(Some(Answer::NotLeader(other))) => Submission::Refused(other.leader_id),
+/// Maps the leader's response to the submission result of the first command and that of the others.
+fn submissions(response: Result<Option<Answer>, Status>) -> (Submission, Submission) {
+    let submission = match response {
+        Ok(Some(Answer::Appended(proto::Empty {}))) => Submission::Accepted,
+        // A master of an earlier release accepts only one command per call.
+        Ok(Some(Answer::Committed(_))) => return (Submission::Accepted, Submission::Rejected(None)),
+        Ok(Some(Answer::NotLeader(other))) => Submission::Rejected(other.leader_id),
         Ok(Some(Answer::Unknown(proto::Empty {})) | None) => Submission::Unknown,
-        Err(status) if never_sent(&status) => Submission::Refused(None),
+        Err(status) if never_sent(&status) => Submission::Rejected(None),
         Err(status) => {
-            tracing::debug!(%status, "lost sight of proposals");
+            tracing::debug!(%status, "forwarded proposals have an unknown outcome");
             Submission::Unknown
         }
     };
-    (all, all)
+    (submission, submission)
 }
 
 /// Sends commands to the leader in one call.
@@ -215,8 +224,8 @@ async fn forward(core: &Core, leader: LeaderId, commands: Vec<Bytes>) -> Result<
     } else {
         core.timing.call_timeout()
     });
-    match core.under(leader, client.propose(request)).await {
-        Some(answered) => Ok(answered?.into_inner().result),
+    match core.while_leader_is(leader, client.propose(request)).await {
+        Some(response) => Ok(response?.into_inner().result),
         None => Ok(None),
     }
 }
@@ -226,17 +235,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_of_an_earlier_release_has_taken_the_first_alone() {
+    fn earlier_release_accepts_only_first_command() {
         let committed = Answer::Committed(proto::LogId::default());
-        assert_eq!(fates(Ok(Some(committed))), (Submission::Taken, Submission::Refused(None)));
-        let taken = Answer::Taken(proto::Empty {});
-        assert_eq!(fates(Ok(Some(taken))), (Submission::Taken, Submission::Taken));
+        assert_eq!(submissions(Ok(Some(committed))), (Submission::Accepted, Submission::Rejected(None)));
+        let taken = Answer::Appended(proto::Empty {});
+        assert_eq!(submissions(Ok(Some(taken))), (Submission::Accepted, Submission::Accepted));
     }
 
     #[test]
-    fn what_may_have_arrived_is_not_taken_for_refused() {
-        let lost = Status::deadline_exceeded("nobody answered");
-        assert_eq!(fates(Err(lost)), (Submission::Unknown, Submission::Unknown));
-        assert_eq!(fates(Ok(None)), (Submission::Unknown, Submission::Unknown));
+    fn possibly_delivered_batch_is_unknown() {
+        let lost = Status::deadline_exceeded("timed out");
+        assert_eq!(submissions(Err(lost)), (Submission::Unknown, Submission::Unknown));
+        assert_eq!(submissions(Ok(None)), (Submission::Unknown, Submission::Unknown));
     }
 }

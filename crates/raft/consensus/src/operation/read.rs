@@ -1,4 +1,5 @@
-//! Linearizable reads: the leader says how far, the local state machine gets there.
+//! Linearizable reads: obtains the read index from the leader and waits for the local state machine to reach
+//! it.
 
 use crate::core::Core;
 use crate::error::ReadError;
@@ -14,44 +15,47 @@ use tokio::time::Instant;
 use tonic::Request;
 
 impl<S: StateMachine> Consensus<S> {
-    /// Waits, on any node, until the local state machine has applied everything that was acknowledged anywhere before
-    /// the call: what is read from it afterwards is linearizable. Returns the index up to which that is.
+    /// Waits, on any node, until the local state machine has applied every entry acknowledged before the
+    /// call, so that subsequent reads are linearizable. Returns the read index.
     ///
-    /// A quorum confirms that the leader still leads: this node and the leader where they are one, else a round of heartbeats. No clock
-    /// is trusted. One question that is asked after all of them have come does for any number of reads.
+    /// A quorum confirms the leader: this node and the leader if together they form one, otherwise a round of
+    /// heartbeats. No clock is trusted. Concurrent reads share one read index request that is sent after all
+    /// of them arrived.
     ///
     /// # Errors
-    /// [`ReadError`], at the deadline.
+    ///
+    /// Returns a [`ReadError`] if the deadline passes or the node has halted.
     pub async fn read_barrier(&self, deadline: Duration) -> Result<u64, ReadError> {
-        let until = Instant::now() + deadline;
+        let expires_at = Instant::now() + deadline;
         let core = &self.core;
-        let ask = || core.calls.spawn_brief("asks for read indexes", ask_for_all(Arc::clone(core)));
-        let index = core.reads.add((), ask);
+        let start_resolving =
+            || core.calls.spawn_detached("requests read indexes", resolve_reads(Arc::clone(core)));
+        let index = core.reads.add((), start_resolving);
         let reached = async {
-            // It is told, or this node has ended.
+            // The sender is dropped only when this node shuts down.
             let Ok(index) = index.await else { return std::future::pending().await };
-            let reached = tokio::time::timeout_at(until, core.progress.reaches(index)).await;
+            let reached = tokio::time::timeout_at(expires_at, core.progress.wait_for_index(index)).await;
             reached.map(|()| index).map_err(|_elapsed| ReadError::Behind)
         };
         tokio::select! {
             biased;
             halt = core.until_halted() => Err(ReadError::Halted(halt)),
-            reached = tokio::time::timeout_at(until, reached) => reached.unwrap_or(Err(ReadError::NoLeader)),
+            reached = tokio::time::timeout_at(expires_at, reached) => reached.unwrap_or(Err(ReadError::NoLeader)),
         }
     }
 }
 
-/// Asks the leader for all who wait, until nobody does.
-async fn ask_for_all(core: Arc<Core>) {
+/// Requests a read index for each batch of waiting reads, until the queue is empty.
+async fn resolve_reads(core: Arc<Core>) {
     while let Some(mut waiting) = core.reads.next() {
         while !waiting.is_empty() {
             if let Some(index) = read_index(&core).await {
                 for ((), waiting) in waiting.drain(..) {
-                    // Who asked may have gone away.
+                    // The caller may have been dropped.
                     let _ = waiting.send(index);
                 }
             } else {
-                core.pause(Instant::now() + core.timing.call_timeout()).await;
+                core.retry_backoff(Instant::now() + core.timing.call_timeout()).await;
                 waiting.retain(|((), waiting)| !waiting.is_closed());
             }
         }
@@ -60,17 +64,18 @@ async fn ask_for_all(core: Arc<Core>) {
 
 async fn read_index(core: &Core) -> Option<u64> {
     let leader = core.established_leader(Instant::now() + core.timing.call_timeout()).await?;
-    core.under(leader, ask(core, leader)).await?
+    core.while_leader_is(leader, request_read_index(core, leader)).await?
 }
 
-async fn ask(core: &Core, leader: LeaderId) -> Option<u64> {
+async fn request_read_index(core: &Core, leader: LeaderId) -> Option<u64> {
     if leader.node_id == core.node_id {
         return Some(core.read_index().await.ok()?.ok()?.index);
     }
     let node = core.member(leader.node_id)?;
     let mut client = core.peers.client(leader.node_id, &node.raft_addr, Lane::Forward).ok()?;
     let follows = core.follows().await.as_ref().map(wire::leadership);
-    let mut request = Request::new(proto::ReadIndexRequest { node_id: core.node_id, follows });
+    let mut request =
+        Request::new(proto::ReadIndexRequest { node_id: core.node_id, followed_leader: follows });
     request.set_timeout(core.timing.call_timeout());
     match client.read_index(request).await.ok()?.into_inner().result? {
         proto::read_index_response::Result::ReadLogId(log_id) => Some(wire::read_log_id(log_id).ok()?.index),

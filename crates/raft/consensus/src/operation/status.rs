@@ -1,4 +1,4 @@
-//! What a node can say about itself.
+//! A node's view of itself and the cluster.
 
 use crate::core::Core;
 use crate::node::Consensus;
@@ -9,58 +9,58 @@ use openraft::{Instant as _, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What a node does at the moment.
+/// The current Raft role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Receives the log, has no vote.
+    /// Replicates the log but does not vote.
     Learner,
-    /// Receives the log and votes.
+    /// Replicates the log and votes.
     Follower,
-    /// Stands for election.
+    /// Is campaigning in an election.
     Candidate,
-    /// Leads, or did when it last heard from the others.
+    /// Is the leader, or was at its last contact with the other members.
     Leader,
-    /// Has stopped.
+    /// Has halted.
     Halted,
 }
 
-/// A node's view of itself and its cluster. Indexes are absent as long as there is no such entry.
+/// A node's view of itself and its cluster. An index is `None` if there is no such entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// This node.
+    /// This node's ID.
     pub node_id: u64,
-    /// What it does.
+    /// This node's role.
     pub role: Role,
-    /// Why it has stopped, if it has.
+    /// The reason this node has halted, if it has.
     pub halt: Option<Halt>,
-    /// The present term.
+    /// The current term.
     pub term: u64,
-    /// The leader it knows of.
+    /// The known leader.
     pub leader: Option<u64>,
-    /// Its last entry.
+    /// Index of the last log entry.
     pub last_log_index: Option<u64>,
-    /// The last entry it knows to be committed.
+    /// Index of the last entry known to be committed.
     pub committed_index: Option<u64>,
-    /// The last entry it has applied.
+    /// Index of the last applied entry.
     pub applied_index: Option<u64>,
-    /// The last entry in its newest snapshot.
+    /// Index of the last entry in the newest snapshot.
     pub snapshot_index: Option<u64>,
-    /// The last entry that is no longer in its log.
+    /// Index of the last entry removed by log compaction.
     pub purged_index: Option<u64>,
-    /// Members with a vote. During a change, those of both sides.
+    /// The voters. During a joint configuration, the union of both sets.
     pub voters: BTreeSet<u64>,
-    /// Members without a vote.
+    /// The learners.
     pub learners: BTreeSet<u64>,
     /// All members.
     pub members: BTreeMap<u64, Node>,
-    /// On the leader: the last entry each member is known to have.
+    /// On the leader, each member's match index.
     pub replicated_index: BTreeMap<u64, Option<u64>>,
-    /// On the leader: how long ago each other member answered last, if it ever did.
+    /// On the leader, the time since each other member last responded, or `None` if it never has.
     pub silent_for: BTreeMap<u64, Option<Duration>>,
 }
 
 impl<S: StateMachine> Consensus<S> {
-    /// What this node knows, from memory; never waits.
+    /// Returns this node's status from memory, without waiting.
     pub fn status(&self) -> Status {
         status(&self.core)
     }
@@ -82,7 +82,7 @@ pub(crate) fn status(core: &Core) -> Status {
         ServerState::Shutdown => Role::Halted,
     };
     let replicated = metrics.replication.iter().flatten();
-    let heard_of = metrics.heartbeat.iter().flatten();
+    let heartbeats = metrics.heartbeat.iter().flatten();
     Status {
         node_id: core.node_id,
         role,
@@ -98,6 +98,6 @@ pub(crate) fn status(core: &Core) -> Status {
         learners: membership.learner_ids().collect(),
         members: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
         replicated_index: replicated.map(|(id, matched)| (*id, matched.map(|log_id| log_id.index))).collect(),
-        silent_for: heard_of.map(|(id, at)| (*id, at.map(|at| at.elapsed()))).collect(),
+        silent_for: heartbeats.map(|(id, at)| (*id, at.map(|at| at.elapsed()))).collect(),
     }
 }

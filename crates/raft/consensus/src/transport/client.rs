@@ -16,32 +16,32 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{ConnectError, Request, Status};
 
-/// A client of one master.
-pub(crate) type PeerClient = RaftServiceClient<InterceptedService<Channel, Identify>>;
+/// A client for one master.
+pub(crate) type PeerClient = RaftServiceClient<InterceptedService<Channel, IdentityInterceptor>>;
 
-/// Each purpose has its own connection, so that a large transfer delays no heartbeat.
+/// A traffic class. Each has its own connection, so that a large transfer does not delay heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
     /// Log entries.
     Log,
-    /// Heartbeats, votes, leadership.
-    Beat,
+    /// Heartbeats, votes and leadership transfers.
+    Heartbeat,
     /// Snapshots.
     Snapshot,
-    /// Requests that a follower forwards.
+    /// Requests forwarded by a follower.
     Forward,
-    /// What other parts of a master tell the leader.
-    Tell,
+    /// Application messages to the leader.
+    Message,
 }
 
-/// All connections of this node. They run on the runtime of consensus, whoever uses them.
+/// This node's outbound connections. They always run on the consensus runtime.
 pub(crate) struct Peers {
     runtime: Handle,
     cluster_id: MetadataValue<Ascii>,
     node_id: u64,
     security: Security,
     pub(super) timing: Timing,
-    /// Whether replication and heartbeats are suspended; see `pulse`.
+    /// Whether replication and heartbeats are suspended; see `ticker`.
     is_muted: AtomicBool,
     pub(crate) routes: Routes,
     channels: Mutex<BTreeMap<(String, Lane), Channel>>,
@@ -76,33 +76,33 @@ impl Peers {
         self.is_muted.load(Ordering::Relaxed)
     }
 
-    /// How this node listens and connects.
+    /// Returns this node's transport security settings.
     pub(crate) const fn security(&self) -> &Security {
         &self.security
     }
 
-    /// The cluster of this node.
+    /// Returns this node's cluster ID.
     pub(super) fn cluster_id(&self) -> &str {
-        // Checked when the configuration was read: visible ASCII.
+        // Configuration validation guarantees visible ASCII.
         self.cluster_id.to_str().unwrap_or_default()
     }
 
-    /// A client of the node `id`, at its current address, or at `addr` if none is known. Connects when it is first used, and again
-    /// whenever the connection is lost.
+    /// Returns a client for node `id` at its current address, or at `addr` if none is known. It connects on
+    /// first use and reconnects when the connection is lost.
     pub(crate) fn client(&self, id: u64, addr: &str, lane: Lane) -> Result<PeerClient, Status> {
         self.client_at(id, self.routes.address(id).as_deref().unwrap_or(addr), lane)
     }
 
-    /// A client of the node `id` at exactly this address.
+    /// Returns a client for node `id` at exactly `addr`.
     pub(crate) fn client_at(&self, id: u64, addr: &str, lane: Lane) -> Result<PeerClient, Status> {
         let channel = self.channel(addr, lane)?;
-        let identify = Identify {
+        let interceptor = IdentityInterceptor {
             cluster_id: self.cluster_id.clone(),
             from: self.node_id.into(),
             to: id.into(),
             to_directory: self.routes.directory_id(id).into(),
         };
-        let client = RaftServiceClient::with_interceptor(channel, identify);
+        let client = RaftServiceClient::with_interceptor(channel, interceptor);
         Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
@@ -119,7 +119,7 @@ impl Peers {
             .keep_alive_while_idle(true)
             .initial_stream_window_size(Some(4 << 20))
             .initial_connection_window_size(Some(8 << 20));
-        // The connection's task runs where it is made.
+        // The connection's task is spawned on the current runtime.
         let _entered = self.runtime.enter();
         let channel = self.security.connect_lazy(&endpoint);
         channels.insert((addr.to_owned(), lane), channel.clone());
@@ -127,16 +127,16 @@ impl Peers {
     }
 }
 
-/// Says on every call who calls whom.
+/// Adds the cluster, caller and callee IDs to every request.
 #[derive(Clone)]
-pub(crate) struct Identify {
+pub(crate) struct IdentityInterceptor {
     cluster_id: MetadataValue<Ascii>,
     from: MetadataValue<Ascii>,
     to: MetadataValue<Ascii>,
     to_directory: MetadataValue<Ascii>,
 }
 
-impl Interceptor for Identify {
+impl Interceptor for IdentityInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let metadata = request.metadata_mut();
         metadata.insert(CLUSTER_ID, self.cluster_id.clone());
@@ -147,7 +147,7 @@ impl Interceptor for Identify {
     }
 }
 
-/// Whether a failed call certainly never left this node.
+/// Returns whether a failed call was definitely never sent.
 pub(crate) fn never_sent(status: &Status) -> bool {
     let mut cause: Option<&(dyn Error + 'static)> = status.source();
     while let Some(error) = cause {

@@ -1,4 +1,4 @@
-//! Between openraft's requests and answers and those of `barque.raft.v1`.
+//! Conversions between openraft's requests and responses and those of `barque.raft.v1`.
 
 use barque_proto::raft::v1 as proto;
 use barque_storage::types::TypeConfig;
@@ -30,14 +30,14 @@ pub(super) fn read_append_request(
 
 pub(super) fn append_response(result: StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result as Answer;
-    let answer = match result {
+    let outcome = match result {
         Ok(matching) => {
             Answer::Accepted(proto::AppendAccepted { matching: wire::log_id_option(matching.as_ref()) })
         }
         Err(StreamAppendError::Conflict(log_id)) => Answer::Conflict(wire::log_id(&log_id)),
         Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(wire::vote(&vote)),
     };
-    proto::AppendResponse { result: Some(answer) }
+    proto::AppendResponse { result: Some(outcome) }
 }
 
 pub(super) fn read_append_response(
@@ -105,14 +105,14 @@ pub(super) fn transfer_response(
     response: TransferLeaderResponse<TypeConfig>,
 ) -> proto::TransferLeaderResponse {
     use proto::transfer_leader_response::Result as Answer;
-    let answer = match response {
+    let outcome = match response {
         Ok(()) => Answer::Accepted(proto::Empty {}),
         Err(TransferLeaderError::VoteChanged { actual, .. }) => Answer::VoteChanged(wire::vote(&actual)),
         Err(TransferLeaderError::LogNotFlushed { actual, .. }) => {
             Answer::LogNotFlushed(proto::LogNotFlushed { last_log_id: wire::log_id_option(actual.as_ref()) })
         }
     };
-    proto::TransferLeaderResponse { result: Some(answer) }
+    proto::TransferLeaderResponse { result: Some(outcome) }
 }
 
 pub(super) fn read_transfer_response(

@@ -1,4 +1,4 @@
-//! openraft's network on gRPC.
+//! Implements openraft's network traits over gRPC.
 
 use super::client::{Lane, PeerClient, Peers};
 use super::routes::RollbackCheck;
@@ -30,18 +30,18 @@ use tonic::{Code, Request, Status, Streaming};
 
 type Error = RPCError<TypeConfig>;
 
-/// A snapshot takes no longer than this, and this much longer for each MiB.
+/// Base timeout of a snapshot transfer. The next constant is added for each MiB.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 const SNAPSHOT_TIMEOUT_PER_MIB: Duration = Duration::from_millis(500);
 
-/// Makes clients for openraft.
+/// Creates connections for openraft.
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) node_id: u64,
     pub(crate) workers: Arc<dyn Workers>,
 }
 
-/// The way to one member, on one lane.
+/// A connection to one member on one lane.
 pub(crate) struct Connection {
     peers: Arc<Peers>,
     node_id: u64,
@@ -49,21 +49,24 @@ pub(crate) struct Connection {
     addr: String,
     lane: Lane,
     workers: Arc<dyn Workers>,
-    /// Where the last heartbeat went and was answered.
-    beats: Option<Beats>,
+    /// The stream that carried the last successful heartbeat.
+    heartbeats: Option<HeartbeatStream>,
 }
 
-/// A stream for one heartbeat after the other: to open one for each would cost more than all else about them.
-struct Beats {
+/// A stream reused for successive heartbeats, because opening one per heartbeat would dominate their cost.
+struct HeartbeatStream {
     requests: mpsc::Sender<proto::AppendRequest>,
-    answers: Streaming<proto::AppendResponse>,
+    responses: Streaming<proto::AppendResponse>,
 }
 
-impl Beats {
-    /// The answer to a heartbeat; `None` if the stream has ended.
-    async fn ask(&mut self, beat: proto::AppendRequest) -> Option<Result<proto::AppendResponse, Status>> {
-        self.requests.send(beat).await.ok()?;
-        self.answers.next().await
+impl HeartbeatStream {
+    /// Sends a heartbeat and returns the response, or `None` if the stream has ended.
+    async fn exchange(
+        &mut self,
+        request: proto::AppendRequest,
+    ) -> Option<Result<proto::AppendResponse, Status>> {
+        self.requests.send(request).await.ok()?;
+        self.responses.next().await
     }
 }
 
@@ -71,7 +74,7 @@ impl Network {
     fn connection(&self, target: u64, node: &Node, lane: Lane) -> Connection {
         let (peers, workers) = (Arc::clone(&self.peers), Arc::clone(&self.workers));
         let addr = node.raft_addr.clone();
-        Connection { peers, node_id: self.node_id, target, addr, lane, workers, beats: None }
+        Connection { peers, node_id: self.node_id, target, addr, lane, workers, heartbeats: None }
     }
 }
 
@@ -83,7 +86,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Connection {
-        self.connection(target, node, Lane::Beat)
+        self.connection(target, node, Lane::Heartbeat)
     }
 
     async fn new_snapshot_client(&mut self, target: u64, node: &Node) -> Connection {
@@ -101,41 +104,44 @@ impl Connection {
         Error::Timeout(Timeout { action, id: self.node_id, target: self.target, timeout })
     }
 
-    /// Sends a heartbeat and waits for its answer. Where that does not come, or is bad news, the stream is not used again.
-    async fn beat(
+    /// Sends a heartbeat and waits for the response. The stream is discarded if the response is missing or
+    /// negative.
+    async fn heartbeat(
         &mut self,
         beat: AppendEntriesRequest<TypeConfig>,
     ) -> Result<StreamAppendResult<TypeConfig>, Error> {
         let beat = message::append_request(&beat);
-        // The last one may have ended long ago, with its connection.
-        let known = match self.beats.take() {
-            Some(mut beats) => {
-                beats.ask(beat.clone()).await.and_then(Result::ok).map(|answer| (beats, answer))
-            }
+        // The cached stream may have ended with its connection.
+        let cached = match self.heartbeats.take() {
+            Some(mut heartbeats) => heartbeats
+                .exchange(beat.clone())
+                .await
+                .and_then(Result::ok)
+                .map(|response| (heartbeats, response)),
             None => None,
         };
-        let (beats, answer) = match known {
-            Some(answered) => answered,
+        let (heartbeats, response) = match cached {
+            Some(reused) => reused,
             None => {
                 let (requests, receiver) = mpsc::channel(1);
-                // It goes along with the question for a stream: a busy master would have to be waited for twice.
+                // Queue the heartbeat before opening the stream, to avoid waiting for a busy master twice.
                 let _ = requests.try_send(beat);
                 let mut client = self.client(self.lane)?;
                 let opened = client.append(ReceiverStream::new(receiver)).await;
-                let mut answers = opened.map_err(|status| failed(&status))?.into_inner();
-                let ended = || Err(Status::unavailable("the stream of heartbeats has ended"));
-                let answer = answers.next().await.unwrap_or_else(ended);
-                (Beats { requests, answers }, answer.map_err(|status| failed(&status))?)
+                let mut responses = opened.map_err(|status| rpc_error(&status))?.into_inner();
+                let ended = || Err(Status::unavailable("the heartbeat stream has ended"));
+                let response = responses.next().await.unwrap_or_else(ended);
+                (HeartbeatStream { requests, responses }, response.map_err(|status| rpc_error(&status))?)
             }
         };
-        let result = message::read_append_response(answer).map_err(malformed)?;
+        let result = message::read_append_response(response).map_err(malformed)?;
         if result.is_ok() {
-            self.beats = Some(beats);
+            self.heartbeats = Some(heartbeats);
         }
         Ok(result)
     }
 
-    /// One question, one answer, within a bound.
+    /// Performs a unary call with a timeout.
     async fn call<T>(
         &self,
         action: RPCTypes,
@@ -145,14 +151,15 @@ impl Connection {
         let timeout = option.hard_ttl();
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(failed(&status)),
+            Ok(Err(status)) => Err(rpc_error(&status)),
             Err(_elapsed) => Err(self.timed_out(action, timeout)),
         }
     }
 }
 
-/// A node that cannot be reached, or refuses, is tried again after a pause; anything else at once.
-fn failed(status: &Status) -> Error {
+/// Classifies a failed call. openraft applies its retry backoff to unreachable nodes and retries other errors
+/// immediately.
+fn rpc_error(status: &Status) -> Error {
     match status.code() {
         Code::Unavailable
         | Code::Cancelled
@@ -194,15 +201,15 @@ impl NetStreamAppend<TypeConfig> for Connection {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // It comes after the pause that openraft makes for a node that could not be reached: whoever calls before it has come
-            // tries again and again without any.
+            // openraft delivers the first request only after its retry backoff. Connecting before it arrives
+            // would retry without any delay.
             let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
             if self.peers.is_muted() {
-                return Err(failed(&Status::unavailable("this leader is stepping aside")));
+                return Err(rpc_error(&Status::unavailable("this leader is stepping down")));
             }
             let check = RollbackCheck::begin(Arc::clone(&self.peers), self.target, first.vote.leader_id);
-            if self.lane == Lane::Beat {
-                let result = check.heartbeat(self.beat(first).await?)?;
+            if self.lane == Lane::Heartbeat {
+                let result = check.check_heartbeat(self.heartbeat(first).await?)?;
                 return Ok(stream::once(future::ready(Ok(result))).boxed());
             }
             let (peers, timeout) = (Arc::clone(&self.peers), self.peers.timing.call_timeout());
@@ -210,15 +217,17 @@ impl NetStreamAppend<TypeConfig> for Connection {
             let requests = stream::once(future::ready(first)).chain(input);
             let requests = requests.map(|request| message::append_request(&request));
             let mut client = self.client(self.lane)?;
-            let answers = match tokio::time::timeout(timeout, client.append(requests)).await {
+            let responses = match tokio::time::timeout(timeout, client.append(requests)).await {
                 Ok(Ok(response)) => response.into_inner(),
-                Ok(Err(status)) => return Err(failed(&status)),
+                Ok(Err(status)) => return Err(rpc_error(&status)),
                 Err(_elapsed) => return Err(self.timed_out(RPCTypes::AppendEntries, timeout)),
             };
-            // A peer that falls silent is found by the keepalive of the connection, which then ends the stream.
-            let results = answers.map(move |answer| match answer {
-                Ok(answer) => check.entries(message::read_append_response(answer).map_err(malformed)?),
-                Err(status) => Err(failed(&status)),
+            // The connection's keepalive detects a silent peer and ends the stream.
+            let results = responses.map(move |response| match response {
+                Ok(response) => {
+                    check.check_append(message::read_append_response(response).map_err(malformed)?)
+                }
+                Err(status) => Err(rpc_error(&status)),
             });
             Ok(results.boxed())
         })
@@ -231,7 +240,7 @@ impl NetVote<TypeConfig> for Connection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
-        let mut client = self.client(Lane::Beat)?;
+        let mut client = self.client(Lane::Heartbeat)?;
         let call = client.vote(message::vote_request(&request, false));
         let response = self.call(RPCTypes::Vote, &option, call).await?;
         message::read_vote_response(response).map_err(malformed)
@@ -242,7 +251,7 @@ impl NetVote<TypeConfig> for Connection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
-        let mut client = self.client(Lane::Beat)?;
+        let mut client = self.client(Lane::Heartbeat)?;
         let call = client.vote(message::vote_request(&request, true));
         let response = self.call(RPCTypes::Vote, &option, call).await?;
         message::read_vote_response(response).map_err(malformed)
@@ -255,7 +264,7 @@ impl NetTransferLeader<TypeConfig> for Connection {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Error> {
-        let mut client = self.client(Lane::Beat)?;
+        let mut client = self.client(Lane::Heartbeat)?;
         let call = client.transfer_leader(message::transfer_request(&request));
         let response = self.call(RPCTypes::TransferLeader, &option, call).await?;
         message::read_transfer_response(response, &request).map_err(malformed)
@@ -284,7 +293,7 @@ impl NetSnapshot<TypeConfig> for Connection {
         };
         let response = match sent {
             Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) => return Err(failed(&status).into()),
+            Ok(Err(status)) => return Err(rpc_error(&status).into()),
             Err(_elapsed) => return Err(self.timed_out(RPCTypes::InstallSnapshot, timeout).into()),
         };
         let vote = wire::read_vote(response.vote).map_err(malformed)?;
@@ -292,8 +301,8 @@ impl NetSnapshot<TypeConfig> for Connection {
     }
 }
 
-/// The messages of a snapshot transfer, read from disk as they are sent. A read error ends the transfer early, and the
-/// receiver refuses what is short.
+/// Returns the messages of a snapshot transfer, read from disk as they are sent. A read error ends the
+/// transfer early, and the receiver rejects the truncated snapshot.
 fn parts(
     vote: Vote,
     file: SnapshotFile,
@@ -312,8 +321,9 @@ fn parts(
             (file, chunk)
         });
         let (file, chunk) = read.await.ok()?;
-        let chunk =
-            chunk.inspect_err(|error| tracing::error!(%error, "cannot read the snapshot to send")).ok()?;
+        let chunk = chunk
+            .inspect_err(|error| tracing::error!(%error, "failed to read the snapshot for sending"))
+            .ok()?;
         let next = offset + chunk.len() as u64;
         (!chunk.is_empty()).then_some((Part::Chunk(chunk.into()), (file, next, workers)))
     });
@@ -329,7 +339,7 @@ mod tests {
     use tonic::metadata::MetadataValue;
 
     #[tokio::test]
-    async fn who_refuses_a_connection_is_asked_again_after_a_pause() {
+    async fn refused_connection_is_retried_with_backoff() {
         let peers = Peers::new(
             Handle::current(),
             MetadataValue::from_static("c"),
@@ -337,10 +347,10 @@ mod tests {
             Security::plain(),
             crate::Timing::default(),
         );
-        // Nobody listens there.
-        let mut client = peers.client(2, "127.0.0.1:1", Lane::Beat).unwrap();
-        let refusal = client.vote(proto::VoteRequest::default()).await.unwrap_err();
-        // After every other error openraft tries again at once, which uses up all ports of the machine.
-        assert!(matches!(failed(&refusal), Error::Unreachable(_)), "{refusal}");
+        // No server listens on this port.
+        let mut client = peers.client(2, "127.0.0.1:1", Lane::Heartbeat).unwrap();
+        let status = client.vote(proto::VoteRequest::default()).await.unwrap_err();
+        // openraft retries any other error immediately, which would exhaust the host's ephemeral ports.
+        assert!(matches!(rpc_error(&status), Error::Unreachable(_)), "{status}");
     }
 }

@@ -1,4 +1,4 @@
-//! What this node knows about each peer: its address, its data directory, and what that directory has acknowledged.
+//! Per-peer routing state: its address, its data directory, and what that directory has acknowledged.
 
 use super::client::Peers;
 use barque_storage::types::{LeaderId, TypeConfig};
@@ -17,7 +17,7 @@ pub(crate) struct Routes(Mutex<BTreeMap<u64, Route>>);
 struct Route {
     /// The Raft address in the membership.
     recorded: String,
-    /// Where the peer answered after the recorded address did not.
+    /// The address at which the peer responded after the recorded one failed.
     redirect: Option<String>,
     directory_id: u64,
     /// The last entry that this directory acknowledged, and under which leadership of this node.
@@ -27,7 +27,8 @@ struct Route {
 }
 
 impl Routes {
-    /// Follows a change of the membership. Routes of removed members stay, since openraft still sends them their removal.
+    /// Applies a membership change. Routes of removed members are kept, because openraft still replicates
+    /// their removal to them.
     pub(crate) fn record<'a>(&self, members: impl IntoIterator<Item = (&'a u64, &'a Node)>) {
         let mut routes = self.0.lock();
         for (id, node) in members {
@@ -48,17 +49,17 @@ impl Routes {
         }
     }
 
-    /// Where calls for a member go.
+    /// Returns the current address of a member.
     pub(crate) fn address(&self, id: u64) -> Option<String> {
         self.0.lock().get(&id).map(|route| route.redirect.as_ref().unwrap_or(&route.recorded).clone())
     }
 
-    /// The recorded directory of a member, or 0.
+    /// Returns the recorded directory ID of a member, or 0.
     pub(crate) fn directory_id(&self, id: u64) -> u64 {
         self.0.lock().get(&id).map_or(0, |route| route.directory_id)
     }
 
-    /// An entry that a member acknowledged and was then found without.
+    /// Returns an entry that a member acknowledged and later turned out not to have.
     pub(crate) fn lost_entry(&self, id: u64) -> Option<LogId> {
         self.0.lock().get(&id)?.lost
     }
@@ -71,12 +72,12 @@ impl Routes {
     }
 }
 
-type Answer = StreamAppendResult<TypeConfig>;
+type AppendResult = StreamAppendResult<TypeConfig>;
 
-/// Detects, in the answers of one append stream, that a member's disk was rolled back.
+/// Detects from the responses on one append stream that a member's disk was rolled back.
 ///
-/// Under one leadership a follower never drops an entry that it acknowledged. A conflict at or below such an entry is withheld from
-/// openraft, which would refill the log while the member kept its vote.
+/// Under one leadership a follower never drops an entry that it acknowledged. A conflict at or below such an
+/// entry is withheld from openraft, which would otherwise refill the log while the member kept its vote.
 pub(super) struct RollbackCheck {
     peers: Arc<Peers>,
     target: u64,
@@ -90,28 +91,29 @@ impl RollbackCheck {
     pub(super) fn begin(peers: Arc<Peers>, target: u64, leader: LeaderId) -> Self {
         let known = peers.routes.0.lock().get(&target).map(|route| (route.directory_id, route.acknowledged));
         let (directory_id, acknowledged) = known.unwrap_or_default();
-        let acknowledged = acknowledged.filter(|(under, _)| *under == leader).map(|(_, entry)| entry);
+        let acknowledged =
+            acknowledged.filter(|(leadership, _)| *leadership == leader).map(|(_, entry)| entry);
         Self { peers, target, leader, directory_id, acknowledged }
     }
 
-    /// Checks the answer to entries, and remembers what it acknowledges.
-    pub(super) fn entries(&self, answer: Answer) -> Result<Answer, RPCError<TypeConfig>> {
-        if let Ok(Some(entry)) = answer {
+    /// Checks the response to an append and records what it acknowledges.
+    pub(super) fn check_append(&self, result: AppendResult) -> Result<AppendResult, RPCError<TypeConfig>> {
+        if let Ok(Some(entry)) = result {
             self.update(|route| route.acknowledged = route.acknowledged.max(Some((self.leader, entry))));
         }
-        self.heartbeat(answer)
+        self.check_heartbeat(result)
     }
 
-    /// Checks the answer to a heartbeat.
-    pub(super) fn heartbeat(&self, answer: Answer) -> Result<Answer, RPCError<TypeConfig>> {
-        if let Err(StreamAppendError::Conflict(missing)) = answer
+    /// Checks the response to a heartbeat.
+    pub(super) fn check_heartbeat(&self, result: AppendResult) -> Result<AppendResult, RPCError<TypeConfig>> {
+        if let Err(StreamAppendError::Conflict(missing)) = result
             && self.acknowledged.is_some_and(|acknowledged| missing.index <= acknowledged.index)
         {
             self.update(|route| route.lost = self.acknowledged);
             let cause = std::io::Error::other("the master has lost entries that it acknowledged");
             return Err(RPCError::Unreachable(Unreachable::new(&cause)));
         }
-        Ok(answer)
+        Ok(result)
     }
 
     fn update(&self, change: impl FnOnce(&mut Route)) {

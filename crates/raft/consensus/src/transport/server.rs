@@ -1,10 +1,10 @@
-//! The service other masters call.
+//! The Raft gRPC service, including snapshot installation.
 
 use super::{CLUSTER_ID, MESSAGE_BYTES_MAX, TO_DIRECTORY, TO_NODE, message};
 use crate::config::PAYLOAD_BYTES_MAX;
 use crate::core::{Core, Submission};
+use crate::follower_read::FollowerRead;
 use crate::state_machine::REQUEST_ID_BYTES;
-use crate::witness::Witness;
 use barque_proto::raft::v1 as proto;
 use barque_proto::raft::v1::raft_service_server::{RaftService, RaftServiceServer};
 use barque_storage::wire::{self, Malformed};
@@ -19,26 +19,27 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status, Streaming};
 
-/// The service of the Raft port, with its check of who calls. Add it to a tonic server.
-pub type RaftServer = InterceptedService<RaftServiceServer<Service>, Admit>;
+/// The Raft service with its caller check, ready to be added to a tonic server.
+pub type RaftServer = InterceptedService<RaftServiceServer<Service>, ClusterInterceptor>;
 
-/// Wraps the service for a tonic server.
+/// Builds the Raft service for a tonic server.
 pub(crate) fn raft_server(core: Arc<Core>) -> RaftServer {
-    let admit = Admit { cluster_id: core.cluster_id.clone(), node_id: core.node_id.into() };
+    let interceptor =
+        ClusterInterceptor { cluster_id: core.cluster_id.clone(), node_id: core.node_id.into() };
     let server = RaftServiceServer::new(Service { core });
     let server =
         server.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX);
-    InterceptedService::new(server, admit)
+    InterceptedService::new(server, interceptor)
 }
 
-/// Lets only members of this cluster in, and only those who mean this node.
+/// Accepts only calls from this cluster that are addressed to this node.
 #[derive(Clone)]
-pub struct Admit {
+pub struct ClusterInterceptor {
     cluster_id: MetadataValue<Ascii>,
     node_id: MetadataValue<Ascii>,
 }
 
-impl Interceptor for Admit {
+impl Interceptor for ClusterInterceptor {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
         let metadata = request.metadata();
         if metadata.get(CLUSTER_ID) != Some(&self.cluster_id) {
@@ -46,20 +47,21 @@ impl Interceptor for Admit {
         }
         if metadata.get(TO_NODE) != Some(&self.node_id) {
             return Err(Status::failed_precondition(
-                "the caller means another node than the one at this address",
+                "the call is addressed to a different node than the one at this address",
             ));
         }
         Ok(request)
     }
 }
 
-/// Answers other masters.
+/// Handles RPCs from other masters.
 pub struct Service {
     core: Arc<Core>,
 }
 
 impl Service {
-    /// Refuses a call that is meant for another data directory than this node has. Returns the id that the caller expects.
+    /// Rejects a call that is addressed to a different data directory than this node's. Returns the directory
+    /// ID that the caller expects.
     fn check_directory<T>(&self, request: &Request<T>) -> Result<u64, Status> {
         let expected = request.metadata().get(TO_DIRECTORY).and_then(|id| id.to_str().ok()?.parse().ok());
         let expected = expected.unwrap_or(0);
@@ -72,11 +74,11 @@ impl Service {
         ))
     }
 
-    async fn on_disk<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
     ) -> Result<T, Status> {
-        self.core.workers.blocking(work).await.flatten().map_err(disk)
+        self.core.workers.blocking(work).await.flatten().map_err(disk_error)
     }
 }
 
@@ -88,8 +90,8 @@ fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("this node has stopped: {error}"))
 }
 
-fn disk(error: std::io::Error) -> Status {
-    Status::internal(format!("cannot keep the snapshot: {error}"))
+fn disk_error(error: std::io::Error) -> Status {
+    Status::internal(format!("failed to store the snapshot: {error}"))
 }
 
 fn not_leader(leader_id: Option<u64>) -> proto::NotLeader {
@@ -105,22 +107,23 @@ impl RaftService for Service {
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let (expected, core) = (self.check_directory(&request)?, Arc::clone(&self.core));
-        // A stream ends here when it breaks, is malformed, or the directory gets another id; the leader opens a new one.
+        // The stream ends if it fails, carries a malformed request, or the directory ID changes. The leader
+        // then opens a new one.
         let requests = tokio_stream::StreamExt::map_while(request.into_inner(), move |request| {
             message::read_append_request(
                 request.ok().filter(|_| core.directory.identity().matches(expected))?,
             )
-            .inspect_err(|error| tracing::error!(%error, "refusing entries"))
+            .inspect_err(|error| tracing::error!(%error, "rejecting malformed entries"))
             .ok()
         });
         let core = Arc::clone(&self.core);
-        let answers = self.core.raft.stream_append(requests).inspect(move |answer| {
-            if matches!(answer, Ok(Ok(_))) {
-                *core.leader_heard_at.lock() = Some(tokio::time::Instant::now());
+        let responses = self.core.raft.stream_append(requests).inspect(move |response| {
+            if matches!(response, Ok(Ok(_))) {
+                *core.leader_seen_at.lock() = Some(tokio::time::Instant::now());
             }
         });
-        let answers = answers.map(|answer| answer.map(message::append_response).map_err(stopped));
-        Ok(Response::new(answers.boxed()))
+        let responses = responses.map(|response| response.map(message::append_response).map_err(stopped));
+        Ok(Response::new(responses.boxed()))
     }
 
     async fn vote(
@@ -144,21 +147,21 @@ impl RaftService for Service {
         self.check_directory(&request)?;
         let mut parts = request.into_inner();
         let Some(Part::Start(start)) = parts.message().await?.and_then(|message| message.part) else {
-            return Err(Status::invalid_argument("a snapshot begins with its start"));
+            return Err(Status::invalid_argument("a snapshot stream must begin with a start message"));
         };
         let vote = wire::read_vote(start.vote).map_err(malformed)?;
         let announced = wire::read_snapshot_meta(start.header.unwrap_or_default()).map_err(malformed)?;
         let snapshots = self.core.snapshots.upgrade().ok_or_else(|| stopped("it is shutting down"))?;
-        let mut incoming = snapshots.receive(start.file_size_bytes).map_err(disk)?;
+        let mut incoming = snapshots.receive(start.file_size_bytes).map_err(disk_error)?;
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else {
-                return Err(Status::invalid_argument("a snapshot goes on with chunks"));
+                return Err(Status::invalid_argument("expected a snapshot chunk"));
             };
-            incoming = self.on_disk(move || write(incoming, &chunk)).await?;
+            incoming = self.run_blocking(move || write(incoming, &chunk)).await?;
         }
-        let file: SnapshotFile = self.on_disk(move || incoming.finish()).await?;
+        let file: SnapshotFile = self.run_blocking(move || incoming.finish()).await?;
         if *file.meta() != announced {
-            return Err(Status::invalid_argument("the snapshot is not the one that was announced"));
+            return Err(Status::invalid_argument("the snapshot does not match the announced metadata"));
         }
         let snapshot = Snapshot { meta: announced, snapshot: file };
         let installed = self.core.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)?;
@@ -185,14 +188,16 @@ impl RaftService for Service {
         let commands: Vec<Bytes> = std::iter::once(command).chain(more).collect();
         let sizes = REQUEST_ID_BYTES..=REQUEST_ID_BYTES + PAYLOAD_BYTES_MAX;
         if !commands.iter().all(|command| sizes.contains(&command.len())) {
-            return Err(Status::invalid_argument("a command is a request id and at most 1 MiB"));
+            return Err(Status::invalid_argument(
+                "a command must consist of a request ID and a payload of at most 1 MiB",
+            ));
         }
-        let answer = match self.core.submit_forwarded(commands, expected).await {
-            Submission::Taken => Answer::Taken(proto::Empty {}),
-            Submission::Refused(leader) => Answer::NotLeader(not_leader(leader)),
+        let response = match self.core.submit_forwarded(commands, expected).await {
+            Submission::Accepted => Answer::Appended(proto::Empty {}),
+            Submission::Rejected(leader) => Answer::NotLeader(not_leader(leader)),
             Submission::Unknown => Answer::Unknown(proto::Empty {}),
         };
-        Ok(Response::new(proto::ProposeResponse { result: Some(answer) }))
+        Ok(Response::new(proto::ProposeResponse { result: Some(response) }))
     }
 
     async fn read_index(
@@ -200,25 +205,25 @@ impl RaftService for Service {
         request: Request<proto::ReadIndexRequest>,
     ) -> Result<Response<proto::ReadIndexResponse>, Status> {
         use proto::read_index_response::Result as Answer;
-        let proto::ReadIndexRequest { node_id, follows } = request.into_inner();
+        let proto::ReadIndexRequest { node_id, followed_leader: follows } = request.into_inner();
         if let Ok(follows) = wire::read_leadership(follows)
-            && let Some(log_id) = self.core.read_index_for(Witness { node_id, follows }).await
+            && let Some(log_id) = self.core.read_index_for(FollowerRead { node_id, follows }).await
         {
             let result = Some(Answer::ReadLogId(wire::log_id(&log_id)));
             return Ok(Response::new(proto::ReadIndexResponse { result }));
         }
-        let answer = match self.core.read_index().await.map_err(stopped)? {
+        let response = match self.core.read_index().await.map_err(stopped)? {
             Ok(log_id) => Answer::ReadLogId(wire::log_id(&log_id)),
             Err(leader) => Answer::NotLeader(not_leader(leader)),
         };
-        Ok(Response::new(proto::ReadIndexResponse { result: Some(answer) }))
+        Ok(Response::new(proto::ReadIndexResponse { result: Some(response) }))
     }
 
     async fn probe(
         &self,
         request: Request<proto::ProbeRequest>,
     ) -> Result<Response<proto::ProbeResponse>, Status> {
-        Ok(Response::new(self.core.answer_probe(request.into_inner()).await?))
+        Ok(Response::new(self.core.handle_probe(request.into_inner()).await?))
     }
 
     async fn tell(
@@ -226,11 +231,13 @@ impl RaftService for Service {
         request: Request<proto::TellRequest>,
     ) -> Result<Response<proto::TellResponse>, Status> {
         let (core, message) = (Arc::clone(&self.core), request.into_inner().message);
-        let answering =
-            self.core.listening.spawn(async move { core.listener.get().map(|hear| hear(message)) });
-        let answer = answering.await.map_err(stopped)?;
-        let answer = answer.ok_or_else(|| Status::unavailable("nobody listens yet"))?;
-        Ok(Response::new(proto::TellResponse { answer }))
+        let handling = self
+            .core
+            .handler_runtime
+            .spawn(async move { core.message_handler.get().map(|handler| handler(message)) });
+        let response = handling.await.map_err(stopped)?;
+        let response = response.ok_or_else(|| Status::unavailable("no message handler is registered yet"))?;
+        Ok(Response::new(proto::TellResponse { response }))
     }
 
     async fn ping(
@@ -245,13 +252,16 @@ impl RaftService for Service {
         request: Request<proto::ChangeMembersRequest>,
     ) -> Result<Response<proto::ChangeMembersResponse>, Status> {
         use proto::change_members_response::Result as Answer;
-        let change = request.into_inner().change.ok_or_else(|| Status::invalid_argument("no change"))?;
-        let answer = match self.core.change_members(change).await {
+        let change = request
+            .into_inner()
+            .change
+            .ok_or_else(|| Status::invalid_argument("the request contains no change"))?;
+        let response = match self.core.change_members(change).await {
             Ok(()) => Answer::Done(proto::Empty {}),
             Err(crate::core::ChangeFailure::NotLeader(leader)) => Answer::NotLeader(not_leader(leader)),
-            Err(crate::core::ChangeFailure::Refused(reason)) => Answer::Refused(reason),
+            Err(crate::core::ChangeFailure::Rejected(reason)) => Answer::Rejected(reason),
         };
-        Ok(Response::new(proto::ChangeMembersResponse { result: Some(answer) }))
+        Ok(Response::new(proto::ChangeMembersResponse { result: Some(response) }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Members over real connections.
+//! Consensus tests with real nodes and connections.
 
 mod addresses;
 mod directories;

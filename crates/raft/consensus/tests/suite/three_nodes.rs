@@ -1,88 +1,95 @@
-//! What three masters promise while some of them come and go.
+//! Guarantees of a three-node cluster under crashes and restarts.
 
-use crate::fixture::{Cluster, PATIENCE};
+use crate::fixture::{Cluster, TIMEOUT};
 use barque_consensus::{PAYLOAD_BYTES_MAX, ProposeError, ReadError, Role};
 use bytes::Bytes;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_through_any_node_is_applied_on_all_and_readable_where_it_was_asked() {
-    let cluster = Cluster::founded(3).await;
+async fn write_via_any_node_is_replicated_and_readable_locally() {
+    let cluster = Cluster::bootstrap(3).await;
     let mut last_index = 0;
     for round in 0..5 {
         for (id, member) in &cluster.members {
             let line = format!("round {round} by {id}");
-            let proposed = member.propose(&line).await.expect("it is applied");
-            assert!(proposed.index > last_index, "indexes grow");
-            assert_eq!(member.lines().len(), proposed.outcome, "the outcome is this node's own");
-            assert_eq!(member.lines().last(), Some(&line), "whoever learns an outcome can read it");
+            let proposed = member.propose(&line).await.expect("proposal applies");
+            assert!(proposed.index > last_index, "indexes should increase");
+            assert_eq!(
+                member.lines().len(),
+                proposed.outcome,
+                "the outcome should come from the local state machine"
+            );
+            assert_eq!(member.lines().last(), Some(&line), "the proposer should read its own write");
             last_index = proposed.index;
         }
     }
     assert_eq!(cluster.members[&3].lines().len(), 15);
-    cluster.converged(3).await;
+    cluster.wait_for_convergence(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_writers_at_once_lose_nothing_and_repeat_nothing() {
-    let cluster = Cluster::founded(3).await;
+async fn concurrent_writes_apply_exactly_once() {
+    let cluster = Cluster::bootstrap(3).await;
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..48_u64 {
         let consensus = cluster.members[&(writer % 3 + 1)].consensus.clone();
         writers.spawn(async move {
             for number in 0..10 {
                 let payload = Bytes::from(format!("{writer}-{number}"));
-                consensus.propose(payload, PATIENCE).await.expect("it is applied");
+                consensus.propose(payload, TIMEOUT).await.expect("proposal applies");
             }
         });
     }
     writers.join_all().await;
-    let index = cluster.members[&1].consensus.read_barrier(PATIENCE).await.expect("a leader");
+    let index =
+        cluster.members[&1].consensus.read_barrier(TIMEOUT).await.expect("the leader confirms the read");
     assert!(index >= 480);
     let mut lines = cluster.members[&1].lines();
     assert_eq!(lines.len(), 480);
-    cluster.converged(1).await;
+    cluster.wait_for_convergence(1).await;
     lines.sort();
     lines.dedup();
-    assert_eq!(lines.len(), 480, "each exactly once");
+    assert_eq!(lines.len(), 480, "each write should be applied exactly once");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_reads_what_was_acknowledged_elsewhere() {
-    let cluster = Cluster::founded(3).await;
+async fn read_barrier_sees_writes_from_other_nodes() {
+    let cluster = Cluster::bootstrap(3).await;
     for round in 0..20 {
         let (writer, reader) = (round % 3 + 1, (round + 1) % 3 + 1);
         let line = format!("line {round}");
-        let written = cluster.members[&writer].propose(&line).await.expect("it is applied");
+        let written = cluster.members[&writer].propose(&line).await.expect("proposal applies");
         let member = &cluster.members[&reader];
-        let index = member.consensus.read_barrier(PATIENCE).await.expect("a leader confirms");
+        let index = member.consensus.read_barrier(TIMEOUT).await.expect("the leader confirms the read");
         assert!(index >= written.index);
         assert_eq!(member.lines().last(), Some(&line), "node {reader} reads what node {writer} wrote");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crashed_leader_takes_no_acknowledged_write_with_it() {
-    let mut cluster = Cluster::founded(3).await;
+async fn leader_crash_loses_no_acknowledged_write() {
+    let mut cluster = Cluster::bootstrap(3).await;
     let first = cluster.leader().await;
     for number in 0..20 {
-        cluster.members[&first].propose(&format!("before {number}")).await.expect("it is applied");
+        cluster.members[&first].propose(&format!("before {number}")).await.expect("proposal applies");
     }
     cluster.crash(first).await;
-    let survivor = *cluster.members.keys().next().expect("two nodes");
+    let survivor = *cluster.members.keys().next().expect("two nodes remain");
     let after = cluster.members[&survivor].propose("after").await.expect("the survivors elect a leader");
-    assert_eq!(after.outcome, 21, "all acknowledged writes come before it");
+    assert_eq!(after.outcome, 21, "all acknowledged writes should precede it");
     assert_ne!(cluster.leader().await, first);
     cluster.start(first).await;
-    cluster.converged(survivor).await;
+    cluster.wait_for_convergence(survivor).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_quorum_is_unready_although_it_knows_a_leader() {
-    let mut cluster = Cluster::founded(3).await;
+async fn node_without_quorum_becomes_unready() {
+    let mut cluster = Cluster::bootstrap(3).await;
     for keeps_leader in [true, false] {
         cluster
-            .until("all are ready", |all| all.values().all(|one| one.consensus.is_ready()).then_some(()))
+            .wait_until("all nodes are ready", |members| {
+                members.values().all(|member| member.consensus.is_ready()).then_some(())
+            })
             .await;
         let survivor = if keeps_leader { cluster.leader().await } else { cluster.follower().await };
         let mut ready = cluster.members[&survivor].consensus.watch_ready();
@@ -90,8 +97,8 @@ async fn a_node_without_a_quorum_is_unready_although_it_knows_a_leader() {
         for id in &others {
             cluster.crash(*id).await;
         }
-        let unready = tokio::time::timeout(PATIENCE, ready.wait_for(|is_ready| !is_ready)).await.is_ok();
-        assert!(unready, "node {survivor} stays ready");
+        let unready = tokio::time::timeout(TIMEOUT, ready.wait_for(|is_ready| !is_ready)).await.is_ok();
+        assert!(unready, "node {survivor} should become unready");
         for id in others {
             cluster.start(id).await;
         }
@@ -99,8 +106,8 @@ async fn a_node_without_a_quorum_is_unready_although_it_knows_a_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_under_a_changing_leader_are_applied_exactly_once() {
-    let mut cluster = Cluster::founded(3).await;
+async fn writes_apply_exactly_once_across_leader_change() {
+    let mut cluster = Cluster::bootstrap(3).await;
     let leader = cluster.leader().await;
     let survivors: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();
     let mut writers = tokio::task::JoinSet::new();
@@ -110,27 +117,36 @@ async fn writes_under_a_changing_leader_are_applied_exactly_once() {
         writers.spawn(async move {
             for number in 0..30 {
                 let payload = Bytes::from(format!("{writer}-{number}"));
-                consensus.propose(payload, PATIENCE).await.expect("it is applied, by one leader or the next");
+                consensus
+                    .propose(payload, TIMEOUT)
+                    .await
+                    .expect("proposal applies under the old or the new leader");
             }
         });
     }
-    cluster.until("some are written", |members| (members[&leader].lines().len() > 40).then_some(())).await;
+    cluster
+        .wait_until("some writes are applied", |members| (members[&leader].lines().len() > 40).then_some(()))
+        .await;
     cluster.crash(leader).await;
     writers.join_all().await;
-    cluster.members[&survivors[0]].consensus.read_barrier(PATIENCE).await.expect("a leader");
+    cluster.members[&survivors[0]]
+        .consensus
+        .read_barrier(TIMEOUT)
+        .await
+        .expect("the leader confirms the read");
     let mut lines = cluster.members[&survivors[0]].lines();
     assert_eq!(lines.len(), 240);
     lines.sort();
     lines.dedup();
-    assert_eq!(lines.len(), 240, "none twice");
-    cluster.converged(survivors[0]).await;
+    assert_eq!(lines.len(), 240, "no write should be applied twice");
+    cluster.wait_for_convergence(survivors[0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_nodes_restart_from_disk_and_go_on() {
-    let mut cluster = Cluster::founded(3).await;
+async fn cluster_recovers_after_full_restart() {
+    let mut cluster = Cluster::bootstrap(3).await;
     for number in 0..25 {
-        cluster.members[&1].propose(&format!("line {number}")).await.expect("it is applied");
+        cluster.members[&1].propose(&format!("line {number}")).await.expect("proposal applies");
     }
     let lines = cluster.members[&1].lines();
     for id in 1..=3 {
@@ -140,118 +156,125 @@ async fn all_nodes_restart_from_disk_and_go_on() {
         cluster.start(id).await;
     }
     cluster.leader().await;
-    cluster.members[&2].consensus.read_barrier(PATIENCE).await.expect("a leader confirms");
+    cluster.members[&2].consensus.read_barrier(TIMEOUT).await.expect("the leader confirms the read");
     assert_eq!(cluster.members[&2].lines(), lines);
-    let next = cluster.members[&3].propose("next").await.expect("it is applied");
+    let next = cluster.members[&3].propose("next").await.expect("proposal applies");
     assert_eq!(next.outcome, 26);
-    cluster.converged(3).await;
+    cluster.wait_for_convergence(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_isolated_leader_loses_its_token_and_confirms_nothing() {
-    let mut cluster = Cluster::founded(3).await;
+async fn isolated_leader_loses_lease_and_serves_nothing() {
+    let mut cluster = Cluster::bootstrap(3).await;
     let leader = cluster.leader().await;
     let others: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();
     for id in others {
         cluster.crash(id).await;
     }
     let isolated = &cluster.members[&leader].consensus;
-    crate::fixture::until("the token lapses", || isolated.leader_token().is_none().then_some(())).await;
+    crate::fixture::wait_until("the lease expires", || isolated.leader_token().is_none().then_some(())).await;
     let read = isolated.read_barrier(Duration::from_millis(300)).await;
     assert_eq!(read, Err(ReadError::NoLeader));
     let written = isolated.propose(Bytes::from("x"), Duration::from_millis(300)).await;
     assert!(matches!(written, Err(ProposeError::NoLeader | ProposeError::OutcomeUnknown)), "{written:?}");
-    assert_eq!(isolated.leader_token(), None, "it does not come back by itself");
+    assert_eq!(isolated.leader_token(), None, "the lease should not be renewed without a quorum");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_former_leader_decided_is_not_proposed_under_the_next() {
-    let cluster = Cluster::founded(3).await;
+async fn rejects_proposal_with_former_leader_token() {
+    let cluster = Cluster::bootstrap(3).await;
     let former = cluster.leader().await;
     let consensus = &cluster.members[&former].consensus;
-    let token = consensus.leader_token().expect("it leads");
-    consensus.propose_under(&token, Bytes::from("in time"), PATIENCE).await.expect("it still leads");
-    consensus.transfer_leadership(None).await.expect("another one takes over");
-    let late = consensus.propose_under(&token, Bytes::from("too late"), PATIENCE).await;
+    let token = consensus.leader_token().expect("the node is the leader");
+    consensus
+        .propose_under(&token, Bytes::from("in time"), TIMEOUT)
+        .await
+        .expect("the node is still the leader");
+    consensus.transfer_leadership(None).await.expect("another node takes over");
+    let late = consensus.propose_under(&token, Bytes::from("too late"), TIMEOUT).await;
     assert_eq!(late, Err(ProposeError::NoLeader));
-    cluster.members[&former].propose("by anybody").await.expect("the next leader takes it");
-    assert_eq!(cluster.members[&former].lines(), ["in time", "by anybody"]);
+    cluster.members[&former]
+        .propose("unrestricted")
+        .await
+        .expect("the next leader accepts an unrestricted proposal");
+    assert_eq!(cluster.members[&former].lines(), ["in time", "unrestricted"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_graceful_shutdown_hands_leadership_over() {
-    let mut cluster = Cluster::founded(3).await;
+async fn graceful_shutdown_transfers_leadership() {
+    let mut cluster = Cluster::bootstrap(3).await;
     let first = cluster.leader().await;
     let term = cluster.members[&first].status().term;
     cluster.stop(first).await;
     for member in cluster.members.values() {
-        assert_ne!(member.consensus.leader(), Some(first), "the others know a new leader when it ends");
+        assert_ne!(
+            member.consensus.leader(),
+            Some(first),
+            "leadership should move before the shutdown completes"
+        );
     }
     let next = cluster.leader().await;
     assert!(cluster.members[&next].status().term > term);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_state_machine_refuses_halts_and_says_why() {
-    let cluster = Cluster::founded(3).await;
+async fn state_machine_error_halts_node_with_reason() {
+    let cluster = Cluster::bootstrap(3).await;
     let follower = cluster.follower().await;
     let leader = cluster.leader().await;
-    cluster.members[&leader].propose(&format!("halt {follower}")).await.expect("the others apply it");
+    cluster.members[&leader].propose(&format!("halt {follower}")).await.expect("the other nodes apply it");
     let halted = &cluster.members[&follower].consensus;
-    assert_eq!(halted.halted().await.reason, "told to halt");
+    assert_eq!(halted.halted().await.reason, "halt requested");
     assert_eq!(halted.status().role, Role::Halted);
-    let refused = halted.propose(Bytes::from("x"), PATIENCE).await;
-    assert!(matches!(refused, Err(ProposeError::Halted(halt)) if halt.reason == "told to halt"));
-    cluster.members[&leader].propose("the others go on").await.expect("two are a majority");
+    let result = halted.propose(Bytes::from("x"), TIMEOUT).await;
+    assert!(matches!(result, Err(ProposeError::Halted(halt)) if halt.reason == "halt requested"));
+    cluster.members[&leader].propose("after the halt").await.expect("two nodes form a quorum");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_oversized_payload_is_refused_and_the_largest_possible_is_not() {
-    let cluster = Cluster::founded(3).await;
+async fn enforces_payload_size_limit() {
+    let cluster = Cluster::bootstrap(3).await;
     let follower = &cluster.members[&cluster.follower().await].consensus;
-    let refused = follower.propose(Bytes::from(vec![b'x'; PAYLOAD_BYTES_MAX + 1]), PATIENCE).await;
-    assert!(matches!(refused, Err(ProposeError::TooLarge { limit_bytes: PAYLOAD_BYTES_MAX, .. })));
-    follower.propose(Bytes::from(vec![b'x'; PAYLOAD_BYTES_MAX]), PATIENCE).await.expect("it is applied");
-    cluster.converged(1).await;
+    let result = follower.propose(Bytes::from(vec![b'x'; PAYLOAD_BYTES_MAX + 1]), TIMEOUT).await;
+    assert!(matches!(result, Err(ProposeError::TooLarge { limit_bytes: PAYLOAD_BYTES_MAX, .. })));
+    follower.propose(Bytes::from(vec![b'x'; PAYLOAD_BYTES_MAX]), TIMEOUT).await.expect("proposal applies");
+    cluster.wait_for_convergence(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_node_is_a_cluster_too() {
-    let mut cluster = Cluster::founded(1).await;
-    cluster.members[&1].propose("alone").await.expect("it is applied");
-    assert!(cluster.members[&1].consensus.leader_token().is_some_and(|token| token.holds()));
+async fn single_node_cluster_works() {
+    let mut cluster = Cluster::bootstrap(1).await;
+    cluster.members[&1].propose("alone").await.expect("proposal applies");
+    assert!(cluster.members[&1].consensus.leader_token().is_some_and(|token| token.is_valid()));
     cluster.stop(1).await;
     cluster.start(1).await;
-    let next = cluster.members[&1].propose("again").await.expect("it is applied");
+    let next = cluster.members[&1].propose("again").await.expect("proposal applies");
     assert_eq!(next.outcome, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_shut_down_frees_its_directory_though_handles_are_held() {
-    let mut cluster = Cluster::founded(3).await;
+async fn shutdown_releases_directory_while_handles_exist() {
+    let mut cluster = Cluster::bootstrap(3).await;
     let held = cluster.members[&2].consensus.clone();
     cluster.stop(2).await;
     cluster.start(2).await;
-    cluster.members[&2].propose("again").await.expect("it is applied");
-    let refused = held.propose(Bytes::from("x"), PATIENCE).await;
-    assert!(matches!(refused, Err(ProposeError::Halted(_))), "{refused:?}");
+    cluster.members[&2].propose("again").await.expect("proposal applies");
+    let result = held.propose(Bytes::from("x"), TIMEOUT).await;
+    assert!(matches!(result, Err(ProposeError::Halted(_))), "{result:?}");
 }
 
-/// A follower that gave up each call as soon as it had the outcome from its own apply was cut off by the leader's
-/// HTTP/2 as an abuser: the calls in flight were lost, and waited for their deadline.
+/// If a follower cancelled each forwarding call once it had applied the entry, the leader's HTTP/2 reset
+/// flood protection would close the connection, and the calls in flight would wait for their deadline.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_burst_through_a_follower_loses_no_connection() {
-    let cluster = Cluster::founded(3).await;
+async fn burst_via_follower_keeps_connection() {
+    let cluster = Cluster::bootstrap(3).await;
     let follower = cluster.follower().await;
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..64_u64 {
         let consensus = cluster.members[&follower].consensus.clone();
         writers.spawn(async move {
             for number in 0..40 {
-                consensus
-                    .propose(Bytes::from(format!("{writer}-{number}")), PATIENCE)
-                    .await
-                    .expect("applied");
+                consensus.propose(Bytes::from(format!("{writer}-{number}")), TIMEOUT).await.expect("applied");
             }
         });
     }

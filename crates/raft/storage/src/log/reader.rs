@@ -1,4 +1,4 @@
-//! Reads the log: its newest part from memory, the rest from disk.
+//! Reads the log: recent entries from memory, older ones from disk.
 
 use super::Shared;
 use super::record;
@@ -19,14 +19,14 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// One replication request carries no more payload than this, so that a message stays well below its limit.
+/// Maximum payload of one replication request, which keeps messages well below their size limit.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
-/// How much is read at once for apply.
+/// Size of one read for apply.
 const APPLY_BYTES: usize = 4 << 20;
-/// How many may wait to read from disk.
-const WAITING_MAX: usize = 64;
+/// Capacity of the disk reader's queue.
+const QUEUE_CAPACITY: usize = 64;
 
-/// Reads the log. Sees an entry from the moment `append` returns.
+/// A log reader. An entry is visible as soon as `append` returns.
 pub struct LogReader<F: FileSystem + 'static = ReservedDisk> {
     shared: Arc<Shared<F>>,
 }
@@ -36,7 +36,8 @@ impl<F: FileSystem + 'static> LogReader<F> {
         Self { shared }
     }
 
-    /// The first entries of `range` that the log has, until they exceed `bytes_max`; at least one if there is any.
+    /// Returns the first available entries of `range`, until they exceed `bytes_max`. Returns at least one if
+    /// any exists.
     async fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let bytes_max = if buggify!(ReadsOneEntry) { 1 } else { bytes_max };
         loop {
@@ -55,7 +56,7 @@ impl<F: FileSystem + 'static> LogReader<F> {
             };
             match self.read_disk(on_disk.clone(), bytes_max).await {
                 Ok(entries) => return Ok(entries),
-                // The entries were purged or written over while they were read: look again.
+                // The entries were purged or overwritten during the read, so retry.
                 Err(_) if self.shared.tail.read().clip(&on_disk) != on_disk => {}
                 Err(error) => return Err(error),
             }
@@ -123,25 +124,25 @@ impl<F: FileSystem + 'static> RaftLogReader<TypeConfig> for LogReader<F> {
     }
 }
 
-/// Entries that are wanted from disk.
+/// A request to read entries from disk.
 pub(super) struct Request {
     range: Range<u64>,
     bytes_max: usize,
     done: Done<Vec<Entry>>,
 }
 
-/// Starts what reads from the engine. It is one per engine, on a thread of its own, because the engine keeps the last block
-/// it read per thread and takes it for the block of any other engine that has one at the same place.
+/// Starts the disk reader. Each engine needs its own thread, because raft-engine caches the last block per
+/// thread and would mistake it for another engine's block at the same position.
 pub(super) fn start<F: FileSystem + 'static>(
     workers: &dyn Workers,
     engine: Arc<Engine<F>>,
     sealer: Sealer,
 ) -> io::Result<Worker<Request>> {
-    Worker::start(workers, "log-reader", WAITING_MAX, |mut requests| async move {
+    Worker::start(workers, "log-reader", QUEUE_CAPACITY, |mut requests| async move {
         while let Some(Request { range, bytes_max, done }) = requests.recv().await {
             let read = || read_engine(&engine, &sealer, range, bytes_max);
             let entries = catch_unwind(AssertUnwindSafe(read));
-            // Who asked may have gone away.
+            // The caller may have been dropped.
             let _ = done.send(entries.unwrap_or_else(|panic| Err(invalid(panic_text(panic.as_ref())))));
         }
     })

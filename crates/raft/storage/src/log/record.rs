@@ -1,7 +1,8 @@
-//! What the log engine stores: one region with entries, and five keys beside them.
+//! The log's layout in raft-engine: one region with the entries and five metadata keys.
 //!
-//! An entry is its index (u64le) and its message, sealed for that index where there is a key (`barque-seal`). The keys name positions
-//! and members only, and are stored as they are.
+//! An entry is its index (u64le) followed by its message, which is sealed to that index if a key is
+//! configured (`barque-seal`). The metadata keys hold only positions and member IDs, and are stored in
+//! plaintext.
 
 use crate::types::{DirectoryIdentity, Entry, LogId, Vote};
 use crate::wire;
@@ -28,20 +29,21 @@ pub(super) enum RecordError {
 /// The engine can hold many Raft groups; Barque has one.
 pub(super) const REGION: u64 = 1;
 
-/// The identity of the directory: its id (u64le), then 1 if it is established and 0 if not.
+/// Key of the directory identity: its ID (u64le), then 1 if it is established and 0 otherwise.
 pub(super) const IDENTITY: &[u8] = b"identity";
-/// A vote.
+/// Key of the vote.
 pub(super) const VOTE: &[u8] = b"vote";
-/// The last entry known to be committed. A hint: it may be older than the truth.
+/// Key of the last entry known to be committed. This is a hint and may be stale.
 pub(super) const COMMITTED: &[u8] = b"committed";
-/// The last entry that is no longer in the log.
+/// Key of the last purged entry.
 pub(super) const PURGED: &[u8] = b"purged";
-/// Entries from this index on are void although the engine still has them: it removes a tail only when it writes over it.
+/// Key of the first truncated index. raft-engine keeps a truncated tail until it is overwritten, so entries
+/// from this index on must be ignored.
 pub(super) const VOID_FROM: &[u8] = b"void_from";
 
 const INDEX_BYTES: usize = 8;
 
-/// Tells the engine where an entry stands: its index leads its bytes.
+/// Lets raft-engine read an entry's index from its first bytes.
 pub(super) struct Record;
 
 impl MessageExt for Record {
@@ -50,7 +52,7 @@ impl MessageExt for Record {
     fn index(record: &BytesValue) -> u64 {
         let prefix = record.value.first_chunk::<INDEX_BYTES>();
         u64::from_le_bytes(
-            *prefix.expect("encode() writes the index first, and the engine checked the bytes"),
+            *prefix.expect("encode() writes the index first, and the engine has verified the checksum"),
         )
     }
 }
@@ -65,24 +67,24 @@ pub(super) fn encode(entry: &Entry, sealer: &Sealer) -> BytesValue {
     BytesValue { value, ..BytesValue::default() }
 }
 
-/// Decodes an entry; says what does not fit.
+/// Decodes an entry, or describes why it is invalid.
 pub(super) fn decode(record: BytesValue, sealer: &Sealer) -> Result<Entry, RecordError> {
     let mut value = record.value;
     let Some((index, sealed)) = value.split_first_chunk_mut::<INDEX_BYTES>() else {
         return Err(RecordError::Truncated("log"));
     };
-    let text = sealer.open(sealed, index)?;
-    let bytes = Bytes::from(value).slice(INDEX_BYTES + text.start..INDEX_BYTES + text.end);
+    let plaintext = sealer.open(sealed, index)?;
+    let bytes = Bytes::from(value).slice(INDEX_BYTES + plaintext.start..INDEX_BYTES + plaintext.end);
     let message = proto::LogEntry::decode(bytes)?;
     Ok(wire::read_entry(message)?)
 }
 
-/// Adds a key with a vote to a batch.
+/// Adds the vote to a batch.
 pub(super) fn put_vote(batch: &mut LogBatch, vote: &Vote) -> raft_engine::Result<()> {
     batch.put(REGION, VOTE.to_vec(), wire::vote(vote).encode_to_vec())
 }
 
-/// Adds a key with a log id to a batch.
+/// Adds a log ID under `key` to a batch.
 pub(super) fn put_log_id(batch: &mut LogBatch, key: &[u8], id: &LogId) -> raft_engine::Result<()> {
     batch.put(REGION, key.to_vec(), wire::log_id(id).encode_to_vec())
 }
@@ -93,19 +95,19 @@ pub(super) fn read_vote(bytes: &[u8]) -> Result<Vote, RecordError> {
     Ok(wire::read_vote(Some(message))?)
 }
 
-/// Decodes a log id.
+/// Decodes a log ID.
 pub(super) fn read_log_id(bytes: &[u8]) -> Result<LogId, RecordError> {
     let message = proto::LogId::decode(bytes)?;
     Ok(wire::read_log_id(message)?)
 }
 
-/// Adds the identity of the directory to a batch.
+/// Adds the directory identity to a batch.
 pub(super) fn put_identity(batch: &mut LogBatch, identity: DirectoryIdentity) -> raft_engine::Result<()> {
     let bytes = [&identity.id.to_le_bytes()[..], &[u8::from(identity.is_established)]].concat();
     batch.put(REGION, IDENTITY.to_vec(), bytes)
 }
 
-/// Decodes the identity of the directory.
+/// Decodes the directory identity.
 pub(super) fn read_identity(bytes: &[u8]) -> Result<DirectoryIdentity, RecordError> {
     let Some((id, [is_established, ..])) = bytes.split_first_chunk::<8>() else {
         return Err(RecordError::Truncated("identity"));

@@ -1,4 +1,4 @@
-//! Opens the log: checks its files, lets the engine read them, and reads every entry once.
+//! Log recovery: verifies the files, opens the engine, and reads every entry once.
 
 use super::record::{self, COMMITTED, IDENTITY, PURGED, REGION, RecordError, VOID_FROM, VOTE};
 use super::scan;
@@ -23,22 +23,22 @@ enum Corruption {
     Read { index: u64, source: raft_engine::Error },
     #[error("entry {index}: {source}")]
     Decode { index: u64, source: RecordError },
-    #[error("expected entry {expected}, found entry {found}")]
-    OutOfOrder { expected: u64, found: u64 },
+    #[error("expected entry {expected}, found entry {last_id}")]
+    OutOfOrder { expected: u64, last_id: u64 },
 }
 
-/// Small files, so that purging gives space back soon.
+/// Target log file size. Small files let log compaction free space promptly.
 const FILE_BYTES: u64 = 32 << 20;
-/// Files are removed when there is more than this of them.
+/// Total log size above which obsolete files are removed.
 const PURGE_THRESHOLD_BYTES: u64 = 2 * FILE_BYTES;
-/// How much is read at once while checking entries.
+/// Size of one read while verifying entries.
 const CHECK_BYTES: usize = 8 << 20;
-/// The engine locks its directory too. Its lock may outlive ours in a dying process for a moment.
+/// raft-engine has its own directory lock, which a dying process may hold slightly longer than Barque's.
 const ENGINE_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Opens the engine in `dir` and recovers what it holds.
+/// Opens the engine in `dir` and recovers its contents.
 ///
-/// It reads on a thread of its own, for the reason that [`super::reader::start`] gives.
+/// Reads on a separate thread, for the reason given at [`super::reader::start`].
 pub(super) fn open<F: FileSystem + 'static>(
     dir: &Path,
     file_system: Arc<F>,
@@ -75,8 +75,9 @@ fn recover<F: FileSystem>(
     let last = check_entries(&engine, sealer, purged.as_ref(), void_from)
         .map_err(|error| corrupt_log(error.to_string()))?;
     let start = engine.first_index(REGION).unwrap_or(0).max(tail::end(purged.as_ref()));
-    // Earlier releases could store a committed index ahead of the log. It is only a hint, so fall back to one that is certain: the
-    // last entry is not, because the missing range may have been a snapshot that supersedes it.
+    // Earlier releases could store a committed index ahead of the log. It is only a hint, so fall back to the
+    // purged index, which is certainly committed. The last entry may not be, because the missing range may
+    // have been a snapshot that supersedes it.
     let committed = committed.filter(|committed| committed.index < tail::end(last.as_ref())).or(purged);
     let mut tail = Tail::recovered(vote, committed, purged, last.or(purged), start);
     let identity = engine.get(REGION, IDENTITY).map(|bytes| record::read_identity(&bytes));
@@ -85,8 +86,8 @@ fn recover<F: FileSystem>(
 }
 
 fn open_engine<F: FileSystem>(dir: &Path, file_system: Arc<F>) -> Result<Engine<F>, OpenError> {
-    let refused = |reason: String| OpenError::Engine { dir: dir.to_owned(), reason };
-    let path = dir.to_str().ok_or_else(|| refused("the path is not UTF-8".to_owned()))?;
+    let engine_error = |reason: String| OpenError::Engine { dir: dir.to_owned(), reason };
+    let path = dir.to_str().ok_or_else(|| engine_error("the path is not UTF-8".to_owned()))?;
     let config = Config {
         dir: path.to_owned(),
         recovery_mode: RecoveryMode::AbsoluteConsistency,
@@ -94,7 +95,7 @@ fn open_engine<F: FileSystem>(dir: &Path, file_system: Arc<F>) -> Result<Engine<
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(FILE_BYTES),
         purge_threshold: ReadableSize(PURGE_THRESHOLD_BYTES),
-        // A recycled file holds old records behind the new ones, which the scan would have to tell apart.
+        // A recycled file has stale records after the new ones, which the scan would have to distinguish.
         enable_log_recycle: false,
         ..Config::default()
     };
@@ -106,13 +107,13 @@ fn open_engine<F: FileSystem>(dir: &Path, file_system: Arc<F>) -> Result<Engine<
             Ok(Err(error)) if error.to_string().contains("lock") && since.elapsed() < ENGINE_LOCK_TIMEOUT => {
                 std::thread::sleep(Duration::from_millis(50));
             }
-            Ok(Err(error)) => return Err(refused(error.to_string())),
-            Err(panic) => return Err(refused(panic_text(panic.as_ref()))),
+            Ok(Err(error)) => return Err(engine_error(error.to_string())),
+            Err(panic) => return Err(engine_error(panic_text(panic.as_ref()))),
         }
     }
 }
 
-/// Reads all entries: the engine itself checks an entry only when somebody asks for it. Returns the last one.
+/// Reads all entries, because the engine verifies an entry only when it is read. Returns the last one.
 fn check_entries<F: FileSystem>(
     engine: &Engine<F>,
     sealer: &Sealer,
@@ -127,7 +128,7 @@ fn check_entries<F: FileSystem>(
     if purged.is_some() && next < end && first > tail::end(purged) {
         return Err(Corruption::Gap { first: tail::end(purged), last: first - 1 });
     }
-    let mut found = None;
+    let mut last_id = None;
     while next < end {
         let mut records = Vec::new();
         engine
@@ -137,11 +138,11 @@ fn check_entries<F: FileSystem>(
             let entry = record::decode(record, sealer)
                 .map_err(|source| Corruption::Decode { index: next, source })?;
             if entry.log_id.index != next {
-                return Err(Corruption::OutOfOrder { expected: next, found: entry.log_id.index });
+                return Err(Corruption::OutOfOrder { expected: next, last_id: entry.log_id.index });
             }
-            found = Some(entry.log_id);
+            last_id = Some(entry.log_id);
             next += 1;
         }
     }
-    Ok(found)
+    Ok(last_id)
 }

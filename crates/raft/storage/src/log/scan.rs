@@ -1,13 +1,18 @@
-//! Reads the engine's files before the engine does, because the engine repairs silently: it cuts the newest file at
-//! the first record that it cannot read, no matter why and what follows. So a torn record is cut here, and the engine may cut nothing.
-//! Nor may it find a file without its header: it would go on in that one in an older format, which nobody here reads.
+//! Verifies the log files before raft-engine opens them.
 //!
-//! **Rule:** each record is synced before the next is written, so at most the last one can be torn. A wrong record
-//! that any right record follows was acknowledged, and is damage: the open stops. A wrong record at the very end was
-//! not acknowledged, or no difference can be seen; it is cut.
+//! The engine repairs silently: it truncates the newest file at the first unreadable record, whatever the
+//! cause and whatever follows. Torn records are therefore truncated here, and the engine is not allowed to
+//! truncate. It must also never find a file without a header, because it would continue that file in an older
+//! format that this module cannot read.
 //!
-//! The format (raft-engine 0.4, version 2): a header of magic, version and alignment; then records of
-//! `(length << 8 | compression): u64be, footer offset: u64be, entries, crc32: u32le, items, (crc32 ^ file number): u32le`.
+//! **Rule:** each record is synced before the next is written, so only the last one can be torn. An invalid
+//! record followed by a valid one was acknowledged and is corruption, which fails the open. An invalid record
+//! at the very end was not acknowledged, or is indistinguishable from one that was not, and is truncated.
+//!
+//! The format (raft-engine 0.4, version 2) is a header of magic, version and alignment, followed by records
+//! of
+//! `(length << 8 | compression): u64be, footer offset: u64be, entries, crc32: u32le, items, (crc32 ^ file
+//! number): u32le`.
 
 use crate::error::OpenError;
 use raft_engine::env::{FileSystem, Handle as _, Permission};
@@ -18,14 +23,14 @@ use std::sync::Arc;
 
 const FILE_HEADER_BYTES: usize = 53 + 8 + 8;
 const FILE_MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-";
-/// Where the version stands in the header, and which it is.
+/// Offset of the format version in the header.
 const VERSION_OFFSET: usize = 53;
 const VERSION: u64 = 2;
 const RECORD_HEADER_BYTES: usize = 16;
 const CHECKSUM_BYTES: usize = 4;
 
-/// Checks all files of the engine in `dir`, cuts off what follows the last right record, and removes a newest file that was not begun:
-/// one without a header, and so without a record.
+/// Verifies all log files in `dir`, truncates anything after the last valid record, and removes the newest
+/// file if it has no header and hence no records.
 pub(super) fn verify<F: FileSystem>(file_system: &F, dir: &Path) -> Result<(), OpenError> {
     let mut torn = Vec::new();
     for suffix in [".raftlog", ".rewrite"] {
@@ -39,21 +44,21 @@ pub(super) fn verify<F: FileSystem>(file_system: &F, dir: &Path) -> Result<(), O
             }
         }
     }
-    // Not before all files are checked: where there is damage, they are left as they are.
+    // Repair only after all files have been verified, so that a corrupt log is left untouched.
     for (path, end) in &torn {
-        let mended = if *end == 0 { file_system.delete(path) } else { cut(file_system, path, *end) };
-        mended.map_err(OpenError::io(path))?;
+        let repaired = if *end == 0 { file_system.delete(path) } else { truncate(file_system, path, *end) };
+        repaired.map_err(OpenError::io(path))?;
     }
     Ok(())
 }
 
-fn cut<F: FileSystem>(file_system: &F, path: &Path, end: usize) -> io::Result<()> {
+fn truncate<F: FileSystem>(file_system: &F, path: &Path, end: usize) -> io::Result<()> {
     let handle = file_system.open(path, Permission::ReadWrite)?;
     handle.truncate(end)?;
     handle.sync()
 }
 
-/// File numbers and paths, oldest first.
+/// Returns the numbers and paths of the files with `suffix`, oldest first.
 fn files(dir: &Path, suffix: &str) -> Result<Vec<(u64, PathBuf)>, OpenError> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).map_err(OpenError::io(dir))? {
@@ -76,16 +81,16 @@ fn read<F: FileSystem>(file_system: &F, path: &Path) -> Result<Vec<u8>, OpenErro
     Ok(bytes)
 }
 
-/// Answers with where the right records of a file end: at 0 if it does not even have its header.
+/// Returns the offset at which a file's valid records end, or 0 if it has no header.
 fn verify_file(path: &Path, bytes: &[u8], number: u64, newest: bool) -> Result<usize, OpenError> {
-    let whole_header = has_header(bytes);
-    let mut offset = if whole_header { FILE_HEADER_BYTES } else { 0 };
-    while whole_header && offset < bytes.len() {
+    let is_header_valid = has_header(bytes);
+    let mut offset = if is_header_valid { FILE_HEADER_BYTES } else { 0 };
+    while is_header_valid && offset < bytes.len() {
         let Some(length) = record_length(&bytes[offset..], number) else { break };
         offset += length;
     }
     let rest = &bytes[offset..];
-    if whole_header && rest.is_empty() {
+    if is_header_valid && rest.is_empty() {
         return Ok(offset);
     }
     let corrupt = |reason: &str| OpenError::Corrupt {
@@ -96,17 +101,17 @@ fn verify_file(path: &Path, bytes: &[u8], number: u64, newest: bool) -> Result<u
     if !newest {
         return Err(corrupt("a record does not match its checksum, and newer files follow"));
     }
-    if !whole_header && bytes.iter().skip(FILE_HEADER_BYTES).any(|byte| *byte != 0) {
-        return Err(corrupt("its header is damaged, and something follows it"));
+    if !is_header_valid && bytes.iter().skip(FILE_HEADER_BYTES).any(|byte| *byte != 0) {
+        return Err(corrupt("the file header is corrupt, and data follows it"));
     }
-    // The engine allocates ahead: zeros are no record.
+    // The engine preallocates files, so trailing zeros are not a record.
     if rest.iter().all(|byte| *byte == 0) {
         return Ok(offset);
     }
     if (1..rest.len()).any(|skipped| record_length(&rest[skipped..], number).is_some()) {
         return Err(corrupt("a record does not match its checksum, and acknowledged records follow it"));
     }
-    tracing::warn!(file = %path.display(), offset, "cutting a torn record off the end of the log");
+    tracing::warn!(file = %path.display(), offset, "truncating a torn record at the end of the log");
     Ok(offset)
 }
 
@@ -115,7 +120,7 @@ fn has_header(bytes: &[u8]) -> bool {
     bytes.starts_with(FILE_MAGIC) && version.is_some_and(|version| u64::from_be_bytes(*version) == VERSION)
 }
 
-/// Length of the record at the beginning of `bytes`; none if it does not match its checksums.
+/// Returns the length of the record at the start of `bytes`, or `None` if it fails its checksums.
 fn record_length(bytes: &[u8], file_number: u64) -> Option<usize> {
     let length_and_type = u64::from_be_bytes(*bytes.first_chunk::<8>()?);
     let compression = length_and_type & 0xff;
@@ -126,11 +131,12 @@ fn record_length(bytes: &[u8], file_number: u64) -> Option<usize> {
     }
     let entries = &bytes[RECORD_HEADER_BYTES..footer];
     let signature = u32::try_from(file_number & u64::from(u32::MAX)).ok()?;
-    let right = checked(&bytes[footer..length], signature) && (entries.is_empty() || checked(entries, 0));
-    right.then_some(length)
+    let is_valid = has_valid_checksum(&bytes[footer..length], signature)
+        && (entries.is_empty() || has_valid_checksum(entries, 0));
+    is_valid.then_some(length)
 }
 
-fn checked(block: &[u8], signature: u32) -> bool {
+fn has_valid_checksum(block: &[u8], signature: u32) -> bool {
     let Some((content, checksum)) = block.split_last_chunk::<CHECKSUM_BYTES>() else { return false };
     !content.is_empty() && crc_fast::crc32_iso_hdlc(content) == u32::from_le_bytes(*checksum) ^ signature
 }

@@ -1,4 +1,5 @@
-//! The worker that writes the log: takes what has gathered, writes it as one batch, syncs once, then answers all.
+//! The log writer, which performs group commit: it writes all queued changes as one batch, syncs once, then
+//! acknowledges them.
 
 use super::Shared;
 use super::record::{self, COMMITTED, PURGED, REGION, VOID_FROM};
@@ -16,34 +17,34 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
 
-/// One batch takes no more changes than this, so that the first of them does not wait for ever.
+/// Maximum number of changes per batch, which bounds the latency of the first.
 const BATCH_CHANGES_MAX: usize = 1024;
-/// One batch takes no more payload than this.
+/// Maximum payload size of a batch, in bytes.
 const BATCH_BYTES_MAX: usize = 16 << 20;
-/// After this much silence the committed index is written. It is a hint for the next start; and as a valid record
-/// after everything that was acknowledged, it lets the next start tell a damaged record from a torn one.
-const SEAL_AFTER: Duration = Duration::from_millis(50);
+/// Idle time after which the committed index is written. It is a hint for the next start. As a valid record
+/// after all acknowledged ones, it also lets recovery distinguish a corrupt record from a torn one.
+const COMMIT_MARKER_DELAY: Duration = Duration::from_millis(50);
 
-/// What to change, and whom to tell when the change is on disk.
+/// A change to the log, with the channel to notify once it is durable.
 pub(super) enum Change {
-    /// Add entries at the end.
+    /// Appends entries.
     Append(Vec<Entry>, IOFlushed<TypeConfig>),
-    /// Keep a vote.
+    /// Stores a vote.
     Vote(Vote, Done<()>),
-    /// Store the identity of the directory.
+    /// Stores the directory identity.
     Identity(DirectoryIdentity, Done<()>),
-    /// Void all entries after this one.
+    /// Truncates all entries after this one.
     TruncateAfter(Option<LogId>, Done<()>),
-    /// Remove all entries up to this one.
+    /// Log compaction: removes all entries up to and including this one.
     Purge(LogId, Done<()>),
 }
 
-/// Runs until the last sender is gone, or the disk fails.
+/// Runs until the last sender is dropped or the disk fails.
 pub(super) async fn run<F: FileSystem + 'static>(shared: Arc<Shared<F>>, mut changes: Receiver<Change>) {
-    let mut unsealed = false;
+    let mut needs_commit_marker = false;
     loop {
-        let next = if unsealed {
-            tokio::time::timeout(SEAL_AFTER, changes.recv()).await
+        let next = if needs_commit_marker {
+            tokio::time::timeout(COMMIT_MARKER_DELAY, changes.recv()).await
         } else {
             Ok(changes.recv().await)
         };
@@ -51,58 +52,58 @@ pub(super) async fn run<F: FileSystem + 'static>(shared: Arc<Shared<F>>, mut cha
             Ok(Some(first)) => first,
             Ok(None) => break,
             Err(_elapsed) => {
-                unsealed = false;
-                if let Err(fatal) = seal(&shared) {
+                needs_commit_marker = false;
+                if let Err(fatal) = write_commit_marker(&shared) {
                     return stop(&shared, fatal, Vec::new(), changes).await;
                 }
                 continue;
             }
         };
-        let gathered = gather(first, &mut changes);
-        match write(&shared, &gathered) {
+        let pending = collect_batch(first, &mut changes);
+        match write(&shared, &pending) {
             Ok(purged) => {
-                for change in gathered {
-                    answer(change, Ok(()));
+                for change in pending {
+                    acknowledge(change, Ok(()));
                 }
-                unsealed = true;
+                needs_commit_marker = true;
                 if purged {
                     remove_files(&shared);
                 }
             }
-            Err(fatal) => return stop(&shared, fatal, gathered, changes).await,
+            Err(fatal) => return stop(&shared, fatal, pending, changes).await,
         }
     }
-    if unsealed && let Err(fatal) = seal(&shared) {
+    if needs_commit_marker && let Err(fatal) = write_commit_marker(&shared) {
         stop(&shared, fatal, Vec::new(), changes).await;
     }
 }
 
-fn gather(first: Change, changes: &mut Receiver<Change>) -> Vec<Change> {
-    let mut bytes = weight(&first);
-    let mut gathered = vec![first];
-    while gathered.len() < BATCH_CHANGES_MAX && bytes < BATCH_BYTES_MAX && !buggify!(WritesOneChange) {
+fn collect_batch(first: Change, changes: &mut Receiver<Change>) -> Vec<Change> {
+    let mut bytes = payload_bytes(&first);
+    let mut pending = vec![first];
+    while pending.len() < BATCH_CHANGES_MAX && bytes < BATCH_BYTES_MAX && !buggify!(WritesOneChange) {
         let Ok(next) = changes.try_recv() else { break };
-        bytes += weight(&next);
-        gathered.push(next);
+        bytes += payload_bytes(&next);
+        pending.push(next);
     }
-    gathered
+    pending
 }
 
-fn weight(change: &Change) -> usize {
+fn payload_bytes(change: &Change) -> usize {
     match change {
         Change::Append(entries, _) => entries.iter().map(tail::payload_bytes).sum(),
         Change::Vote(..) | Change::Identity(..) | Change::TruncateAfter(..) | Change::Purge(..) => 0,
     }
 }
 
-/// Writes and syncs all changes as one record of the engine, in their order. Returns whether entries were purged.
-fn write<F: FileSystem>(shared: &Shared<F>, gathered: &[Change]) -> Result<bool, Fatal> {
-    let mut batch = LogBatch::with_capacity(gathered.len());
+/// Writes and syncs all changes, in order, as one engine record. Returns whether entries were purged.
+fn write<F: FileSystem>(shared: &Shared<F>, pending: &[Change]) -> Result<bool, Fatal> {
+    let mut batch = LogBatch::with_capacity(pending.len());
     let mut written_end = None;
     let mut voted = shared.tail.read().vote;
     let mut identity = shared.tail.read().identity;
     let mut purged = false;
-    for change in gathered {
+    for change in pending {
         match change {
             Change::Append(entries, _) => {
                 let records: Vec<_> =
@@ -110,7 +111,7 @@ fn write<F: FileSystem>(shared: &Shared<F>, gathered: &[Change]) -> Result<bool,
                 batch
                     .add_entries::<record::Record>(REGION, &records)
                     .map_err(|error| shared.fatal(&error))?;
-                // What was void before this is now written over.
+                // These entries overwrite any truncated tail.
                 batch.delete(REGION, VOID_FROM.to_vec());
                 written_end = entries.last().map(|entry| entry.log_id.index + 1).or(written_end);
             }
@@ -140,12 +141,12 @@ fn write<F: FileSystem>(shared: &Shared<F>, gathered: &[Change]) -> Result<bool,
     tail.vote = voted;
     tail.identity = identity;
     if let Some(end) = written_end {
-        tail.written(end);
+        tail.mark_written(end);
     }
     Ok(purged)
 }
 
-/// Purging writes the keys again, so that no file is kept for their sake.
+/// Adds a purge to a batch. The metadata keys are rewritten so that they do not keep old files alive.
 fn put_purge(
     batch: &mut LogBatch,
     upto: &LogId,
@@ -160,59 +161,60 @@ fn put_purge(
     record::put_log_id(batch, COMMITTED, committed)
 }
 
-fn seal<F: FileSystem>(shared: &Shared<F>) -> Result<(), Fatal> {
+fn write_commit_marker<F: FileSystem>(shared: &Shared<F>) -> Result<(), Fatal> {
     let Some(committed) = shared.tail.read().committed_on_disk() else { return Ok(()) };
     let mut batch = LogBatch::with_capacity(1);
     record::put_log_id(&mut batch, COMMITTED, &committed).map_err(|error| shared.fatal(&error))?;
     sync(shared, &mut batch)
 }
 
-/// The engine panics when a sync fails, and answers an error when a write does. Both are the end.
+/// Writes and syncs a batch. raft-engine panics if the sync fails and returns an error if the write fails;
+/// both are fatal.
 fn sync<F: FileSystem>(shared: &Shared<F>, batch: &mut LogBatch) -> Result<(), Fatal> {
     match catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, true))) {
         Ok(Ok(_)) => Ok(()),
-        // In the disk's own words.
+        // Report the underlying I/O error directly.
         Ok(Err(raft_engine::Error::Io(error))) => Err(shared.fatal(&error)),
         Ok(Err(error)) => Err(shared.fatal(&error)),
         Err(panic) => {
             let panic = panic_text(panic.as_ref());
-            // What the disk said stands in quotation marks in there.
-            let said = panic.rsplit('"').nth(1).unwrap_or(&panic);
-            Err(shared.fatal(&format!("the disk has failed a sync ({said}); the kernel's log says why")))
+            // The panic message contains the OS error in quotation marks.
+            let cause = panic.rsplit('"').nth(1).unwrap_or(&panic);
+            Err(shared.fatal(&format!("a disk sync failed ({cause}); see the kernel log for details")))
         }
     }
 }
 
 fn remove_files<F: FileSystem>(shared: &Shared<F>) {
-    // Files that stay behind cost space, not correctness: the next purge tries again.
+    // Leftover files only waste space, and the next purge retries.
     if let Ok(Err(error)) = catch_unwind(AssertUnwindSafe(|| shared.engine.purge_expired_files())) {
-        tracing::warn!(%error, "cannot remove old log files");
+        tracing::warn!(%error, "failed to remove old log files");
     }
 }
 
-/// Tells everybody that nothing more will be written.
+/// Records the fatal error and fails all pending and future changes.
 async fn stop<F: FileSystem + 'static>(
     shared: &Arc<Shared<F>>,
     fatal: Fatal,
-    gathered: Vec<Change>,
+    pending: Vec<Change>,
     mut changes: Receiver<Change>,
 ) {
-    tracing::error!(error = %fatal, "the log cannot be written; this node stops");
+    tracing::error!(error = %fatal, "failed to write the log; halting this node");
     let _ = shared.fatal.set(fatal.clone());
-    // Closing the engine would sync again what has just failed to sync. It stays open until the process ends.
+    // Closing the engine would retry the failed sync, so keep it open until the process exits.
     std::mem::forget(Arc::clone(shared));
-    for change in gathered {
-        answer(change, Err(io::Error::other(fatal.clone())));
+    for change in pending {
+        acknowledge(change, Err(io::Error::other(fatal.clone())));
     }
     while let Some(change) = changes.recv().await {
-        answer(change, Err(io::Error::other(fatal.clone())));
+        acknowledge(change, Err(io::Error::other(fatal.clone())));
     }
 }
 
-fn answer(change: Change, result: io::Result<()>) {
+fn acknowledge(change: Change, result: io::Result<()>) {
     match change {
         Change::Append(_, flushed) => flushed.io_completed(result),
-        // Who asked may have gone away; the change is made all the same.
+        // The caller may have been dropped; the change takes effect regardless.
         Change::Vote(_, done)
         | Change::Identity(_, done)
         | Change::TruncateAfter(_, done)
@@ -222,7 +224,7 @@ fn answer(change: Change, result: io::Result<()>) {
     }
 }
 
-/// What a panic said.
+/// Returns the message of a panic payload.
 pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("the log engine panicked").to_owned()

@@ -1,4 +1,4 @@
-//! The worker that has the machine.
+//! The worker that owns the state machine.
 
 use super::{Encode, Machine, Position};
 use crate::error::Halt;
@@ -12,61 +12,61 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// openraft asks for one thing at a time; a few may still overlap.
-const WAITING_MAX: usize = 16;
+/// openraft sends one job at a time, but a few may overlap.
+const QUEUE_CAPACITY: usize = 16;
 
 type Responders = Vec<ApplyResponder<TypeConfig>>;
 
-/// What it is asked.
+/// A request to the apply worker.
 pub(super) enum Job {
-    /// Apply entries; answers those who wait for them.
+    /// Applies entries and returns their responders.
     Apply(Vec<EntryResponder<TypeConfig>>, Done<Responders>),
-    /// Capture the state.
+    /// Captures the state.
     Capture(Done<(SnapshotMeta, Encode)>),
-    /// Replace the state.
+    /// Replaces the state with a snapshot.
     Restore(SnapshotFile, Done<()>),
 }
 
-/// Gives a machine to a worker, which alone calls it from then on.
+/// Starts a worker that takes ownership of `machine`.
 pub(super) fn start<M: Machine>(
     workers: &dyn Workers,
     machine: M,
     position: Arc<RwLock<Position>>,
 ) -> io::Result<Worker<Job>> {
-    Worker::start(workers, "apply", WAITING_MAX, |mut jobs| async move {
-        let mut owner = Owner { machine, position, halt: None };
+    Worker::start(workers, "apply", QUEUE_CAPACITY, |mut jobs| async move {
+        let mut worker = ApplyWorker { machine, position, halt: None };
         while let Some(job) = jobs.recv().await {
-            owner.handle(job);
+            worker.handle(job);
         }
     })
 }
 
-struct Owner<M> {
+struct ApplyWorker<M> {
     machine: M,
     position: Arc<RwLock<Position>>,
-    /// Once halted, nothing more is applied: the machine may be half way through an entry.
+    /// After a halt nothing more is applied, because an entry may have been applied only in part.
     halt: Option<Halt>,
 }
 
-impl<M: Machine> Owner<M> {
+impl<M: Machine> ApplyWorker<M> {
     fn handle(&mut self, job: Job) {
         match job {
-            Job::Apply(entries, done) => drop(done.send(self.guarded(|owner| owner.apply(entries)))),
-            Job::Capture(done) => drop(done.send(self.guarded(|owner| Ok(owner.capture())))),
-            Job::Restore(snapshot, done) => drop(done.send(self.guarded(|owner| owner.restore(&snapshot)))),
+            Job::Apply(entries, done) => drop(done.send(self.guarded(|worker| worker.apply(entries)))),
+            Job::Capture(done) => drop(done.send(self.guarded(|worker| Ok(worker.capture())))),
+            Job::Restore(snapshot, done) => drop(done.send(self.guarded(|worker| worker.restore(&snapshot)))),
         }
     }
 
-    /// A halt or a panic of the machine is final.
+    /// Runs `work` unless the machine has halted. An error or panic halts it permanently.
     fn guarded<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T, Halt>) -> io::Result<T> {
         if let Some(halt) = &self.halt {
             return Err(io::Error::other(halt.clone()));
         }
-        let worked = catch_unwind(AssertUnwindSafe(|| work(self)));
-        let worked =
-            worked.unwrap_or_else(|_| Err(Halt::new("the state machine panicked; the log says where")));
-        worked.map_err(|halt| {
-            tracing::error!(reason = %halt, "the state machine halts");
+        let result = catch_unwind(AssertUnwindSafe(|| work(self)));
+        let result = result
+            .unwrap_or_else(|_| Err(Halt::new("the state machine panicked; see the log for the location")));
+        result.map_err(|halt| {
+            tracing::error!(reason = %halt, "the state machine has halted");
             self.halt = Some(halt.clone());
             io::Error::other(halt)
         })
@@ -103,7 +103,7 @@ impl<M: Machine> Owner<M> {
         let meta = snapshot.meta();
         let index = meta.last_log_id.map_or(0, |id| id.index);
         let unreadable =
-            |error: io::Error| Halt::new(format!("cannot read the snapshot at entry {index}: {error}"));
+            |error: io::Error| Halt::new(format!("failed to read the snapshot at entry {index}: {error}"));
         self.machine.restore(index, &mut snapshot.body().map_err(unreadable)?)?;
         *self.position.write() =
             Position { last_applied: meta.last_log_id, membership: meta.last_membership.clone() };

@@ -1,10 +1,11 @@
-//! The frame of a snapshot file: who and up to where, the compressed state, and a checksum over both.
+//! The snapshot file format: a header with the cluster and log position, the compressed state, and a checksum
+//! over both.
 //!
 //! ```text
 //! magic "BQSNAP\0\1" | header length: u32le | SnapshotHeader | zstd stream | file length: u64le | crc64: u64le | "BQSNAPEN"
 //! ```
-//! The checksum (CRC-64/NVME) covers everything before itself. Where there is a key, all of it lies encrypted on the disk
-//! (`barque-seal`); what is sent to another master is the frame itself.
+//! The checksum (CRC-64/NVME) covers everything before it. If a key is configured, the whole frame is
+//! encrypted on disk (`barque-seal`); other masters receive the decrypted frame.
 
 use crate::types::SnapshotMeta;
 use crate::wire;
@@ -16,27 +17,27 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 
-/// Version of the frame, in the header. A reader refuses a higher one.
+/// Format version stored in the header. Higher versions are rejected.
 pub(crate) const FRAME_VERSION: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"BQSNAP\0\x01";
 const END_MAGIC: &[u8; 8] = b"BQSNAPEN";
 const FOOTER_BYTES: u64 = 24;
-/// A header lists the members: a few hundred bytes each.
+/// Maximum header size. The header lists the members, at a few hundred bytes each.
 const HEADER_BYTES_MAX: u32 = 1 << 20;
-/// Fast, and already a third or less of the plain size.
+/// A fast level that still compresses to a third or less.
 const ZSTD_LEVEL: i32 = 1;
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// What a file says of itself.
+/// The metadata of a snapshot file.
 pub(super) struct Frame {
-    /// What it covers.
+    /// The last log entry and membership in the snapshot.
     pub(super) meta: SnapshotMeta,
-    /// Clusters that this one has taken the place of.
+    /// IDs of the clusters that this one has replaced.
     pub(super) former_cluster_ids: Vec<String>,
 }
 
-/// Writes a whole file and syncs it.
+/// Writes a complete snapshot file and syncs it.
 pub(super) fn write(
     file: File,
     sealer: &Sealer,
@@ -44,7 +45,7 @@ pub(super) fn write(
     encode: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
     let inner = SealedWriter::new(sealer, BufWriter::with_capacity(BUFFER_BYTES, file))?;
-    let mut output = Summing { inner, digest: digest(), length: 0 };
+    let mut output = ChecksumWriter { inner, digest: digest(), length: 0 };
     let header = header.encode_to_vec();
     let header_bytes = u32::try_from(header.len()).map_err(io::Error::other)?;
     output.write_all(MAGIC)?;
@@ -62,21 +63,21 @@ pub(super) fn write(
     file.sync_all()
 }
 
-/// Reads a whole file once, checks it, and says what it covers.
+/// Reads a whole file, verifies it and returns its metadata.
 pub(super) fn verify(file: &Arc<SealedFile>, cluster_id: &str) -> io::Result<Frame> {
     let size = file.size_bytes();
     if size < FOOTER_BYTES {
-        return Err(damaged("it is too short"));
+        return Err(damaged("the file is too short"));
     }
     let mut footer = [0; FOOTER_BYTES as usize];
     file.read_exact_at(&mut footer, size - FOOTER_BYTES)?;
     let (length, rest) = footer.split_at(8);
     let (checksum, end) = rest.split_at(8);
-    if end != END_MAGIC || u64_of(length) != size {
-        return Err(damaged("its end is missing"));
+    if end != END_MAGIC || read_u64(length) != size {
+        return Err(damaged("the footer is missing"));
     }
     let mut digest = digest();
-    let mut reader = At { file: Arc::clone(file), offset: 0, end: size - FOOTER_BYTES + 8 };
+    let mut reader = RangeReader { file: Arc::clone(file), offset: 0, end: size - FOOTER_BYTES + 8 };
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
         let count = reader.read(&mut buffer)?;
@@ -85,37 +86,38 @@ pub(super) fn verify(file: &Arc<SealedFile>, cluster_id: &str) -> io::Result<Fra
         }
         digest.update(&buffer[..count]);
     }
-    if digest.finalize() != u64_of(checksum) {
-        return Err(damaged("it does not match its checksum"));
+    if digest.finalize() != read_u64(checksum) {
+        return Err(damaged("the file does not match its checksum"));
     }
     let (header, _) = read_header(file)?;
     if header.frame_version > FRAME_VERSION {
-        return Err(damaged("it was written by a newer release"));
+        return Err(damaged("the file was written by a newer release"));
     }
     if header.cluster_id != cluster_id {
-        return Err(damaged("it belongs to another cluster"));
+        return Err(damaged("the file belongs to another cluster"));
     }
     let former_cluster_ids = header.former_cluster_ids.clone();
     let meta = wire::read_snapshot_meta(header).map_err(|error| damaged(&error.to_string()))?;
     Ok(Frame { meta, former_cluster_ids })
 }
 
-/// The state within a verified file.
+/// Returns a reader for the decompressed state in a verified file.
 pub(super) fn body(file: &Arc<SealedFile>) -> io::Result<impl Read + Send + use<>> {
     let size = file.size_bytes();
     let (_, start) = read_header(file)?;
-    let at = At { file: Arc::clone(file), offset: start, end: size.saturating_sub(FOOTER_BYTES) };
-    zstd::Decoder::new(BufReader::with_capacity(BUFFER_BYTES, at))
+    let reader =
+        RangeReader { file: Arc::clone(file), offset: start, end: size.saturating_sub(FOOTER_BYTES) };
+    zstd::Decoder::new(BufReader::with_capacity(BUFFER_BYTES, reader))
 }
 
-/// The header and where the body begins.
+/// Returns the header and the offset of the body.
 fn read_header(file: &SealedFile) -> io::Result<(proto::SnapshotHeader, u64)> {
     let mut prefix = [0; 12];
     file.read_exact_at(&mut prefix, 0)?;
     let (magic, length) = prefix.split_at(8);
     let length = length.first_chunk::<4>().map_or(0, |bytes| u32::from_le_bytes(*bytes));
     if magic != MAGIC || length > HEADER_BYTES_MAX {
-        return Err(damaged("it does not begin as a snapshot does"));
+        return Err(damaged("the file has no valid snapshot header"));
     }
     let mut header = vec![0; length as usize];
     file.read_exact_at(&mut header, 12)?;
@@ -128,7 +130,7 @@ fn digest() -> Digest {
     Digest::new(CrcAlgorithm::Crc64Nvme)
 }
 
-fn u64_of(bytes: &[u8]) -> u64 {
+fn read_u64(bytes: &[u8]) -> u64 {
     bytes.first_chunk::<8>().map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
@@ -136,13 +138,13 @@ fn damaged(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_owned())
 }
 
-struct Summing<W> {
+struct ChecksumWriter<W> {
     inner: W,
     digest: Digest,
     length: u64,
 }
 
-impl<W: Write> Write for Summing<W> {
+impl<W: Write> Write for ChecksumWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.inner.write(bytes)?;
         self.digest.update(&bytes[..count]);
@@ -155,18 +157,18 @@ impl<W: Write> Write for Summing<W> {
     }
 }
 
-/// A part of a file, read without a shared position, so that several can read at once.
-struct At {
+/// Reads a range of a file with its own position, so that several readers can share the file.
+struct RangeReader {
     file: Arc<SealedFile>,
     offset: u64,
     end: u64,
 }
 
-impl Read for At {
+impl Read for RangeReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let left = usize::try_from(self.end.saturating_sub(self.offset)).unwrap_or(usize::MAX);
-        let wanted = buffer.len().min(left);
-        let count = self.file.read_at(&mut buffer[..wanted], self.offset)?;
+        let remaining = usize::try_from(self.end.saturating_sub(self.offset)).unwrap_or(usize::MAX);
+        let length = buffer.len().min(remaining);
+        let count = self.file.read_at(&mut buffer[..length], self.offset)?;
         self.offset += count as u64;
         Ok(count)
     }

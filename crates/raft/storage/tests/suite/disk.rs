@@ -1,4 +1,4 @@
-//! What a restart finds: after a clean stop, a torn write, a flipped bit, a purge, a truncation.
+//! Recovery after a clean stop, a torn write, a flipped bit, a purge or a truncation.
 
 use crate::fixture::{append, config, contents, entry, log_id, open, state};
 use barque_storage::types::Vote;
@@ -14,11 +14,11 @@ fn log_file(dir: &Path) -> PathBuf {
     dir.join("raft/log/0000000000000001.raftlog")
 }
 
-/// Offset of the first occurrence of `needle` in the log file.
+/// Returns the offset of the first occurrence of `needle` in the log file.
 fn find(dir: &Path, needle: &str) -> usize {
     let bytes = fs::read(log_file(dir)).expect("the log file");
     let found = bytes.windows(needle.len()).position(|window| window == needle.as_bytes());
-    found.unwrap_or_else(|| panic!("{needle} is in the log file"))
+    found.unwrap_or_else(|| panic!("{needle} should be in the log file"))
 }
 
 fn flip(path: &Path, offset: usize) {
@@ -27,7 +27,7 @@ fn flip(path: &Path, offset: usize) {
     fs::write(path, bytes).expect("a writable file");
 }
 
-/// Runs `change` on a log of term 1, entries 0 to 4, closed cleanly, and opens it again.
+/// Writes entries 0 to 4 of term 1, closes the log cleanly, runs `change` and reopens it.
 async fn reopened(change: impl FnOnce(&Path)) -> (TempDir, Result<Storage, OpenError>) {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
@@ -39,7 +39,7 @@ async fn reopened(change: impl FnOnce(&Path)) -> (TempDir, Result<Storage, OpenE
 }
 
 #[tokio::test]
-async fn everything_acknowledged_is_there_after_a_restart() {
+async fn acknowledged_data_survives_restart() {
     let dir = TempDir::new().expect("a temporary directory");
     let vote = Vote::new(7, 3);
     {
@@ -58,7 +58,7 @@ async fn everything_acknowledged_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_torn_last_record_is_cut_and_the_log_goes_on() {
+async fn truncates_torn_last_record() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     append(&mut storage, 1, 0..5).await;
@@ -66,7 +66,7 @@ async fn a_torn_last_record_is_cut_and_the_log_goes_on() {
     let torn = find(dir.path(), "entry 4 of term 1") + 4;
     let bytes = fs::read(log_file(dir.path())).expect("the log file");
     fs::write(log_file(dir.path()), &bytes[..torn]).expect("a writable file");
-    let mut storage = open(dir.path()).expect("a torn tail is no damage");
+    let mut storage = open(dir.path()).expect("a torn tail should not count as corruption");
     assert_eq!(contents(&mut storage).await, [(1, 0), (1, 1), (1, 2), (1, 3)]);
     append(&mut storage, 2, 4..6).await;
     drop(storage);
@@ -74,36 +74,38 @@ async fn a_torn_last_record_is_cut_and_the_log_goes_on() {
     assert_eq!(contents(&mut storage).await[4..], [(2, 4), (2, 5)]);
 }
 
-/// The power may fail between a new file and its header. What is written afterwards has to be there after the next start.
+/// Power can fail between creating a file and writing its header. Later writes must survive the next start.
 #[tokio::test]
-async fn a_file_that_was_not_begun_takes_nothing_along() {
+async fn recovers_from_file_without_header() {
     for length in [0, 1, 53, 60, 68] {
         let dir = TempDir::new().expect("a temporary directory");
         drop(open(dir.path()).expect("a new directory opens"));
         let file = File::options().write(true).open(log_file(dir.path())).expect("the log has a file");
-        file.set_len(length).expect("it can be cut");
-        let mut storage = open(dir.path()).expect("nothing was acknowledged yet");
+        file.set_len(length).expect("the file is truncated");
+        let mut storage = open(dir.path()).expect("a file without a header is removed");
         append(&mut storage, 1, 0..5).await;
         drop(storage);
-        let mut storage = open(dir.path()).expect("nothing is wrong with it");
-        assert_eq!(contents(&mut storage).await.len(), 5, "{length} bytes of a header");
+        let mut storage = open(dir.path()).expect("the directory opens again");
+        assert_eq!(contents(&mut storage).await.len(), 5, "header truncated to {length} bytes");
     }
 }
 
 #[tokio::test]
-async fn a_damaged_header_before_records_stops_the_open() {
+async fn corrupt_header_fails_open() {
     for offset in [0, 60] {
         let (_dir, result) = reopened(|dir| flip(&log_file(dir), offset)).await;
-        let error = result.err().expect("nobody knows what is in it");
+        let error = result.err().expect("a corrupt header should fail the open");
         assert!(matches!(error, OpenError::Corrupt { .. }), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_damaged_record_before_acknowledged_ones_stops_the_open() {
+async fn corrupt_acknowledged_record_fails_open() {
     for damaged in ["entry 0 of term 1", "entry 2 of term 1"] {
         let (dir, storage) = reopened(|dir| flip(&log_file(dir), find(dir, damaged))).await;
-        let Err(OpenError::Corrupt { file, offset, .. }) = storage else { panic!("{damaged}: not refused") };
+        let Err(OpenError::Corrupt { file, offset, .. }) = storage else {
+            panic!("{damaged}: expected a corruption error")
+        };
         assert_eq!(file, log_file(dir.path()));
         assert!(
             offset > 0 && usize::try_from(offset).expect("small") < last_entry_at(dir.path()),
@@ -112,17 +114,17 @@ async fn a_damaged_record_before_acknowledged_ones_stops_the_open() {
     }
 }
 
-/// Where the last entry begins: behind every record that is damaged here.
+/// Returns the offset of the last entry, which follows every record that these tests corrupt.
 fn last_entry_at(dir: &Path) -> usize {
     find(dir, "entry 4 of term 1")
 }
 
 #[tokio::test]
-async fn damage_leaves_the_files_as_they_are() {
+async fn corruption_leaves_files_untouched() {
     let (dir, storage) = reopened(|dir| flip(&log_file(dir), find(dir, "entry 1 of term 1"))).await;
     assert!(storage.is_err());
     let size = fs::metadata(log_file(dir.path())).expect("the log file").len();
-    assert!(size > last_entry_at(dir.path()) as u64, "nothing was cut");
+    assert!(size > last_entry_at(dir.path()) as u64, "the file should not be truncated");
     let message = storage.err().map(|error| error.to_string()).unwrap_or_default();
     assert!(
         message.contains("0000000000000001.raftlog") && message.contains("barque master replace"),
@@ -131,7 +133,7 @@ async fn damage_leaves_the_files_as_they_are() {
 }
 
 #[tokio::test]
-async fn the_committed_index_protects_the_last_entry_after_a_clean_stop() {
+async fn detects_corrupt_last_entry_after_clean_stop() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     append(&mut storage, 1, 0..2).await;
@@ -142,11 +144,11 @@ async fn the_committed_index_protects_the_last_entry_after_a_clean_stop() {
 }
 
 #[tokio::test]
-async fn truncated_entries_stay_away_after_a_restart() {
+async fn truncation_survives_restart() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     append(&mut storage, 1, 0..6).await;
-    storage.log.truncate_after(Some(log_id(1, 2))).await.expect("the tail goes");
+    storage.log.truncate_after(Some(log_id(1, 2))).await.expect("the log is truncated");
     drop(storage);
     let mut storage = open(dir.path()).expect("the directory opens again");
     assert_eq!(contents(&mut storage).await, [(1, 0), (1, 1), (1, 2)]);
@@ -157,21 +159,21 @@ async fn truncated_entries_stay_away_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_purged_log_without_a_snapshot_is_refused() {
+async fn rejects_purged_log_without_snapshot() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     append(&mut storage, 1, 0..6).await;
-    storage.log.purge(log_id(1, 3)).await.expect("the front goes");
+    storage.log.purge(log_id(1, 3)).await.expect("the log is purged");
     assert_eq!(contents(&mut storage).await, [(1, 4), (1, 5)]);
     drop(storage);
     let Err(OpenError::SnapshotMissing { purged_index, .. }) = open(dir.path()) else {
-        panic!("not refused")
+        panic!("expected a missing snapshot error")
     };
     assert_eq!(purged_index, 3);
 }
 
 #[tokio::test]
-async fn old_entries_are_read_from_disk_and_new_ones_from_memory() {
+async fn reads_span_disk_and_memory() {
     let (_dir, storage) = reopened(|_| {}).await;
     let mut storage = storage.expect("the directory opens again");
     append(&mut storage, 2, 5..8).await;
@@ -182,14 +184,14 @@ async fn old_entries_are_read_from_disk_and_new_ones_from_memory() {
 }
 
 #[tokio::test]
-async fn a_gap_is_refused() {
+async fn rejects_append_with_gap() {
     let (_dir, storage) = reopened(|_| {}).await;
     let mut storage = storage.expect("the directory opens again");
     assert!(storage.log.blocking_append([entry(1, 9)]).await.is_err());
 }
 
 #[tokio::test]
-async fn a_foreign_directory_is_refused() {
+async fn rejects_foreign_directory() {
     let (dir, storage) = reopened(|_| {}).await;
     drop(storage);
     for (node_id, cluster_id) in [(2, crate::fixture::CLUSTER_ID), (crate::fixture::NODE_ID, "another")] {
@@ -199,19 +201,19 @@ async fn a_foreign_directory_is_refused() {
 }
 
 #[tokio::test]
-async fn a_directory_in_use_is_refused_after_the_wait_and_free_once_closed() {
+async fn locked_directory_times_out_then_opens_after_release() {
     let (dir, storage) = reopened(|_| {}).await;
     let storage = storage.expect("the directory opens again");
     assert!(matches!(open(dir.path()), Err(OpenError::Locked { waited_ms: 100.., .. })));
-    let patient = StorageConfig { lock_timeout: Duration::from_secs(20), ..config(dir.path()) };
-    let opening = std::thread::spawn(move || Storage::open(&patient).map(drop));
+    let long_timeout = StorageConfig { lock_timeout: Duration::from_secs(20), ..config(dir.path()) };
+    let opening = std::thread::spawn(move || Storage::open(&long_timeout).map(drop));
     drop(storage);
-    let opened = opening.join().expect("the opening ends");
-    assert!(opened.is_ok(), "the lock is retried until the other lets go: {:?}", opened.err());
+    let opened = opening.join().expect("the thread does not panic");
+    assert!(opened.is_ok(), "the lock should be retried until it is released: {:?}", opened.err());
 }
 
 #[tokio::test]
-async fn a_committed_index_is_not_stored_before_its_entry() {
+async fn committed_index_is_not_stored_before_its_entry() {
     let dir = TempDir::new().expect("a temporary directory");
     for (entries, committed) in [(0..5, 3), (5..6, 9)] {
         let mut storage = open(dir.path()).expect("the directory opens");
@@ -223,7 +225,7 @@ async fn a_committed_index_is_not_stored_before_its_entry() {
 }
 
 #[tokio::test]
-async fn a_stored_committed_index_beyond_the_log_is_ignored() {
+async fn ignores_committed_index_beyond_log() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     storage.log.save_committed(Some(log_id(1, 4))).await.expect("committed is saved");
@@ -238,13 +240,13 @@ async fn a_stored_committed_index_beyond_the_log_is_ignored() {
 }
 
 #[tokio::test]
-async fn the_identity_survives_a_purge_and_is_lost_with_the_log() {
+async fn identity_survives_purge_but_not_log_removal() {
     let dir = TempDir::new().expect("a temporary directory");
     let identity = barque_storage::DirectoryIdentity { id: 7, is_established: true };
     let mut storage = open(dir.path()).expect("a new directory opens");
     storage.log.save_identity(identity).await.expect("the identity is saved");
     append(&mut storage, 1, 0..5).await;
-    let mut machine = storage.machine(crate::fixture::Journal::default()).expect("a thread");
+    let mut machine = storage.machine(crate::fixture::Journal::default()).expect("the apply worker starts");
     crate::snapshots::apply(&mut machine, 0..5).await;
     crate::snapshots::build(&mut machine).await;
     storage.log.purge(log_id(1, 4)).await.expect("the log is purged");

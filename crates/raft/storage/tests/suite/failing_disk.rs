@@ -1,4 +1,5 @@
-//! A disk that fails once. After a sync the node must stop for good, and must not try again; after a read nothing may be gone.
+//! Transient disk failures. A failed sync must halt the node without a retry, and a failed read must not lose
+//! data.
 
 use crate::fixture::{append, config, contents, entry, open};
 use barque_storage::{DefaultFileSystem, FileSystem, Handle, Permission, Storage};
@@ -11,7 +12,7 @@ use tempfile::TempDir;
 
 type Disk = DefaultFileSystem;
 
-/// The real disk, until it is told to fail the next sync.
+/// The real file system, with injectable sync and read failures.
 #[derive(Default)]
 struct FailingDisk {
     state: Arc<State>,
@@ -21,13 +22,13 @@ struct FailingDisk {
 struct State {
     fail_next_sync: AtomicBool,
     syncs: AtomicU32,
-    /// Which read fails, counted from 1.
+    /// Number of the read that fails, starting at 1.
     fail_read: AtomicU32,
     reads: AtomicU32,
 }
 
 struct FailingReader {
-    real: <Disk as FileSystem>::Reader,
+    inner: <Disk as FileSystem>::Reader,
     state: Arc<State>,
 }
 
@@ -35,36 +36,36 @@ impl Read for FailingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let number = self.state.reads.fetch_add(1, Ordering::Relaxed) + 1;
         if number == self.state.fail_read.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the disk cannot read"));
+            return Err(io::Error::other("the disk failed to read"));
         }
-        self.real.read(buffer)
+        self.inner.read(buffer)
     }
 }
 
 impl Seek for FailingReader {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.real.seek(to)
+        self.inner.seek(to)
     }
 }
 
 struct FailingHandle {
-    real: Arc<<Disk as FileSystem>::Handle>,
+    inner: Arc<<Disk as FileSystem>::Handle>,
     state: Arc<State>,
 }
 
 impl FailingDisk {
-    fn wrap(&self, real: <Disk as FileSystem>::Handle) -> FailingHandle {
-        FailingHandle { real: Arc::new(real), state: Arc::clone(&self.state) }
+    fn wrap(&self, inner: <Disk as FileSystem>::Handle) -> FailingHandle {
+        FailingHandle { inner: Arc::new(inner), state: Arc::clone(&self.state) }
     }
 }
 
 impl Handle for FailingHandle {
     fn truncate(&self, offset: usize) -> io::Result<()> {
-        Handle::truncate(self.real.as_ref(), offset)
+        Handle::truncate(self.inner.as_ref(), offset)
     }
 
     fn file_size(&self) -> io::Result<usize> {
-        Handle::file_size(self.real.as_ref())
+        Handle::file_size(self.inner.as_ref())
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -72,7 +73,7 @@ impl Handle for FailingHandle {
         if self.state.fail_next_sync.swap(false, Ordering::Relaxed) {
             return Err(io::Error::other("the disk lost power"));
         }
-        Handle::sync(self.real.as_ref())
+        Handle::sync(self.inner.as_ref())
     }
 }
 
@@ -98,50 +99,58 @@ impl FileSystem for FailingDisk {
     }
 
     fn new_reader(&self, handle: Arc<FailingHandle>) -> io::Result<Self::Reader> {
-        let real = DefaultFileSystem.new_reader(Arc::clone(&handle.real))?;
-        Ok(FailingReader { real, state: Arc::clone(&self.state) })
+        let inner = DefaultFileSystem.new_reader(Arc::clone(&handle.inner))?;
+        Ok(FailingReader { inner, state: Arc::clone(&self.state) })
     }
 
     fn new_writer(&self, handle: Arc<FailingHandle>) -> io::Result<Self::Writer> {
-        DefaultFileSystem.new_writer(Arc::clone(&handle.real))
+        DefaultFileSystem.new_writer(Arc::clone(&handle.inner))
     }
 }
 
 #[tokio::test]
-async fn a_failed_sync_acknowledges_nothing_and_is_never_retried() {
+async fn failed_sync_is_not_acknowledged_or_retried() {
     let dir = TempDir::new().expect("a temporary directory");
     let disk = FailingDisk::default();
     let state = Arc::clone(&disk.state);
     let mut storage = Storage::open_on(&config(dir.path()), Arc::new(disk)).expect("a new directory opens");
-    storage.log.blocking_append([entry(1, 0)]).await.expect("the disk is well");
+    storage.log.blocking_append([entry(1, 0)]).await.expect("the append succeeds on a healthy disk");
     assert_eq!(storage.log.fatal(), None);
 
     state.fail_next_sync.store(true, Ordering::Relaxed);
-    storage.log.blocking_append([entry(1, 1)]).await.expect_err("nothing is acknowledged");
-    let fatal = storage.log.fatal().expect("the reason is kept");
+    storage.log.blocking_append([entry(1, 1)]).await.expect_err("the append should not be acknowledged");
+    let fatal = storage.log.fatal().expect("the fatal error is recorded");
     assert!(fatal.reason.contains("the disk lost power"), "{fatal}");
 
     let syncs = state.syncs.load(Ordering::Relaxed);
-    storage.log.blocking_append([entry(1, 2)]).await.expect_err("the disk is well again, the log is not");
-    storage.log.save_vote(&barque_storage::types::Vote::new(9, 1)).await.expect_err("no vote either");
+    storage
+        .log
+        .blocking_append([entry(1, 2)])
+        .await
+        .expect_err("the log should stay failed after the disk recovers");
+    storage
+        .log
+        .save_vote(&barque_storage::types::Vote::new(9, 1))
+        .await
+        .expect_err("saving a vote should fail too");
     drop(storage);
-    assert_eq!(state.syncs.load(Ordering::Relaxed), syncs, "not even closing syncs again");
+    assert_eq!(state.syncs.load(Ordering::Relaxed), syncs, "closing should not sync again");
 }
 
 #[tokio::test]
-async fn one_sync_serves_all_that_gathered() {
+async fn batch_needs_one_sync() {
     let dir = TempDir::new().expect("a temporary directory");
     let disk = FailingDisk::default();
     let state = Arc::clone(&disk.state);
     let mut storage = Storage::open_on(&config(dir.path()), Arc::new(disk)).expect("a new directory opens");
     let before = state.syncs.load(Ordering::Relaxed);
     let entries: Vec<_> = (0..100).map(|index| entry(1, index)).collect();
-    storage.log.blocking_append(entries).await.expect("the disk is well");
+    storage.log.blocking_append(entries).await.expect("the append succeeds on a healthy disk");
     assert_eq!(state.syncs.load(Ordering::Relaxed) - before, 1);
 }
 
 #[tokio::test]
-async fn what_cannot_be_read_for_a_moment_is_not_cut_off() {
+async fn transient_read_error_does_not_truncate_log() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut storage = open(dir.path()).expect("a new directory opens");
     append(&mut storage, 1, 0..5).await;
@@ -151,10 +160,10 @@ async fn what_cannot_be_read_for_a_moment_is_not_cut_off() {
         let state = Arc::clone(&disk.state);
         state.fail_read.store(number, Ordering::Relaxed);
         let is_open = Storage::open_on(&config(dir.path()), Arc::new(disk)).is_ok();
-        let mut storage = open(dir.path()).expect("the disk is well again");
-        assert_eq!(contents(&mut storage).await.len(), 5, "read {number} has failed");
+        let mut storage = open(dir.path()).expect("the directory opens on a healthy disk");
+        assert_eq!(contents(&mut storage).await.len(), 5, "after a failure of read {number}");
         if state.reads.load(Ordering::Relaxed) < number {
-            assert!(is_open && number > 5, "all reads have failed in turn");
+            assert!(is_open && number > 5, "every read should have been failed once");
             break;
         }
     }

@@ -1,4 +1,4 @@
-//! The store on real and on failing disks.
+//! Storage tests on real and failing disks.
 
 mod disk;
 mod failing_disk;

@@ -1,4 +1,4 @@
-//! openraft's own store suite, unmodified, on the real log, the real snapshot files and the real apply thread.
+//! Runs openraft's unmodified storage test suite against the real log, snapshot files and apply thread.
 
 use crate::fixture::{Journal, open};
 use barque_storage::{DurableMachine, LogStore, TypeConfig};
@@ -12,7 +12,7 @@ impl StoreBuilder<TypeConfig, LogStore, DurableMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, DurableMachine), StorageError<TypeConfig>> {
         let dir = TempDir::new().expect("a temporary directory");
         let storage = open(dir.path()).expect("a new directory opens");
-        let machine = storage.machine(Journal::default()).expect("a thread");
+        let machine = storage.machine(Journal::default()).expect("the apply worker starts");
         Ok((dir, storage.log, machine))
     }
 }

@@ -1,9 +1,9 @@
-//! From a container to here.
+//! Copies from a container to the local host.
 
 use super::Remote;
-use super::aim::{Source, aim};
+use super::destination::{Source, resolve_destination};
 use crate::error::Error;
-use barque_files::{Owners, archive, unpack};
+use barque_files::{Ownership, archive, unpack};
 use barque_proto::control::v1::{ReadFilesRequest, ReadFilesResponse};
 use bytes::Bytes;
 use std::fs::File;
@@ -13,44 +13,45 @@ use std::path::Path;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// Where all paths of this machine begin.
+/// Opens the local root directory.
 pub(super) fn root() -> Result<OwnedFd, Error> {
     Ok(File::open("/")?.into())
 }
 
 impl Remote {
-    /// Copies a file or a directory to a path of this machine.
+    /// Copies a file or directory to a local path.
     pub(super) async fn download(
         &mut self,
         to: &Path,
         follow_link: bool,
-        owners: Owners,
+        owners: Ownership,
     ) -> Result<(), Error> {
         let (path, is_directory) = self.source(follow_link).await?;
-        // Its name is the one that was asked for, wherever it leads.
-        let source = Source::new(Path::new(&self.inside.path), is_directory);
-        let there = to.metadata().ok().map(|found| found.is_dir());
-        let (directory, top) = aim(&source, to, there).map_err(|error| Error::Input(error.to_string()))?;
+        // Use the requested name even if it is a link to another path.
+        let source = Source::new(Path::new(&self.container_path.path), is_directory);
+        let existing_is_dir = to.metadata().ok().map(|found| found.is_dir());
+        let (directory, top) = resolve_destination(&source, to, existing_is_dir)
+            .map_err(|error| Error::Input(error.to_string()))?;
         let directory = std::env::current_dir()?.join(directory);
         let mut files = self.read(&path).await?;
-        let (pieces, archive) = mpsc::channel(archive::PIECES_MAX);
+        let (chunks, archive) = mpsc::channel(archive::CHUNKS_MAX);
         let progress = self.progress.clone();
         let fetched = async move {
             while let Some(ReadFilesResponse { chunk }) = files.message().await? {
                 progress.inc(chunk.len() as u64);
-                // Who takes no more says why.
-                if !chunk.is_empty() && pieces.send(Ok(chunk)).await.is_err() {
+                // If the unpacker has stopped, it reports its own error.
+                if !chunk.is_empty() && chunks.send(Ok(chunk)).await.is_err() {
                     return Ok(());
                 }
             }
-            let _ = pieces.send(Ok(Bytes::new())).await;
+            let _ = chunks.send(Ok(Bytes::new())).await;
             Ok(())
         };
         let (fetched, unpacked) = tokio::join!(fetched, unpack(root()?, directory, archive, top, owners));
         fetched.map_err(|status: tonic::Status| Error::from(status))?;
-        let left_out = unpacked.map_err(|error| Error::Input(error.to_string()))?;
-        if left_out > 0 {
-            eprintln!("{left_out} devices or pipes were left out.");
+        let skipped = unpacked.map_err(|error| Error::Input(error.to_string()))?;
+        if skipped > 0 {
+            eprintln!("Skipped {skipped} devices or pipes.");
         }
         Ok(())
     }
@@ -59,7 +60,7 @@ impl Remote {
     pub(super) async fn print(&mut self, follow_link: bool) -> Result<(), Error> {
         if std::io::stdout().is_terminal() {
             return Err(Error::Input(
-                "standard output is a terminal: send the archive to tar or a file".into(),
+                "standard output is a terminal; pipe the archive to tar or redirect it to a file".into(),
             ));
         }
         let (path, _) = self.source(follow_link).await?;
@@ -77,8 +78,8 @@ impl Remote {
     async fn read(&mut self, path: &str) -> Result<Streaming<ReadFilesResponse>, Error> {
         let request = ReadFilesRequest {
             cluster: self.cluster.clone(),
-            task: self.inside.name.task.clone(),
-            container: self.inside.name.container.clone(),
+            task: self.container_path.name.task.clone(),
+            container: self.container_path.name.container.clone(),
             path: path.into(),
         };
         Ok(self.client.read_files(request).await?.into_inner())

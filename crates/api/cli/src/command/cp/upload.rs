@@ -1,9 +1,9 @@
-//! From here into a container.
+//! Copies from the local host into a container.
 
-use super::aim::{Source, aim};
+use super::destination::{Source, resolve_destination};
 use super::{Kind, Remote};
 use crate::error::Error;
-use barque_files::{Archive, FilesError, Owners, Piece, archive, pack};
+use barque_files::{Archive, Chunk, FilesError, Ownership, archive, pack};
 use barque_proto::control::v1::WriteFilesRequest;
 use bytes::Bytes;
 use std::io::{IsTerminal, Read};
@@ -12,58 +12,58 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 impl Remote {
-    /// Copies a file or a directory of this machine.
+    /// Copies a local file or directory.
     pub(super) async fn upload(
         &mut self,
         from: &Path,
         follow_link: bool,
-        owners: Owners,
+        owners: Ownership,
     ) -> Result<(), Error> {
-        let unreadable = |error| Error::Input(format!("cannot read {}: {error}", from.display()));
+        let read_error = |error| Error::Input(format!("cannot read {}: {error}", from.display()));
         let found = if follow_link { from.metadata() } else { from.symlink_metadata() };
-        let source = Source::new(from, found.map_err(unreadable)?.is_dir());
+        let source = Source::new(from, found.map_err(read_error)?.is_dir());
         let path =
-            if follow_link { from.canonicalize() } else { std::env::current_dir().map(|at| at.join(from)) };
-        let path = path.map_err(unreadable)?;
-        let (to, there) = self.follow(&self.inside.path.clone()).await?;
-        let there = there.map(|file| file.kind() == Kind::Directory);
-        let (directory, top) =
-            aim(&source, Path::new(&to), there).map_err(|error| Error::Input(error.to_string()))?;
+            if follow_link { from.canonicalize() } else { std::env::current_dir().map(|cwd| cwd.join(from)) };
+        let path = path.map_err(read_error)?;
+        let (to, existing) = self.stat_following_link(&self.container_path.path.clone()).await?;
+        let existing = existing.map(|file| file.kind() == Kind::Directory);
+        let (directory, top) = resolve_destination(&source, Path::new(&to), existing)
+            .map_err(|error| Error::Input(error.to_string()))?;
         self.send(&directory, pack(super::download::root()?, path, top, owners)).await
     }
 
-    /// Unpacks what comes on standard input.
+    /// Unpacks a tar archive from standard input.
     pub(super) async fn unpack_input(&mut self) -> Result<(), Error> {
         if std::io::stdin().is_terminal() {
-            return Err(Error::Input("standard input is a terminal: send a tar archive there".into()));
+            return Err(Error::Input("standard input is a terminal; pipe a tar archive into it".into()));
         }
-        let (pieces, archive) = mpsc::channel(archive::PIECES_MAX);
-        // Nothing else can wait for it, and nobody waits for the thread.
-        std::thread::spawn(move || read_input(&pieces));
-        self.send(&PathBuf::from(&self.inside.path), archive).await
+        let (chunks, archive) = mpsc::channel(archive::CHUNKS_MAX);
+        // Reading standard input blocks, so it runs on a detached thread.
+        std::thread::spawn(move || read_input(&chunks));
+        self.send(&PathBuf::from(&self.container_path.path), archive).await
     }
 
     async fn send(&mut self, directory: &Path, mut archive: Archive) -> Result<(), Error> {
         let first = WriteFilesRequest {
             cluster: self.cluster.clone(),
-            task: self.inside.name.task.clone(),
-            container: self.inside.name.container.clone(),
+            task: self.container_path.name.task.clone(),
+            container: self.container_path.name.container.clone(),
             directory: directory.to_string_lossy().into_owned(),
             chunk: Bytes::new(),
         };
-        let (requests, rx) = mpsc::channel(archive::PIECES_MAX);
-        // There is room for the first.
+        let (requests, rx) = mpsc::channel(archive::CHUNKS_MAX);
+        // The new channel has capacity for the first message.
         let _ = requests.try_send(first);
         let mut call = std::pin::pin!(self.client.write_files(ReceiverStream::new(rx)));
         loop {
-            let piece = tokio::select! {
+            let item = tokio::select! {
                 biased;
-                // Whoever answers before the end has a reason.
-                answer = &mut call => return Ok(answer.map(drop)?),
-                piece = archive.recv() => piece.unwrap_or(Err(FilesError::BrokenOff)),
+                // A response before the end of the upload carries an error.
+                response = &mut call => return Ok(response.map(drop)?),
+                item = archive.recv() => item.unwrap_or(Err(FilesError::Truncated)),
             };
-            // To leave now breaks the call off, and the rest of the archive with it.
-            let chunk = piece.map_err(|error| Error::Input(error.to_string()))?;
+            // Returning here cancels the call, which discards the rest of the archive.
+            let chunk = item.map_err(|error| Error::Input(error.to_string()))?;
             if chunk.is_empty() {
                 break;
             }
@@ -71,7 +71,7 @@ impl Remote {
             let request = WriteFilesRequest { chunk, ..WriteFilesRequest::default() };
             tokio::select! {
                 biased;
-                answer = &mut call => return Ok(answer.map(drop)?),
+                response = &mut call => return Ok(response.map(drop)?),
                 _ = requests.send(request) => {}
             }
         }
@@ -80,19 +80,19 @@ impl Remote {
     }
 }
 
-fn read_input(pieces: &mpsc::Sender<Piece>) {
+fn read_input(chunks: &mpsc::Sender<Chunk>) {
     let mut input = std::io::stdin().lock();
     loop {
-        let mut buffer = vec![0; archive::PIECE_BYTES];
-        let piece = match input.read(&mut buffer) {
+        let mut buffer = vec![0; archive::CHUNK_BYTES];
+        let item = match input.read(&mut buffer) {
             Ok(count) => {
                 buffer.truncate(count);
                 Ok(Bytes::from(buffer))
             }
             Err(error) => Err(FilesError::at(Path::new("standard input"), error)),
         };
-        let is_last = piece.as_ref().map_or(true, Bytes::is_empty);
-        if pieces.blocking_send(piece).is_err() || is_last {
+        let is_last = item.as_ref().map_or(true, Bytes::is_empty);
+        if chunks.blocking_send(item).is_err() || is_last {
             return;
         }
     }

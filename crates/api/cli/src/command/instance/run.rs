@@ -35,55 +35,55 @@ enum RunError {
     ConnectionClosed,
 }
 
-/// Instances at a time: enough for a fleet, and what they say can still be read.
-const PARALLEL: u16 = 16;
+/// Default concurrency: high enough for a fleet, low enough to keep the output readable.
+const DEFAULT_CONCURRENCY: u16 = 16;
 
 /// Options of `barque instance run`.
 #[derive(Debug, Args)]
 pub struct Run {
     #[command(flatten)]
     selection: Selection,
-    /// Do this instead of running a command; every agent lets operators
+    /// Run a built-in action instead of a command; all agents allow these
     #[arg(long, value_enum, conflicts_with = "command")]
     action: Option<Action>,
-    /// Kill the command after so many seconds, with all that it has started
+    /// Kill the command and its child processes after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u32).range(1..=86_400))]
     timeout: u32,
-    /// On how many instances at a time [default: 16, and 1 for `update-agent`]
+    /// Number of instances to run on concurrently [default: 16, or 1 for `update-agent`]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=256))]
     parallel: Option<u16>,
-    /// A file that each command gets as its standard input, such as a script for `sh`; at most a MiB
+    /// File to send to each command's standard input, such as a script for `sh`; at most 1 MiB
     #[arg(long, value_name = "FILE", conflicts_with = "action")]
     input: Option<PathBuf>,
-    /// Where `collect-logs` puts the archives
+    /// Directory in which `collect-logs` stores the archives
     #[arg(long, value_name = "DIR", default_value = ".")]
     to: PathBuf,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
     output: Output,
-    /// Program and arguments
+    /// Command and arguments
     #[arg(last = true, required_unless_present = "action", value_name = "COMMAND")]
     command: Vec<String>,
 }
 
-/// What every agent can do by itself.
+/// A built-in agent action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Action {
-    /// Remove the images that no task needs
+    /// Remove images that no task uses
     PruneImages,
-    /// Get what agents have logged, with how they and their machines are, as one archive for each
+    /// Download each agent's logs and host diagnostics as an archive
     CollectLogs,
-    /// Bring agents to the release of the masters, as `barque instance update-agent` does
+    /// Update agents to the masters' release, like `barque instance update-agent`
     UpdateAgent,
 }
 
-/// What became of it on one instance.
+/// The result on one instance.
 #[derive(Debug, Serialize)]
-struct Done {
+struct InstanceResult {
     instance: String,
     name: String,
-    /// Absent if it was not run, or was killed.
+    /// `None` if the command did not run or was killed.
     exit_code: Option<i32>,
     error: String,
     seconds: f32,
@@ -95,33 +95,36 @@ impl Run {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         if self.action == Some(Action::UpdateAgent) {
             let Self { selection, parallel, timeout, target, .. } = self;
-            let update = UpdateAgent::to_masters(selection, parallel.unwrap_or(1), timeout.into(), target);
+            let update =
+                UpdateAgent::to_master_binary(selection, parallel.unwrap_or(1), timeout.into(), target);
             return update.run().await.map(|()| ExitCode::SUCCESS);
         }
-        let command = self.wanted()?;
+        let command = self.machine_command()?;
         let channel = self.target.connect().await?;
         let instances = self.selection.find(channel.clone()).await?;
         let width = instances.iter().map(|view| selection::name(view).len()).max().unwrap_or_default();
-        let runs = instances.iter().map(|view| self.on(channel.clone(), view, command.clone(), width));
-        let mut done: Vec<Done> =
-            stream::iter(runs).buffer_unordered(self.parallel.unwrap_or(PARALLEL).into()).collect().await;
-        done.sort_by(|one, other| one.name.cmp(&other.name));
+        let runs = instances.iter().map(|view| self.run_on(channel.clone(), view, command.clone(), width));
+        let mut outcomes: Vec<InstanceResult> = stream::iter(runs)
+            .buffer_unordered(self.parallel.unwrap_or(DEFAULT_CONCURRENCY).into())
+            .collect()
+            .await;
+        outcomes.sort_by(|a, b| a.name.cmp(&b.name));
         if self.output.is_json() {
-            let text = serde_json::to_string_pretty(&serde_json::json!({ "instances": done }));
+            let text = serde_json::to_string_pretty(&serde_json::json!({ "instances": outcomes }));
             print(&text.map_err(std::io::Error::from)?)?;
         } else {
-            // Words for people: standard output is the commands'.
-            eprintln!("\n{}", summary(&done));
+            // Standard output is reserved for the commands' own output.
+            eprintln!("\n{}", summary(&outcomes));
         }
-        let is_well = done.iter().all(|done| done.exit_code == Some(0));
-        Ok(if is_well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        let all_succeeded = outcomes.iter().all(|outcomes| outcomes.exit_code == Some(0));
+        Ok(if all_succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    fn wanted(&self) -> Result<MachineCommand, Error> {
-        let unreadable =
+    fn machine_command(&self) -> Result<MachineCommand, Error> {
+        let read_error =
             |path: &Path, error| Error::Input(format!("cannot read {}: {error}", path.display()));
         let input =
-            self.input.as_ref().map(|path| std::fs::read(path).map_err(|error| unreadable(path, error)));
+            self.input.as_ref().map(|path| std::fs::read(path).map_err(|error| read_error(path, error)));
         let action = match self.action {
             None | Some(Action::UpdateAgent) => Wanted::Unspecified,
             Some(Action::PruneImages) => Wanted::PruneImages,
@@ -135,42 +138,60 @@ impl Run {
         })
     }
 
-    async fn on(&self, channel: Channel, view: &InstanceView, command: MachineCommand, width: usize) -> Done {
+    async fn run_on(
+        &self,
+        channel: Channel,
+        view: &InstanceView,
+        command: MachineCommand,
+        width: usize,
+    ) -> InstanceResult {
         let (instance, name) = (selection::id(view), selection::name(view));
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let sink = match self.action {
             Some(Action::CollectLogs) => Sink::file(&self.to, &name, &instance),
-            _ if self.output.is_json() => Ok(Sink::kept()),
+            _ if self.output.is_json() => Ok(Sink::buffer()),
             _ => Ok(Sink::lines(format!("{name:width$} | "))),
         };
-        let (ended, sink) = match sink {
-            Err(error) => (Err(error.into()), Sink::kept()),
-            Ok(_) if !selection::is_connected(view) => (Err(RunError::Disconnected), Sink::kept()),
+        let (outcome, sink) = match sink {
+            Err(error) => (Err(error.into()), Sink::buffer()),
+            Ok(_) if !selection::is_connected(view) => (Err(RunError::Disconnected), Sink::buffer()),
             Ok(mut sink) => {
                 let request = RunCommandRequest {
                     cluster: self.selection.cluster.clone(),
                     instance: instance.clone(),
                     command: Some(command),
                 };
-                (follow(channel, request, &mut sink).await, sink)
+                (stream_command(channel, request, &mut sink).await, sink)
             }
         };
         let (stdout, stderr) = sink.finish();
-        let (exit_code, error) = match ended {
+        let (exit_code, error) = match outcome {
             Ok(code) => (Some(code), String::new()),
             Err(error) => (None, error.to_string()),
         };
-        Done { instance, name, exit_code, error, seconds: begun.elapsed().as_secs_f32(), stdout, stderr }
+        InstanceResult {
+            instance,
+            name,
+            exit_code,
+            error,
+            seconds: started_at.elapsed().as_secs_f32(),
+            stdout,
+            stderr,
+        }
     }
 }
 
-/// Runs it on one instance; its exit code, or why it has none.
-async fn follow(channel: Channel, request: RunCommandRequest, sink: &mut Sink) -> Result<i32, RunError> {
-    let mut answers = MachinesClient::new(channel).run_command(request).await?.into_inner();
+/// Runs the command on one instance. Returns its exit code, or the reason why it has none.
+async fn stream_command(
+    channel: Channel,
+    request: RunCommandRequest,
+    sink: &mut Sink,
+) -> Result<i32, RunError> {
+    let mut responses = MachinesClient::new(channel).run_command(request).await?.into_inner();
     loop {
-        match answers.message().await?.and_then(|answer| answer.message) {
+        match responses.message().await?.and_then(|response| response.message) {
             Some(Message::Output(output)) => {
-                sink.take(&output.data, output.stderr)?;
+                sink.write(&output.data, output.stderr)?;
             }
             Some(Message::End(end)) if end.error.is_empty() => return Ok(end.exit_code),
             Some(Message::End(end)) => return Err(RunError::Agent(end.error)),
@@ -179,8 +200,8 @@ async fn follow(channel: Channel, request: RunCommandRequest, sink: &mut Sink) -
     }
 }
 
-fn summary(done: &[Done]) -> String {
-    let row = |done: &Done| {
+fn summary(done: &[InstanceResult]) -> String {
+    let row = |done: &InstanceResult| {
         let exit = done.exit_code.map_or_else(|| "-".into(), |code| code.to_string());
         vec![done.name.clone(), exit, format!("{:.1}s", done.seconds), done.error.clone()]
     };

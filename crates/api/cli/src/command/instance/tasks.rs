@@ -1,4 +1,4 @@
-//! Whether tasks have run on while the agent of their machine was away.
+//! Checks that an instance's tasks kept running while its agent restarted.
 
 use crate::error::Error;
 use barque_proto::control::v1::tasks_client::TasksClient;
@@ -6,15 +6,15 @@ use barque_proto::control::v1::{GetTaskRequest, ListTasksRequest};
 use barque_proto::types::v1::Task;
 use tonic::transport::Channel;
 
-/// Running tasks of an instance, as they were.
-pub(super) struct Before {
+/// A snapshot of an instance's running tasks.
+pub(super) struct TaskSnapshot {
     cluster: String,
     tasks: Vec<Task>,
 }
 
-impl Before {
-    /// Those that run and should go on.
-    pub(super) async fn of(channel: Channel, cluster: &str, instance: &str) -> Result<Self, Error> {
+impl TaskSnapshot {
+    /// Captures the tasks whose last and desired status are both RUNNING.
+    pub(super) async fn capture(channel: Channel, cluster: &str, instance: &str) -> Result<Self, Error> {
         let mut client = TasksClient::new(channel);
         let (mut tasks, mut page_token) = (Vec::new(), String::new());
         loop {
@@ -38,14 +38,15 @@ impl Before {
         self.tasks.len()
     }
 
-    /// What has happened to one of them that nobody has asked for. `was_lost`: the masters have given the machine up meanwhile.
-    pub(super) async fn harm(&self, channel: Channel, was_lost: bool) -> Result<Option<String>, Error> {
+    /// Describes the first task that was unexpectedly stopped or restarted. `was_lost` is whether the masters
+    /// declared the instance lost in the meantime.
+    pub(super) async fn disruption(&self, channel: Channel, was_lost: bool) -> Result<Option<String>, Error> {
         let mut client = TasksClient::new(channel);
         for before in &self.tasks {
             let request =
                 GetTaskRequest { cluster: self.cluster.clone(), task: before.id.clone(), stale: false };
             let now = client.get_task(request).await?.into_inner().task.and_then(|view| view.task);
-            if let Some(harm) = harm(before, &now.unwrap_or_default(), was_lost) {
+            if let Some(harm) = disruption(before, &now.unwrap_or_default(), was_lost) {
                 return Ok(Some(harm));
             }
         }
@@ -53,23 +54,23 @@ impl Before {
     }
 }
 
-fn harm(before: &Task, now: &Task, was_lost: bool) -> Option<String> {
+fn disruption(before: &Task, now: &Task, was_lost: bool) -> Option<String> {
     let id = crate::output::short(&before.id);
     let containers = |task: &Task| -> Vec<String> {
         task.containers.iter().map(|container| container.runtime_id.clone()).collect()
     };
     if now.last_status == "RUNNING" {
         let is_same = before.started_at_ms == now.started_at_ms && containers(before) == containers(now);
-        return (!is_same).then(|| format!("task {id} was started again"));
+        return (!is_same).then(|| format!("task {id} was restarted"));
     }
-    // Tasks end, and people, deployments and scaling end them, whatever becomes of an agent.
-    let has_done_its_work = now.containers.iter().all(|container| container.exit_code == Some(0));
-    let was_asked_to = match now.stop_code.as_str() {
+    // Normal completion and stops by users, deployments or scaling are unrelated to the agent update.
+    let has_completed = now.containers.iter().all(|container| container.exit_code == Some(0));
+    let was_requested = match now.stop_code.as_str() {
         "UserInitiated" => true,
         "ServiceSchedulerInitiated" => !was_lost,
         _ => false,
     };
-    (!has_done_its_work && !was_asked_to)
+    (!has_completed && !was_requested)
         .then(|| format!("task {id} is {}: {}", now.last_status, now.stopped_reason))
 }
 
@@ -91,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn only_what_nobody_asked_for_is_harm() {
+    fn only_unrequested_stops_are_disruptions() {
         let before = task("RUNNING", "", "a", None);
-        let is_harmed = |now: Task, was_lost| harm(&before, &now, was_lost).is_some();
-        assert!(!is_harmed(before.clone(), false));
-        assert!(is_harmed(task("RUNNING", "", "b", None), false), "another container");
-        assert!(is_harmed(task("STOPPED", "EssentialContainerExited", "a", Some(137)), false));
+        let is_disrupted = |now: Task, was_lost| disruption(&before, &now, was_lost).is_some();
+        assert!(!is_disrupted(before.clone(), false));
+        assert!(is_disrupted(task("RUNNING", "", "b", None), false), "the container was replaced");
+        assert!(is_disrupted(task("STOPPED", "EssentialContainerExited", "a", Some(137)), false));
         assert!(
-            !is_harmed(task("STOPPED", "EssentialContainerExited", "a", Some(0)), false),
-            "a job that is done"
+            !is_disrupted(task("STOPPED", "EssentialContainerExited", "a", Some(0)), false),
+            "the job completed normally"
         );
-        assert!(!is_harmed(task("STOPPED", "UserInitiated", "a", Some(143)), false));
+        assert!(!is_disrupted(task("STOPPED", "UserInitiated", "a", Some(143)), false));
         let replaced = task("STOPPED", "ServiceSchedulerInitiated", "a", Some(143));
-        assert!(!is_harmed(replaced.clone(), false) && is_harmed(replaced, true));
+        assert!(!is_disrupted(replaced.clone(), false) && is_disrupted(replaced, true));
     }
 }

@@ -1,4 +1,4 @@
-//! The logs of many tasks as they grow, and of those that a service starts meanwhile.
+//! Follows the logs of several tasks, including tasks that a service starts later.
 
 use super::{Log, Logs, Printer};
 use crate::error::Error;
@@ -10,49 +10,49 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-/// Lines that may wait to be printed.
-const LINES_WAITING_MAX: usize = 256;
-/// How often it is looked whether a service has further tasks.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Maximum number of lines queued for printing.
+const QUEUED_LINES_MAX: usize = 256;
+/// Interval at which a service is polled for new tasks.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Prints lines until the tasks end; those of a service until somebody ends it.
+/// Prints lines until the tasks exit or, for a service, until interrupted.
 pub(super) async fn run(
     options: &Logs,
     client: TasksClient<Channel>,
     logs: Vec<Log>,
     mut printer: Printer,
 ) -> Result<(), Error> {
-    let (sender, mut lines) = mpsc::channel(LINES_WAITING_MAX);
+    let (sender, mut lines) = mpsc::channel(QUEUED_LINES_MAX);
     let mut readers = JoinSet::new();
-    let is_one = logs.len() == 1 && options.service.is_none();
-    // Of a service, what has stopped before is not followed.
-    let mut known: BTreeSet<String> =
-        logs.iter().filter(|log| has_begun(log)).map(|log| log.request.task.clone()).collect();
-    for log in logs.into_iter().filter(|log| options.service.is_none() || runs(log)) {
+    let is_single_task = logs.len() == 1 && options.service.is_none();
+    // A service's tasks that have already stopped are not followed.
+    let mut seen: BTreeSet<String> =
+        logs.iter().filter(|log| has_started(log)).map(|log| log.request.task.clone()).collect();
+    for log in logs.into_iter().filter(|log| options.service.is_none() || is_running(log)) {
         readers.spawn(read(client.clone(), log, sender.clone()));
     }
-    let mut looks = tokio::time::interval(LOOK_EVERY);
+    let mut poll = tokio::time::interval(POLL_INTERVAL);
     loop {
         tokio::select! {
-            // Lines first: a reader ends after its last one.
+            // Drain the lines first, because a reader finishes right after queueing its last line.
             biased;
             Some((task, line)) = lines.recv() => {
                 if !printer.print(&task, &line)? {
                     return Ok(());
                 }
             }
-            Some(ended) = readers.join_next() => match ended {
-                Ok((_, Err(error))) if is_one => return Err(error),
+            Some(result) = readers.join_next() => match result {
+                Ok((_, Err(error))) if is_single_task => return Err(error),
                 Ok((task, Err(error))) => eprintln!("barque: {task}: {error}"),
                 Ok((_, Ok(()))) => {}
-                Err(error) => return Err(Error::NotReached(format!("a log is not read any more: {error}"))),
+                Err(error) => return Err(Error::NotReached(format!("a log reader failed: {error}"))),
             },
-            _ = looks.tick(), if options.service.is_some() => {
+            _ = poll.tick(), if options.service.is_some() => {
                 let service = options.service.as_deref().unwrap_or_default();
-                for mut log in options.of_service(&mut client.clone(), service).await? {
-                    if has_begun(&log) && known.insert(log.request.task.clone()) {
-                        printer.meet(&log);
-                        // All of it is new.
+                for mut log in options.service_logs(&mut client.clone(), service).await? {
+                    if has_started(&log) && seen.insert(log.request.task.clone()) {
+                        printer.register(&log);
+                        // The task is new, so print its whole log.
                         log.request.tail = 0;
                         readers.spawn(read(client.clone(), log, sender.clone()));
                     }
@@ -66,13 +66,13 @@ pub(super) async fn run(
     }
 }
 
-/// Whether its agent knows the task by now.
-fn has_begun(log: &Log) -> bool {
+/// Returns whether the task has started, so that its agent can serve its log.
+fn has_started(log: &Log) -> bool {
     !matches!(log.last_status.as_str(), "PROVISIONING" | "PENDING" | "ACTIVATING")
 }
 
-fn runs(log: &Log) -> bool {
-    has_begun(log) && log.last_status != "STOPPED"
+fn is_running(log: &Log) -> bool {
+    has_started(log) && log.last_status != "STOPPED"
 }
 
 async fn read(
@@ -83,13 +83,13 @@ async fn read(
     let lines = async {
         let mut lines = client.logs(log.request).await?.into_inner();
         while let Some(response) = lines.message().await? {
-            // Nobody prints any more.
+            // The printer has stopped.
             if sender.send((log.task.clone(), response.line.unwrap_or_default())).await.is_err() {
                 break;
             }
         }
         Ok(())
     };
-    let ended = lines.await;
-    (log.task, ended)
+    let result = lines.await;
+    (log.task, result)
 }

@@ -1,4 +1,4 @@
-//! The logs of many tasks as they are now, in the order of time.
+//! Merges the current logs of several tasks by timestamp.
 
 use super::{Log, Printer};
 use crate::error::Error;
@@ -22,12 +22,13 @@ impl Head {
     }
 }
 
-/// Prints all lines. Where a service is asked for, some of its tasks may have left no log: that is said, and no failure.
+/// Prints all lines. With `ignore_missing`, used for services, a task without a log produces a warning
+/// instead of an error.
 pub(super) async fn run(
     mut client: TasksClient<Channel>,
     logs: Vec<Log>,
     mut printer: Printer,
-    may_lack_some: bool,
+    ignore_missing: bool,
 ) -> Result<(), Error> {
     let mut heads = Vec::new();
     for log in logs {
@@ -38,11 +39,11 @@ pub(super) async fn run(
         };
         match opened.await {
             Ok(head) => heads.push(head),
-            Err(error) if may_lack_some => eprintln!("barque: {}: {error}", log.task),
+            Err(error) if ignore_missing => eprintln!("barque: {}: {error}", log.task),
             Err(error) => return Err(error),
         }
     }
-    // The earliest of all first.
+    // Print the earliest pending line first.
     while let Some(head) = heads
         .iter_mut()
         .filter(|head| head.next.is_some())

@@ -5,31 +5,37 @@ use crate::output::{short, table};
 use barque_proto::control::v1::placements_client::PlacementsClient;
 use barque_proto::control::v1::{PlanRebalancingRequest, PlanRebalancingResponse};
 
-use super::One;
+use super::ServiceArgs;
 
-pub(super) async fn show(One { service, scope }: One) -> Result<(), Error> {
+pub(super) async fn show(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
     let mut client = PlacementsClient::new(scope.target.connect().await?);
     let request = PlanRebalancingRequest { cluster: scope.cluster, service, stale: false };
     let planned = client.plan_rebalancing(request).await?.into_inner();
-    scope.output.print(&planned, people)
+    scope.output.print(&planned, render_moves)
 }
 
-fn people(planned: &PlanRebalancingResponse) -> String {
+fn render_moves(planned: &PlanRebalancingResponse) -> String {
     if planned.moves.is_empty() {
-        return "The service stands as evenly as it can: no task would move.".into();
+        return "The service is balanced: no task would move.".into();
     }
-    let rows = planned.moves.iter().map(|each| {
-        let place = |zone: &str, name: &str| format!("{name} ({zone})");
-        vec![short(&each.task), place(&each.from_zone, &each.from_name), place(&each.to_zone, &each.to_name)]
+    let rows = planned.moves.iter().map(|task_move| {
+        let location = |zone: &str, name: &str| format!("{name} ({zone})");
+        vec![
+            short(&task_move.task),
+            location(&task_move.from_zone, &task_move.from_name),
+            location(&task_move.to_zone, &task_move.to_name),
+        ]
     });
-    let when = match (planned.enabled, planned.obstacle.as_str()) {
-        (true, "") => "They begin by themselves once the service has been at rest for a while.".to_owned(),
-        (false, "") => {
-            "They do not begin by themselves: see --rebalance of `barque service update`.".to_owned()
+    let note = match (planned.enabled, planned.obstacle.as_str()) {
+        (true, "") => {
+            "These moves start automatically once the service has been steady for a while.".to_owned()
         }
-        (_, obstacle) => format!("They never begin by themselves. {obstacle}"),
+        (false, "") => {
+            "These moves do not start automatically. See --rebalance of `barque service update`.".to_owned()
+        }
+        (_, obstacle) => format!("These moves never start automatically. {obstacle}"),
     };
-    format!("{}\n{when}", table(&["task", "from", "to"], rows))
+    format!("{}\n{note}", table(&["task", "from", "to"], rows))
 }
 
 #[cfg(test)]
@@ -38,13 +44,14 @@ mod tests {
     use barque_proto::control::v1::TaskMove;
 
     #[test]
-    fn moves_come_with_whether_they_begin_by_themselves() {
-        let one = TaskMove { from_name: "old".into(), to_name: "new".into(), ..TaskMove::default() };
-        let mut planned = PlanRebalancingResponse { moves: vec![one], ..PlanRebalancingResponse::default() };
-        assert!(people(&planned).contains("--rebalance"), "{}", people(&planned));
+    fn explains_whether_moves_start_automatically() {
+        let task_move = TaskMove { from_name: "old".into(), to_name: "new".into(), ..TaskMove::default() };
+        let mut planned =
+            PlanRebalancingResponse { moves: vec![task_move], ..PlanRebalancingResponse::default() };
+        assert!(render_moves(&planned).contains("--rebalance"), "{}", render_moves(&planned));
         planned.obstacle = "It is a daemon.".into();
-        assert!(people(&planned).ends_with("It is a daemon."));
+        assert!(render_moves(&planned).ends_with("It is a daemon."));
         planned.moves.clear();
-        assert!(people(&planned).contains("no task would move"));
+        assert!(render_moves(&planned).contains("no task would move"));
     }
 }

@@ -1,4 +1,4 @@
-//! `barque service deployments`, and how a deployment is told to go.
+//! `barque service deployments` and `barque service continue`, and the deployment options.
 
 use crate::error::Error;
 use crate::output::{age, table};
@@ -11,16 +11,16 @@ use barque_proto::types::v1::{
 };
 use clap::ValueEnum;
 
-use super::One;
+use super::ServiceArgs;
 
-/// What to do when tasks of a deployment fail again and again.
+/// The action when a deployment's tasks fail repeatedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum OnFailure {
-    /// Go on trying, less and less often.
+    /// Keep retrying with increasing backoff.
     Retry,
-    /// Give the deployment up.
+    /// Fail the deployment.
     Stop,
-    /// Give it up and go back to the last one that was completed.
+    /// Fail the deployment and roll back to the last completed one.
     Rollback,
 }
 
@@ -34,37 +34,37 @@ impl OnFailure {
     }
 }
 
-/// How new tasks take over from old ones.
+/// The deployment strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum How {
-    /// One after the other.
+pub(super) enum Strategy {
+    /// Replace tasks gradually.
     Rolling,
-    /// All at once, when all new ones are well.
+    /// Switch all at once, when all new tasks are healthy.
     BlueGreen,
-    /// As blue-green, with traffic in steps of 10 %.
+    /// Like blue-green, but shift traffic in steps of 10%.
     Linear,
-    /// As blue-green, with 5 % of the traffic first.
+    /// Like blue-green, but shift 5% of the traffic first.
     Canary,
 }
 
-/// What a call says of it; `None` if nothing was said.
+/// Builds the rollout configuration, or returns `None` if no option was given.
 pub(super) fn rollout(
-    how: Option<How>,
+    strategy: Option<Strategy>,
     (bake_min, done_at): (Option<u32>, Option<u32>),
     pauses: &[String],
     alarms: &[String],
 ) -> Option<Rollout> {
-    let word = |how| match how {
-        How::Rolling => "ROLLING".to_owned(),
-        How::BlueGreen => "BLUE_GREEN".to_owned(),
-        How::Linear => "LINEAR".to_owned(),
-        How::Canary => "CANARY".to_owned(),
+    let api_value = |strategy| match strategy {
+        Strategy::Rolling => "ROLLING".to_owned(),
+        Strategy::BlueGreen => "BLUE_GREEN".to_owned(),
+        Strategy::Linear => "LINEAR".to_owned(),
+        Strategy::Canary => "CANARY".to_owned(),
     };
-    // A day, as ECS has it where nothing is said.
+    // One day, which is ECS's default.
     let hook =
         LifecycleHook { stages: pauses.to_vec(), timeout_min: 1440, timeout_action: "ROLLBACK".into() };
     let rollout = Rollout {
-        strategy: how.map(word),
+        strategy: strategy.map(api_value),
         bake_min,
         hooks: (!pauses.is_empty()).then(|| LifecycleHooks { items: vec![hook] }),
         alarms: (!alarms.is_empty()).then(|| AlarmGuard {
@@ -82,8 +82,8 @@ pub(super) fn rollout(
     (rollout != Rollout::default()).then_some(rollout)
 }
 
-/// Ends the pause of the latest deployment.
-pub(super) async fn resume(One { service, scope }: One, rollback: bool) -> Result<(), Error> {
+/// Continues or rolls back the latest deployment, if it is paused.
+pub(super) async fn resume(ServiceArgs { service, scope }: ServiceArgs, rollback: bool) -> Result<(), Error> {
     let mut client = ServicesClient::new(scope.target.connect().await?);
     let request = ListServiceDeploymentsRequest {
         cluster: scope.cluster.clone(),
@@ -93,7 +93,8 @@ pub(super) async fn resume(One { service, scope }: One, rollback: bool) -> Resul
     };
     let listed = client.list_service_deployments(request).await?.into_inner();
     let latest = listed.deployments.into_iter().next();
-    let pauses = latest.iter().filter_map(|latest| latest.progress.as_ref()).flat_map(|it| &it.pauses);
+    let pauses =
+        latest.iter().filter_map(|latest| latest.progress.as_ref()).flat_map(|progress| &progress.pauses);
     let open = pauses.into_iter().find(|pause| pause.status == "AWAITING_ACTION");
     let (Some(latest), Some(open)) = (&latest, open) else {
         return Err(Error::Input(format!("no deployment of service {service} is paused")));
@@ -107,7 +108,7 @@ pub(super) async fn resume(One { service, scope }: One, rollback: bool) -> Resul
     scope.output.print(&resumed, |resumed| resumed.service_deployment.clone())
 }
 
-pub(super) async fn list(One { service, scope }: One) -> Result<(), Error> {
+pub(super) async fn list(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
     let mut client = ServicesClient::new(scope.target.connect().await?);
     let request = ListServiceDeploymentsRequest {
         cluster: scope.cluster,
@@ -116,24 +117,25 @@ pub(super) async fn list(One { service, scope }: One) -> Result<(), Error> {
         ..Default::default()
     };
     let listed = client.list_service_deployments(request).await?.into_inner();
-    scope.output.print(&listed, people)
+    scope.output.print(&listed, render_table)
 }
 
-fn people(listed: &ListServiceDeploymentsResponse) -> String {
+fn render_table(listed: &ListServiceDeploymentsResponse) -> String {
     let definition = |id: u64| {
         let revision = listed.revisions.iter().find(|revision| revision.id == id);
         revision.map_or_else(|| "-".into(), |revision| format!("{}:{}", revision.family, revision.revision))
     };
     let rows = listed.deployments.iter().map(|deployment| {
-        let back = deployment.rollback.as_ref().map(|rollback| definition(rollback.revision));
-        let is_over = deployment.finished_at_ms != 0;
-        let stage = deployment.progress.as_ref().filter(|_| !is_over).map(|progress| progress.stage.clone());
+        let rollback_definition = deployment.rollback.as_ref().map(|rollback| definition(rollback.revision));
+        let is_finished = deployment.finished_at_ms != 0;
+        let stage =
+            deployment.progress.as_ref().filter(|_| !is_finished).map(|progress| progress.stage.clone());
         vec![
             format!("ecs-svc/{}", deployment.target),
             definition(deployment.target),
             deployment.status.clone(),
             stage.unwrap_or_else(|| "-".into()),
-            back.unwrap_or_else(|| "-".into()),
+            rollback_definition.unwrap_or_else(|| "-".into()),
             deployment.failed_tasks.to_string(),
             age(deployment.created_at_ms),
             deployment.status_reason.clone(),

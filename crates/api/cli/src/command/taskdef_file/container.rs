@@ -1,4 +1,4 @@
-use super::{Pair, table};
+use super::{Pair, to_map};
 use barque_proto::types::v1 as types;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub(super) struct Container {
     firelens_configuration: Option<Firelens>,
 }
 
-/// A document of AWS that becomes a message.
+/// Defines a struct that deserializes an AWS JSON object.
 macro_rules! document {
     ($name:ident { $($field:ident: $type:ty),+ $(,)? }) => {
         #[derive(Default, Deserialize)]
@@ -71,7 +71,7 @@ document!(Ports {
     app_protocol: String,
 });
 
-/// Files are in S3, whatever `type` says: AWS knows no other place.
+/// An environment file. `type` is ignored because AWS supports only S3.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -109,8 +109,8 @@ document!(Check {
 document!(Log { log_driver: String, options: BTreeMap<String, String>, secret_options: Vec<Secret> });
 document!(Firelens { r#type: String, options: BTreeMap<String, String> });
 
-fn all<T, U>(given: Vec<T>, write: impl Fn(T) -> U) -> Vec<U> {
-    given.into_iter().map(write).collect()
+fn map_all<T, U>(items: Vec<T>, convert: impl Fn(T) -> U) -> Vec<U> {
+    items.into_iter().map(convert).collect()
 }
 
 impl Container {
@@ -126,15 +126,15 @@ impl Container {
             cpu_units: self.cpu,
             memory_mib: self.memory,
             memory_reservation_mib: self.memory_reservation,
-            resource_requirements: all(self.resource_requirements, Requirement::proto),
+            resource_requirements: map_all(self.resource_requirements, Requirement::proto),
             essential: self.essential.unwrap_or(true),
             restart_policy: self.restart_policy.map(Restart::proto),
-            port_mappings: all(self.port_mappings, Ports::proto),
+            port_mappings: map_all(self.port_mappings, Ports::proto),
             entry_point: self.entry_point,
             command: self.command,
-            environment: table(self.environment),
-            environment_files: all(self.environment_files, |file| file.value),
-            secrets: all(self.secrets, Secret::proto),
+            environment: to_map(self.environment),
+            environment_files: map_all(self.environment_files, |file| file.value),
+            secrets: map_all(self.secrets, Secret::proto),
             working_directory: self.working_directory,
             user: self.user,
             hostname: self.hostname,
@@ -149,24 +149,24 @@ impl Container {
             links: self.links,
             dns_servers: self.dns_servers,
             dns_search_domains: self.dns_search_domains,
-            extra_hosts: all(self.extra_hosts, |host| types::HostEntry {
+            extra_hosts: map_all(self.extra_hosts, |host| types::HostEntry {
                 hostname: host.hostname,
                 ip_address: host.ip_address,
             }),
-            mount_points: all(self.mount_points, Mount::proto),
-            volumes_from: all(self.volumes_from, |from| types::VolumeFrom {
+            mount_points: map_all(self.mount_points, Mount::proto),
+            volumes_from: map_all(self.volumes_from, |from| types::VolumeFrom {
                 source_container: from.source_container,
                 read_only: from.read_only,
             }),
             linux_parameters: self.linux_parameters.map(Linux::proto),
-            ulimits: all(self.ulimits, Ulimit::proto),
-            system_controls: all(self.system_controls, |control| types::SystemControl {
+            ulimits: map_all(self.ulimits, Ulimit::proto),
+            system_controls: map_all(self.system_controls, |control| types::SystemControl {
                 namespace: control.namespace,
                 value: control.value,
             }),
-            depends_on: all(self.depends_on, |each| types::ContainerDependency {
-                container_name: each.container_name,
-                condition: each.condition,
+            depends_on: map_all(self.depends_on, |dependency| types::ContainerDependency {
+                container_name: dependency.container_name,
+                condition: dependency.condition,
             }),
             start_timeout_s: self.start_timeout,
             stop_timeout_s: self.stop_timeout,
@@ -230,7 +230,7 @@ impl Linux {
         types::LinuxParameters {
             capabilities_add: self.capabilities.add,
             capabilities_drop: self.capabilities.drop,
-            devices: all(self.devices, |device| types::Device {
+            devices: map_all(self.devices, |device| types::Device {
                 host_path: device.host_path,
                 container_path: device.container_path,
                 permissions: device.permissions,
@@ -239,7 +239,7 @@ impl Linux {
             max_swap_mib: self.max_swap,
             swappiness: self.swappiness,
             shared_memory_size_mib: self.shared_memory_size,
-            tmpfs: all(self.tmpfs, |tmpfs| types::Tmpfs {
+            tmpfs: map_all(self.tmpfs, |tmpfs| types::Tmpfs {
                 container_path: tmpfs.container_path,
                 size_mib: tmpfs.size,
                 mount_options: tmpfs.mount_options,
@@ -271,7 +271,7 @@ impl Log {
         types::LogConfiguration {
             driver: self.log_driver,
             options: self.options,
-            secret_options: all(self.secret_options, Secret::proto),
+            secret_options: map_all(self.secret_options, Secret::proto),
         }
     }
 }

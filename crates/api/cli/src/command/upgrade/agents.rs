@@ -1,6 +1,6 @@
-//! Agents that are not of the new release.
+//! Finds and updates agents that do not run the new release.
 
-use super::program::Program;
+use super::binary::Binary;
 use crate::command::instance::UpdateAgent;
 use crate::connection::Target;
 use crate::error::Error;
@@ -9,37 +9,38 @@ use barque_proto::control::v1::ListClustersRequest;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use tonic::transport::Channel;
 
-/// Those of a cluster, by their ids, and how many cannot be reached now.
+/// The outdated agents of a cluster: the IDs of the connected ones, and the number of disconnected ones.
 pub(super) struct Outdated {
     cluster: String,
     instances: Vec<String>,
-    away: usize,
+    disconnected: usize,
 }
 
 impl Outdated {
-    /// Lets them change to the program, in waves.
+    /// Updates the connected agents in waves.
     pub(super) async fn update(
         self,
-        program: &Program,
+        binary: &Binary,
         wave: u16,
         timeout: u64,
         target: &Target,
     ) -> Result<(), Error> {
-        let Self { cluster, instances, away } = self;
-        if away > 0 {
+        let Self { cluster, instances, disconnected } = self;
+        if disconnected > 0 {
             eprintln!(
-                "{away} agents of cluster {cluster} are not connected, and left as they are: call this again when they are back"
+                "skipped {disconnected} disconnected agents in cluster {cluster}; run this command \
+                 again after they reconnect"
             );
         }
         if instances.is_empty() {
             return Ok(());
         }
-        let selection = Selection::of(cluster, instances);
-        UpdateAgent::to_program(selection, program.path.clone(), wave, timeout, target.clone()).run().await
+        let selection = Selection::new(cluster, instances);
+        UpdateAgent::to_binary(selection, binary.path.clone(), wave, timeout, target.clone()).run().await
     }
 }
 
-/// Those of all clusters that are not of this release.
+/// Finds the agents in all clusters that do not run `version`.
 pub(super) async fn outdated(channel: Channel, version: &str) -> Result<Vec<Outdated>, Error> {
     let (mut client, mut page_token) = (ClustersClient::new(channel.clone()), String::new());
     let mut found = Vec::new();
@@ -52,10 +53,11 @@ pub(super) async fn outdated(channel: Channel, version: &str) -> Result<Vec<Outd
             old.retain(|view| {
                 view.instance.as_ref().is_some_and(|instance| instance.agent_version != version)
             });
-            let (here, away): (Vec<_>, Vec<_>) = old.into_iter().partition(selection::is_connected);
-            if !here.is_empty() || !away.is_empty() {
-                let instances = here.iter().map(selection::id).collect();
-                found.push(Outdated { cluster, instances, away: away.len() });
+            let (connected, disconnected): (Vec<_>, Vec<_>) =
+                old.into_iter().partition(selection::is_connected);
+            if !connected.is_empty() || !disconnected.is_empty() {
+                let instances = connected.iter().map(selection::id).collect();
+                found.push(Outdated { cluster, instances, disconnected: disconnected.len() });
             }
         }
         page_token = page.next_page_token;
@@ -65,10 +67,15 @@ pub(super) async fn outdated(channel: Channel, version: &str) -> Result<Vec<Outd
     }
 }
 
-/// What is to be done with them, for people.
-pub(super) fn words(agents: &[Outdated]) -> Vec<String> {
-    let words = |of: &Outdated| {
-        format!("cluster {}: {} agents, {} more are away", of.cluster, of.instances.len(), of.away)
+/// Describes the planned agent updates, one line per cluster.
+pub(super) fn describe(agents: &[Outdated]) -> Vec<String> {
+    let words = |outdated: &Outdated| {
+        format!(
+            "cluster {}: {} agents, {} more are disconnected",
+            outdated.cluster,
+            outdated.instances.len(),
+            outdated.disconnected
+        )
     };
     agents.iter().map(words).collect()
 }

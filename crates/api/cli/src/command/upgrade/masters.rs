@@ -1,7 +1,7 @@
-//! Masters that change their program, one at a time.
+//! Upgrades masters one at a time.
 
-use super::plan::{Master, Seen};
-use super::program::Program;
+use super::binary::Binary;
+use super::plan::{Master, MastersSnapshot};
 use crate::connection::Target;
 use crate::error::Error;
 use crate::wait::{self, Progress};
@@ -11,10 +11,11 @@ use barque_proto::control::v1::{
 };
 use tonic::transport::Channel;
 
-/// How long masters may look as if somebody were missing before that is believed.
-const CALM_S: u64 = 10;
+/// How long to wait for an apparently missing master before treating it as missing.
+const SETTLE_TIMEOUT_S: u64 = 10;
 
-/// The masters of an installation. Each is spoken to at its own address, and any of them may be away.
+/// A client for the masters of an installation. It addresses each master directly and tolerates unreachable
+/// ones.
 pub(super) struct Masters {
     target: Target,
     timeout_s: u64,
@@ -26,67 +27,69 @@ impl Masters {
         Self { target, timeout_s, by_hand }
     }
 
-    async fn at(&self, grpc: &str) -> Result<MastersClient<Channel>, Error> {
+    async fn client_for(&self, grpc: &str) -> Result<MastersClient<Channel>, Error> {
         let target = Target { endpoint: format!("http://{grpc}"), ..self.target.clone() };
         Ok(MastersClient::new(target.connect().await?))
     }
 
-    /// What their leader sees.
-    pub(super) async fn look(&mut self) -> Result<Seen, Error> {
+    /// Fetches the leader's view of the masters.
+    pub(super) async fn snapshot(&mut self) -> Result<MastersSnapshot, Error> {
         let mut client = MastersClient::new(self.target.connect().await?);
         let status = client.get_status(GetStatusRequest { stale: false }).await?.into_inner();
-        // From now on whoever is there can be asked.
+        // Use all members as endpoints from now on, because any one of them may restart.
         let addresses: Vec<String> =
             status.masters.iter().map(|master| format!("http://{}", master.grpc)).collect();
         self.target.endpoint = addresses.join(",");
         let leader = status.masters.iter().find(|master| master.name == status.leader);
-        let leader = leader.ok_or_else(|| Error::Untrue("the masters have no leader: try again".into()))?;
-        let mut client = self.at(&leader.grpc).await?;
+        let leader =
+            leader.ok_or_else(|| Error::CheckFailed("the masters have no leader; try again".into()))?;
+        let mut client = self.client_for(&leader.grpc).await?;
         let status = client.get_status(GetStatusRequest { stale: false }).await?.into_inner();
         if status.answered_by != status.leader {
-            return Err(Error::Untrue("the masters have just changed their leader: try again".into()));
+            return Err(Error::CheckFailed("the leader has just changed; try again".into()));
         }
         let releases = client.list_releases(ListReleasesRequest {}).await?.into_inner().releases;
-        Ok(seen(status, |name| releases.iter().find(|release| release.master == name).cloned()))
+        Ok(view(status, |name| releases.iter().find(|release| release.master == name).cloned()))
     }
 
-    /// The same, after a moment if somebody seems to be missing: an election and a busy machine look like that too.
-    pub(super) async fn look_twice(&mut self) -> Result<Seen, Error> {
-        match self.settled(CALM_S).await {
+    /// Like `snapshot`, but waits briefly if a master seems to be missing, which an election or a busy host
+    /// can also cause.
+    pub(super) async fn stable_snapshot(&mut self) -> Result<MastersSnapshot, Error> {
+        match self.wait_until_healthy(SETTLE_TIMEOUT_S).await {
             Ok(seen) => Ok(seen),
-            Err(_) => self.look().await,
+            Err(_) => self.snapshot().await,
         }
     }
 
-    /// Lets a master change to the program, and waits until it is back and the masters can do without another one; what has changed, in
-    /// words.
-    pub(super) async fn renew(&mut self, name: &str, program: &Program) -> Result<String, Error> {
-        let seen = self.settled(self.timeout_s).await?;
+    /// Upgrades one master and waits until it has rejoined and another master can safely restart. Returns a
+    /// summary of the change.
+    pub(super) async fn upgrade(&mut self, name: &str, binary: &Binary) -> Result<String, Error> {
+        let seen = self.wait_until_healthy(self.timeout_s).await?;
         let master =
-            seen.master(name).ok_or_else(|| Error::Untrue(format!("{name} is no master any more")))?;
-        self.hand_over(name, program).await?;
+            seen.master(name).ok_or_else(|| Error::CheckFailed(format!("{name} is no longer a master")))?;
+        self.transfer_leadership_from(name, binary).await?;
         let update = if self.by_hand {
-            let (grpc, version) = (&master.grpc, &program.release.version);
+            let (grpc, version) = (&master.grpc, &binary.release.version);
             eprintln!(
-                "replace the program of {name} ({grpc}) by that of release {version}, and start it again"
+                "replace the binary of {name} ({grpc}) with that of release {version}, then restart it"
             );
             None
         } else {
-            Some(self.send(&master.grpc, program).await?)
+            Some(self.send(&master.grpc, binary).await?)
         };
-        let back = wait::until(self.timeout_s, !self.by_hand, async || match self.look().await {
-            // Those that cannot answer now may in a moment.
-            Err(_) => Ok(Progress::NotYet(format!("the masters do not answer without {name}"))),
-            Ok(seen) => is_back(&seen, name, program, update.as_deref()),
+        let rejoined = wait::until(self.timeout_s, !self.by_hand, async || match self.snapshot().await {
+            // The masters may be only briefly unavailable.
+            Err(_) => Ok(Progress::NotYet(format!("the masters are not responding while {name} is down"))),
+            Ok(seen) => has_rejoined(&seen, name, binary, update.as_deref()),
         });
-        back.await?;
-        Ok(format!("{name}  {} -> {}", master.version(), program.release.version))
+        rejoined.await?;
+        Ok(format!("{name}  {} -> {}", master.version(), binary.release.version))
     }
 
-    /// Waits until a master may be taken away.
-    async fn settled(&mut self, timeout_s: u64) -> Result<Seen, Error> {
+    /// Waits until a master can safely be restarted.
+    async fn wait_until_healthy(&mut self, timeout_s: u64) -> Result<MastersSnapshot, Error> {
         wait::until(timeout_s, true, async || {
-            Ok(match self.look().await {
+            Ok(match self.snapshot().await {
                 Ok(seen) => match seen.check() {
                     Ok(()) => Progress::Reached(seen),
                     Err(error) => Progress::NotYet(error.to_string()),
@@ -97,46 +100,49 @@ impl Masters {
         .await
     }
 
-    /// Sees to it that another master leads: one that runs the program already, if there is one.
-    async fn hand_over(&mut self, name: &str, program: &Program) -> Result<(), Error> {
+    /// Transfers leadership away from `name`, preferably to a master that is already upgraded.
+    async fn transfer_leadership_from(&mut self, name: &str, binary: &Binary) -> Result<(), Error> {
         wait::until(self.timeout_s, true, async || {
-            let Ok(seen) = self.look().await else {
+            let Ok(seen) = self.snapshot().await else {
                 return Ok(Progress::NotYet("there is no leader".into()));
             };
-            let others = || seen.masters.iter().filter(|master| master.has_vote && master.name != name);
-            let to = others().find(|master| master.runs(program)).or_else(|| others().next());
-            let Some(to) = to.filter(|_| seen.leader == name) else { return Ok(Progress::Reached(())) };
+            let others = || seen.masters.iter().filter(|master| master.is_voter && master.name != name);
+            let successor = others().find(|master| master.runs(binary)).or_else(|| others().next());
+            let Some(successor) = successor.filter(|_| seen.leader == name) else {
+                return Ok(Progress::Reached(()));
+            };
             let leader = seen.master(name).map(|master| master.grpc.as_str()).unwrap_or_default();
-            let request = TransferLeadershipRequest { to: to.name.clone() };
-            let moved = self.at(leader).await?.transfer_leadership(request).await;
+            let request = TransferLeadershipRequest { to: successor.name.clone() };
+            let result = self.client_for(leader).await?.transfer_leadership(request).await;
             Ok(Progress::NotYet(
-                moved.map_or_else(|status| status.message().to_owned(), |_| "it moves".into()),
+                result
+                    .map_or_else(|status| status.message().to_owned(), |_| "transferring leadership".into()),
             ))
         })
         .await
     }
 
-    async fn send(&self, grpc: &str, program: &Program) -> Result<String, Error> {
-        let first = UpdateMasterRequest { sha256: program.sha256.clone(), ..UpdateMasterRequest::default() };
+    async fn send(&self, grpc: &str, binary: &Binary) -> Result<String, Error> {
+        let first = UpdateMasterRequest { sha256: binary.sha256.clone(), ..UpdateMasterRequest::default() };
         let chunk = |chunk| UpdateMasterRequest { chunk, ..UpdateMasterRequest::default() };
-        let requests = crate::upload::requests(&program.path, first, chunk).await?;
-        Ok(self.at(grpc).await?.update_master(requests).await?.into_inner().update)
+        let requests = crate::upload::requests(&binary.path, first, chunk).await?;
+        Ok(self.client_for(grpc).await?.update_master(requests).await?.into_inner().update)
     }
 }
 
-fn seen(
+fn view(
     status: GetStatusResponse,
     release: impl Fn(&str) -> Option<barque_proto::control::v1::Release>,
-) -> Seen {
+) -> MastersSnapshot {
     let masters = status.masters.into_iter().map(|master| Master {
-        has_vote: master.role != "LEARNER",
+        is_voter: master.role != "LEARNER",
         is_reachable: master.reachable,
         matched_index: master.matched_index,
         release: release(&master.name),
         grpc: master.grpc,
         name: master.name,
     });
-    Seen {
+    MastersSnapshot {
         level: status.feature_level.max(1),
         leader: status.leader,
         last_log_index: status.last_log_index,
@@ -144,26 +150,33 @@ fn seen(
     }
 }
 
-/// Whether a master runs the program and is one among the others again. While it only tries the program out, it has not said how the
-/// update went.
-fn is_back(seen: &Seen, name: &str, program: &Program, update: Option<&str>) -> Result<Progress<()>, Error> {
-    let not_yet = |why: String| Ok(Progress::NotYet(why));
-    let Some(master) = seen.master(name) else { return not_yet(format!("{name} is no master any more")) };
-    let told = master.release.as_ref().map(|release| release.last_update.as_str()).unwrap_or_default();
+/// Checks whether a master runs the new binary and has rejoined. During its trial period a master has not
+/// reported the update's result yet.
+fn has_rejoined(
+    seen: &MastersSnapshot,
+    name: &str,
+    binary: &Binary,
+    update: Option<&str>,
+) -> Result<Progress<()>, Error> {
+    let not_yet = |reason: String| Ok(Progress::NotYet(reason));
+    let Some(master) = seen.master(name) else { return not_yet(format!("{name} is no longer a master")) };
+    let last_update = master.release.as_ref().map(|release| release.last_update.as_str()).unwrap_or_default();
     if let Some(update) = update {
-        if let Some(why) = told.strip_prefix("FAILED ").and_then(|told| told.strip_prefix(update)) {
+        if let Some(reason) =
+            last_update.strip_prefix("FAILED ").and_then(|last_update| last_update.strip_prefix(update))
+        {
             return Err(Error::NotReached(format!(
-                "{name} goes on with {}, for the new program failed: {}",
+                "{name} is still running {} because the new binary failed: {}",
                 master.version(),
-                why.trim()
+                reason.trim()
             )));
         }
-        if told.strip_prefix("UPDATED ") != Some(update) {
-            return not_yet(format!("{name} is not back yet"));
+        if last_update.strip_prefix("UPDATED ") != Some(update) {
+            return not_yet(format!("waiting for {name} to rejoin"));
         }
     }
-    if !master.runs(program) {
-        return not_yet(format!("{name} still is of release {}", master.version()));
+    if !master.runs(binary) {
+        return not_yet(format!("{name} is still running release {}", master.version()));
     }
     seen.check().map_or_else(|error| not_yet(error.to_string()), |()| Ok(Progress::Reached(())))
 }

@@ -1,6 +1,6 @@
-//! Which masters change their program, in which order, and what speaks against it. Pure.
+//! Decides which masters to upgrade, in which order, and whether that is safe. Performs no I/O.
 
-use super::program::Program;
+use super::binary::Binary;
 use barque_model_codec::UpgradeError;
 use barque_proto::control::v1::Release;
 
@@ -17,13 +17,14 @@ pub(super) enum PlanError {
     Lagging { name: String, entries: u64 },
 }
 
-/// A master that lacks more entries than this is behind. While it is written to, the last ones are always on their way.
+/// A master that lags by more entries than this is not caught up. Under write load, some entries are always
+/// in flight.
 const ENTRIES_BEHIND_MAX: u64 = 1000;
 
-/// The masters as their leader sees them.
+/// The leader's view of the masters.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Seen {
-    /// The feature level in force.
+pub(super) struct MastersSnapshot {
+    /// The active feature level.
     pub(super) level: u32,
     pub(super) leader: String,
     /// Index of the leader's last entry.
@@ -35,18 +36,18 @@ pub(super) struct Seen {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Master {
     pub(super) name: String,
-    /// Where it serves gRPC clients.
+    /// The master's gRPC address.
     pub(super) grpc: String,
-    pub(super) has_vote: bool,
+    pub(super) is_voter: bool,
     pub(super) is_reachable: bool,
     pub(super) matched_index: u64,
-    /// Its program; `None` if it does not say.
+    /// The master's release, or `None` if it did not report one.
     pub(super) release: Option<Release>,
 }
 
 impl Master {
-    pub(super) fn runs(&self, program: &Program) -> bool {
-        self.release.as_ref().is_some_and(|release| release.program_sha256 == program.sha256)
+    pub(super) fn runs(&self, binary: &Binary) -> bool {
+        self.release.as_ref().is_some_and(|release| release.program_sha256 == binary.sha256)
     }
 
     pub(super) fn version(&self) -> &str {
@@ -54,12 +55,12 @@ impl Master {
     }
 }
 
-impl Seen {
+impl MastersSnapshot {
     pub(super) fn master(&self, name: &str) -> Option<&Master> {
         self.masters.iter().find(|master| master.name == name)
     }
 
-    /// Why no master may be taken away now, if that is so.
+    /// Checks that a master can safely be restarted now, and returns the reason if not.
     pub(super) fn check(&self) -> Result<(), PlanError> {
         for Master { name, is_reachable, matched_index, release, .. } in &self.masters {
             if !is_reachable || release.is_none() {
@@ -74,32 +75,36 @@ impl Seen {
     }
 }
 
-/// The masters that are to change to the program, in their order; of all, or of those that are named.
-pub(super) fn steps(seen: &Seen, program: &Program, only: &[String]) -> Result<Vec<String>, PlanError> {
-    program.release.check_upgrade(seen.level)?;
-    if let Some(unknown) = only.iter().find(|name| seen.master(name).is_none()) {
-        let known = seen.masters.iter().map(|master| master.name.clone()).collect();
+/// Returns the masters to upgrade, in order. A non-empty `only` restricts the plan to those masters.
+pub(super) fn steps(
+    view: &MastersSnapshot,
+    binary: &Binary,
+    only: &[String],
+) -> Result<Vec<String>, PlanError> {
+    binary.release.check_upgrade(view.level)?;
+    if let Some(unknown) = only.iter().find(|name| view.master(name).is_none()) {
+        let known = view.masters.iter().map(|master| master.name.clone()).collect();
         return Err(PlanError::UnknownMaster { name: unknown.clone(), known });
     }
-    seen.check()?;
-    let is_meant = |master: &&Master| only.is_empty() || only.contains(&master.name);
-    let mut due: Vec<&Master> =
-        seen.masters.iter().filter(is_meant).filter(|master| !master.runs(program)).collect();
-    due.sort_by_key(|master| (master.name == seen.leader, master.has_vote, &master.name));
-    Ok(due.into_iter().map(|master| master.name.clone()).collect())
+    view.check()?;
+    let is_selected = |master: &&Master| only.is_empty() || only.contains(&master.name);
+    let mut pending: Vec<&Master> =
+        view.masters.iter().filter(is_selected).filter(|master| !master.runs(binary)).collect();
+    pending.sort_by_key(|master| (master.name == view.leader, master.is_voter, &master.name));
+    Ok(pending.into_iter().map(|master| master.name.clone()).collect())
 }
 
-/// The plan for people.
-pub(super) fn words(seen: &Seen, program: &Program, agents: &[String], steps: &[String]) -> String {
-    let version = &program.release.version;
+/// Renders the plan.
+pub(super) fn render(view: &MastersSnapshot, binary: &Binary, agents: &[String], steps: &[String]) -> String {
+    let version = &binary.release.version;
     let mut lines = agents.to_vec();
     lines.extend(steps.iter().map(|name| {
-        let before = seen.master(name).map_or("?", Master::version);
-        let leads = if *name == seen.leader { ", after it has handed leadership over" } else { "" };
-        format!("master {name}: {before} -> {version}{leads}")
+        let before = view.master(name).map_or("?", Master::version);
+        let leader_note = if *name == view.leader { ", after transferring leadership" } else { "" };
+        format!("master {name}: {before} -> {version}{leader_note}")
     }));
     if lines.is_empty() {
-        return format!("nothing to do: everything is of release {version}");
+        return format!("nothing to do: everything runs release {version}");
     }
     lines.join("\n")
 }

@@ -1,11 +1,11 @@
-//! What ECS always sends, as its documented examples and clients have it. The model itself requires almost nothing of a
-//! response.
+//! The response members that ECS always sends, according to its documented examples and its clients. The
+//! service model itself marks almost none as required.
 
-/// Members that may be absent from the top of a response.
-const OPTIONAL_ABOVE: [(&str, &str); 2] =
+/// Top-level response members that may be absent.
+const OPTIONAL_TOP_LEVEL: [(&str, &str); 2] =
     [("DescribeTaskDefinitionResponse", "tags"), ("RegisterTaskDefinitionResponse", "tags")];
 
-/// Members that each shape always has. A shape that is not listed has none of these.
+/// The members that each shape always has. Unlisted shapes have none.
 const SHAPES: &[(&str, &[&str])] = &[
     ("Attribute", &["name"]),
     ("CapacityProvider", &["capacityProviderArn", "name", "status", "tags"]),
@@ -207,11 +207,11 @@ const SHAPES: &[(&str, &[&str])] = &[
     ("TaskOverride", &["containerOverrides", "inferenceAcceleratorOverrides"]),
 ];
 
-/// Whether `shape` always has `member`. The structure of a whole response has all its members but the token of a list that
-/// has ended.
+/// Returns whether `shape` always has `member`. A top-level response has all its members except `nextToken`
+/// and those listed as optional.
 pub(super) fn is_always_sent(shape: &str, member: &str) -> bool {
     if shape.ends_with("Response") {
-        return member != "nextToken" && !OPTIONAL_ABOVE.contains(&(shape, member));
+        return member != "nextToken" && !OPTIONAL_TOP_LEVEL.contains(&(shape, member));
     }
     SHAPES.iter().any(|(name, members)| *name == shape && members.contains(&member))
 }

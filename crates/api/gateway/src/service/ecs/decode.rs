@@ -1,5 +1,6 @@
-//! From ECS's shapes to the model. Inputs have passed [`crate::validate`]; what a shape cannot say (a port is 1 to 65535,
-//! `cpu` is a number in a string) is checked here, with ECS's words.
+//! Converts ECS shapes to the model. Inputs have already passed [`crate::validate`]. Rules that a shape
+//! cannot express (a port is 1 to 65535, `cpu` is a number in a string) are checked here, with ECS's
+//! messages.
 
 pub(super) mod account_setting;
 pub(super) mod attribute;

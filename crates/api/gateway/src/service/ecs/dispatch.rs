@@ -11,12 +11,12 @@ use crate::service::Service;
 use crate::validate::{constraints, response, supported, types};
 use async_trait::async_trait;
 use barque_operations::Consistency;
-use barque_operations::access::{Asker, Attempt, Effect};
+use barque_operations::access::{Attempt, Effect, Requester};
 use serde_json::Value;
 use std::net::IpAddr;
 
 impl Ecs {
-    /// Does an operation for a caller who may.
+    /// Validates and executes an operation for an authorized caller.
     async fn serve(
         &self,
         schema: &OperationSchema,
@@ -24,24 +24,24 @@ impl Ecs {
         input: Value,
         signer: Signer,
     ) -> Result<Value, ApiError> {
-        check(&self.schema, schema, operation.supported, &input)?;
+        validate_input(&self.schema, schema, operation.supported, &input)?;
         let result = (operation.run)(self, input, signer).await;
         let output = result.map_err(|error| declared(schema, error))?;
         check_output(&self.schema, schema, &output)?;
         Ok(output)
     }
 
-    /// Whether the caller may do this, and not too often for now. `attempt` is none if no rule says what it is.
+    /// Applies the rate limit and authorizes the call. `attempt` is `None` if the operation has no rule.
     async fn admit(
         &self,
         call: &barque_operations::call::Call,
         operation: &str,
-        asker: &Asker,
+        requester: &Requester,
         attempt: Option<Attempt<'_>>,
     ) -> Result<(), ApiError> {
         let action = attempt.map_or(operation, |attempt| attempt.rule.action);
-        self.operations.count_call(&asker.principal, action)?;
-        if attempt.is_none() && self.operations.is_limited(&asker.principal) {
+        self.operations.check_rate_limit(&requester.principal, action)?;
+        if attempt.is_none() && self.operations.is_limited(&requester.principal) {
             let message = format!("{operation} is for administrators only.");
             return Err(ApiError::new(Code::AccessDenied, message));
         }
@@ -59,7 +59,7 @@ impl Service for Ecs {
         Some(self.schema.target_prefix())
     }
 
-    fn speaks(&self, protocol: Protocol) -> bool {
+    fn supports(&self, protocol: Protocol) -> bool {
         matches!(protocol, Protocol::Json10 | Protocol::Json11)
     }
 
@@ -70,19 +70,19 @@ impl Service for Ecs {
         };
         match table::find(name) {
             Some(operation) => {
-                let asker = signer.asker();
-                let attempt = attempt(name, &asker, &call.input);
-                let made = self.operations.begin(attempt.as_slice());
-                let answer = match self.admit(&made, name, &asker, attempt).await {
-                    Ok(()) => made.carry_out(self.serve(schema, operation, call.input, signer)).await,
-                    Err(refusal) => Err(refusal),
+                let requester = signer.requester();
+                let attempt = attempt(name, &requester, &call.input);
+                let audited = self.operations.begin(attempt.as_slice());
+                let result = match self.admit(&audited, name, &requester, attempt).await {
+                    Ok(()) => audited.execute(self.serve(schema, operation, call.input, signer)).await,
+                    Err(rejection) => Err(rejection),
                 };
-                made.end(answer.as_ref().err().map(|error| error.code.json_name()));
-                answer
+                audited.end(result.as_ref().err().map(|error| error.code.json_name()));
+                result
             }
             None => Err(declared(
                 schema,
-                error::refuse(
+                error::declared_error(
                     ErrorKind::UnsupportedFeature,
                     format!("{name} is not supported by this server yet."),
                 ),
@@ -90,18 +90,18 @@ impl Service for Ecs {
         }
     }
 
-    fn refused(&self, target: &str, source: Option<IpAddr>, error: &ApiError) {
+    fn on_rejected(&self, target: &str, source: Option<IpAddr>, error: &ApiError) {
         let operation =
             target.strip_prefix(self.schema.target_prefix()).and_then(|rest| rest.strip_prefix('.'));
         let rule = operation.and_then(access::rule).filter(|rule| rule.effect == Effect::Changes);
         if let Some(rule) = rule {
-            self.operations.note_stranger("", source, rule.action, error.code.json_name());
+            self.operations.audit_non_principal_call("", source, rule.action, error.code.json_name());
         }
     }
 }
 
-/// Checks an input before anything typed is made of it. See [`crate::validate`].
-pub(super) fn check(
+/// Validates an input before it is deserialized. See [`crate::validate`].
+pub(super) fn validate_input(
     schema: &Schema,
     operation: &OperationSchema,
     supported: &[&str],
@@ -111,27 +111,27 @@ pub(super) fn check(
     types::check(schema, shape, input)
         .map_err(|mismatch| ApiError::new(Code::Serialization, mismatch.to_string()))?;
     if let Some(violations) = constraints::check(schema, shape, input) {
-        return Err(error::refuse(ErrorKind::InvalidParameter, violations));
+        return Err(error::declared_error(ErrorKind::InvalidParameter, violations));
     }
     supported::check(schema, shape, input, supported)
-        .map_err(|field| error::refuse(ErrorKind::InvalidParameter, field.to_string()))
+        .map_err(|field| error::declared_error(ErrorKind::InvalidParameter, field.to_string()))
 }
 
-/// A response that typed clients would refuse is a defect. Builds for development, and with them every test that calls an
-/// operation, answer with that defect; a release sends what it has, as most clients take it.
+/// Checks that typed clients can parse a response. Debug builds, and therefore all tests, turn a mismatch
+/// into an error. Release builds skip the check, because most clients accept such a response.
 fn check_output(schema: &Schema, operation: &OperationSchema, output: &Value) -> Result<(), ApiError> {
     let Some(shape) = operation.output.filter(|_| cfg!(debug_assertions)) else { return Ok(()) };
     response::check(schema, always_sent::is_always_sent, shape, output)
-        .map_err(|misfit| ApiError::new(Code::Internal, misfit.to_string()))
+        .map_err(|mismatch| ApiError::new(Code::Internal, mismatch.to_string()))
 }
 
-/// Clients know the declared errors of an operation as types. What it does not declare becomes the `ClientException` or
-/// the `ServerException` that every operation declares.
+/// Replaces an error that the operation does not declare with `ClientException` or `ServerException`, which
+/// every operation declares. Clients have types only for declared errors.
 pub(super) fn declared(operation: &OperationSchema, error: ApiError) -> ApiError {
     let Code::Declared { name, fault } = error.code else { return error };
     if operation.errors.iter().any(|declared| declared == name) {
         return error;
     }
     let kind = if fault { ErrorKind::Server } else { ErrorKind::Client };
-    error::refuse(kind, error.message)
+    error::declared_error(kind, error.message)
 }

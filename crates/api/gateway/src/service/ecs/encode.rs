@@ -1,5 +1,5 @@
-//! From the model to ECS's shapes. Every documented member that this server can know is there, with AWS's defaults:
-//! clients in typed languages take a missing list for another thing than an empty one.
+//! Converts the model to ECS shapes. Every documented member that this server can supply is present, with
+//! AWS's defaults, because typed clients distinguish a missing list from an empty one.
 
 pub(super) mod account_setting;
 pub(super) mod attribute;

@@ -1,4 +1,4 @@
-//! How operations fail, in ECS's error types. The only place where this is decided.
+//! The single mapping from operation errors to ECS's error types.
 
 use barque_operations::{ErrorKind as Kind, OperationError};
 use serde_json::json;
@@ -6,15 +6,15 @@ use serde_json::json;
 use super::shapes::ErrorKind;
 use crate::error::{ApiError, Code};
 
-/// A refusal of one of the declared kinds.
-pub(super) fn refuse(kind: ErrorKind, message: impl Into<String>) -> ApiError {
+/// Creates an error of a type that the service model declares.
+pub(super) fn declared_error(kind: ErrorKind, message: impl Into<String>) -> ApiError {
     ApiError::new(Code::Declared { name: kind.name(), fault: kind.is_fault() }, message)
 }
 
 impl From<OperationError> for ApiError {
     fn from(error: OperationError) -> Self {
         let kind = match error.kind {
-            // No operation declares these two, and every client knows them.
+            // No operation declares these two errors, but every client recognizes them.
             Kind::AccessDenied => return Self::new(Code::AccessDenied, error.message),
             Kind::Throttled => return Self::new(Code::Throttled, error.message),
             Kind::InvalidParameter => ErrorKind::InvalidParameter,
@@ -37,14 +37,15 @@ impl From<OperationError> for ApiError {
             Kind::UpdateInProgress => ErrorKind::UpdateInProgress,
             Kind::UnsupportedFeature => ErrorKind::UnsupportedFeature,
             Kind::TargetNotConnected => ErrorKind::TargetNotConnected,
-            // Clients repeat a ServerException by themselves; RunTask and CreateService carry a token for that.
+            // Clients retry `ServerException` automatically. `RunTask` and `CreateService` use a client token
+            // to make that safe.
             Kind::Unavailable | Kind::StorageFull | Kind::Timeout | Kind::Server => ErrorKind::Server,
         };
-        let refused = refuse(kind, error.message);
+        let api_error = declared_error(kind, error.message);
         if error.resource_ids.is_empty() {
-            refused
+            api_error
         } else {
-            refused.with("resourceIds", json!(error.resource_ids))
+            api_error.with("resourceIds", json!(error.resource_ids))
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The operations: which there are, and from a document to an operation's typed input and back.
+//! The table of implemented operations, and the conversion between documents and their typed inputs and
+//! outputs.
 
 mod continue_service_deployment;
 mod create_capacity_provider;
@@ -72,20 +73,20 @@ use super::Ecs;
 use crate::credentials::{Caller, Signer};
 use crate::error::{ApiError, Code};
 
-/// One served operation.
+/// An implemented operation.
 pub(super) struct Operation {
-    /// `ListTasks`.
+    /// The operation name, such as `ListTasks`.
     pub(super) name: &'static str,
-    /// The fields of its input that it acts on. See [`crate::validate::supported`].
+    /// The supported input fields. See [`crate::validate::supported`].
     pub(super) supported: &'static [&'static str],
-    /// Does it.
+    /// The handler.
     pub(super) run: Run,
 }
 
 type Run = for<'a> fn(&'a Ecs, Value, Signer) -> BoxFuture<'a, Result<Value, ApiError>>;
 
-/// Defines `OPERATION` from a name, the fields acted on, and
-/// `async fn run(ecs: &Ecs, input: Shape, caller: Caller) -> Result<Shape, ApiError>`, or with the whole [`Signer`].
+/// Defines `OPERATION` from a name, the supported fields and the module's `async fn run(ecs: &Ecs, input:
+/// Shape, caller: Caller) -> Result<Shape, ApiError>`. `run` may take a [`Signer`] instead of the caller.
 macro_rules! operation {
     ($name:literal, [$($field:literal),* $(,)?]) => {
         pub(super) const OPERATION: $crate::service::ecs::operation::Operation =
@@ -111,7 +112,7 @@ fn encode<T: Serialize>(output: &T) -> Result<Value, ApiError> {
     serde_json::to_value(output).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
-/// Who asks, for the audit trail.
+/// Converts the authenticated caller to the identity recorded in the log.
 fn principal(caller: Caller) -> barque_operations::Caller {
     barque_operations::Caller { principal: caller.arn }
 }

@@ -3776,7 +3776,7 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// The name on the wire.
+    /// Returns the wire name.
     pub fn name(self) -> &'static str {
         match self {
             Self::AccessDenied => "AccessDeniedException",

@@ -1,4 +1,4 @@
-//! The operations against their table. What they do is tested on a whole cluster.
+//! Checks the operations against the model table. Their behavior is tested against a whole cluster.
 
 mod access;
 mod boto3;
@@ -7,16 +7,16 @@ mod exec;
 mod flow;
 mod master;
 mod matrix;
+mod metadata;
 mod network;
 mod one_cluster;
 mod plugin;
 mod table;
 mod task_sets;
 mod update_agent;
-mod wishes;
 
 use super::*;
-use crate::service::ecs::dispatch::{check, declared};
+use crate::service::ecs::dispatch::{declared, validate_input};
 use crate::service::ecs::operation::table::{OPERATIONS, find};
 use crate::service::ecs::shapes::ErrorKind;
 use crate::testing::lines;
@@ -27,18 +27,18 @@ fn schema() -> Schema {
 }
 
 #[test]
-fn every_operation_with_shapes_is_served_and_no_other() {
+fn implements_exactly_operations_with_shapes() {
     let schema = schema();
     for name in schema.operation_names() {
-        let shaped = schema.operation(name).is_some_and(|operation| operation.input.is_some());
-        assert_eq!(shaped, find(name).is_some(), "{name}");
+        let has_shapes = schema.operation(name).is_some_and(|operation| operation.input.is_some());
+        assert_eq!(has_shapes, find(name).is_some(), "{name}");
     }
     assert_eq!(schema.operation_names().count(), 88);
     assert_eq!(OPERATIONS.len(), 61);
 }
 
 #[test]
-fn the_fields_acted_on_exist() {
+fn supported_fields_exist() {
     let schema = schema();
     for operation in OPERATIONS {
         let input = schema.operation(operation.name).unwrap().input.unwrap();
@@ -48,21 +48,27 @@ fn the_fields_acted_on_exist() {
 }
 
 #[test]
-fn errors_that_an_operation_does_not_declare_become_those_that_all_declare() {
+fn undeclared_errors_map_to_common_errors() {
     let schema = schema();
-    let of = |operation: &str, kind: ErrorKind| {
-        let error = declared(schema.operation(operation).unwrap(), error::refuse(kind, "why"));
+    let map_error = |operation: &str, kind: ErrorKind| {
+        let error = declared(schema.operation(operation).unwrap(), error::declared_error(kind, "why"));
         (error.code.json_name(), error.code.json_status().as_u16())
     };
-    assert_eq!(of("DescribeTasks", ErrorKind::ClusterNotFound), ("ClusterNotFoundException", 400));
-    assert_eq!(of("ListClusters", ErrorKind::ClusterNotFound), ("ClientException", 400));
-    assert_eq!(of("CreateDaemon", ErrorKind::UnsupportedFeature), ("UnsupportedFeatureException", 400));
-    assert_eq!(of("ListDaemonTaskDefinitions", ErrorKind::UnsupportedFeature), ("ClientException", 400));
-    assert_eq!(of("ListClusters", ErrorKind::Server), ("ServerException", 500));
+    assert_eq!(map_error("DescribeTasks", ErrorKind::ClusterNotFound), ("ClusterNotFoundException", 400));
+    assert_eq!(map_error("ListClusters", ErrorKind::ClusterNotFound), ("ClientException", 400));
+    assert_eq!(
+        map_error("CreateDaemon", ErrorKind::UnsupportedFeature),
+        ("UnsupportedFeatureException", 400)
+    );
+    assert_eq!(
+        map_error("ListDaemonTaskDefinitions", ErrorKind::UnsupportedFeature),
+        ("ClientException", 400)
+    );
+    assert_eq!(map_error("ListClusters", ErrorKind::Server), ("ServerException", 500));
 }
 
 #[test]
-fn every_operation_declares_the_errors_that_others_become() {
+fn every_operation_declares_common_errors() {
     let schema = schema();
     for name in schema.operation_names() {
         let declared = &schema.operation(name).unwrap().errors;
@@ -76,16 +82,16 @@ fn every_operation_declares_the_errors_that_others_become() {
     }
 }
 
-fn registered(document: Value) -> Result<Value, String> {
+fn register_and_encode(document: Value) -> Result<Value, String> {
     use barque_model::id::TaskDefinitionId;
     use barque_model::{TaskDefinition, TaskDefinitionStatus, Timestamp};
 
     let schema = schema();
     let operation = find("RegisterTaskDefinition").unwrap();
     let input = schema.operation(operation.name).unwrap();
-    check(&schema, input, operation.supported, &document).map_err(|error| error.message)?;
-    let given = serde_json::from_value(document).unwrap();
-    let spec = decode::task_definition::spec(given).map_err(|invalid| invalid.to_string())?;
+    validate_input(&schema, input, operation.supported, &document).map_err(|error| error.message)?;
+    let request = serde_json::from_value(document).unwrap();
+    let spec = decode::task_definition::spec(request).map_err(|invalid| invalid.to_string())?;
     let definition = TaskDefinition {
         requires_attributes: barque_model::capability::required(&spec),
         compatibilities: barque_model::task_definition::compatibilities(&spec),
@@ -103,7 +109,7 @@ fn registered(document: Value) -> Result<Value, String> {
 }
 
 #[test]
-fn a_task_definition_comes_back_with_the_defaults_filled_in() {
+fn task_definition_is_returned_with_defaults() {
     let definition = serde_json::json!({
         "family": "web", "cpu": ".25 vCPU", "memory": "1GB", "volumes": [],
         "containerDefinitions": [{"name": "app", "image": "busybox:1", "portMappings": [{"containerPort": 80}],
@@ -123,11 +129,11 @@ fn a_task_definition_comes_back_with_the_defaults_filled_in() {
         status: "ACTIVE"
         taskDefinitionArn: "arn:aws:ecs:us-east-1:123456789012:task-definition/web:1"
         volumes: []
-    "#]].assert_eq(&lines(&registered(definition).unwrap()));
+    "#]].assert_eq(&lines(&register_and_encode(definition).unwrap()));
 }
 
 #[test]
-fn everything_that_is_registered_comes_back_as_it_was() {
+fn task_definition_round_trips_every_member() {
     let container: Value = serde_json::from_str(r#"{
         "name": "app", "image": "busybox:1", "cpu": 10, "memory": 64, "memoryReservation": 32, "essential": true,
         "repositoryCredentials": {"credentialsParameter": "arn:registry"}, "versionConsistency": "disabled",
@@ -159,7 +165,7 @@ fn everything_that_is_registered_comes_back_as_it_was() {
         "retries": 1, "startPeriod": 0}}"#).unwrap();
     let table: Value = serde_json::from_str(TABLE).unwrap();
     for name in table["shapes"]["ContainerDefinition"]["members"].as_object().unwrap().keys() {
-        assert!(container.get(name).is_some(), "this test has no {name}");
+        assert!(container.get(name).is_some(), "the test input lacks the member {name}");
     }
     let efs = serde_json::json!({"fileSystemId": "fs", "rootDirectory": "/", "transitEncryption": "ENABLED",
         "transitEncryptionPort": 9, "authorizationConfig": {"accessPointId": "p", "iam": "ENABLED"}});
@@ -181,23 +187,24 @@ fn everything_that_is_registered_comes_back_as_it_was() {
             {"name": "l", "configuredAtLaunch": true}],
         "placementConstraints": [{"type": "memberOf", "expression": "attribute:a == b"}],
         "containerDefinitions": [container]});
-    let back = registered(definition.clone()).unwrap();
+    let encoded = register_and_encode(definition.clone()).unwrap();
     for (name, value) in
         definition.as_object().unwrap().iter().filter(|(name, _)| *name != "containerDefinitions")
     {
-        assert_eq!(&back[name], value, "{name}");
+        assert_eq!(&encoded[name], value, "{name}");
     }
     for (name, value) in container.as_object().unwrap() {
-        assert_eq!(&back["containerDefinitions"][0][name], value, "{name}");
+        assert_eq!(&encoded["containerDefinitions"][0][name], value, "{name}");
     }
 }
 
 #[test]
-fn task_definitions_that_cannot_be_are_refused_with_the_reason() {
+fn rejects_invalid_task_definitions() {
     let check = |document: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&registered(document).unwrap_err());
+        expected.assert_eq(&register_and_encode(document).unwrap_err());
     };
-    let with = |container: Value| serde_json::json!({"family": "a", "containerDefinitions": [container]});
+    let with_container =
+        |container: Value| serde_json::json!({"family": "a", "containerDefinitions": [container]});
     check(
         serde_json::json!({"family": "", "containerDefinitions": []}),
         expect_test::expect!["Family can not be blank."],
@@ -207,22 +214,25 @@ fn task_definitions_that_cannot_be_are_refused_with_the_reason() {
         expect_test::expect!["Family should be 1 to 255 letters, digits, hyphens and underscores."],
     );
     check(
-        with(serde_json::json!({"portMappings": [{"containerPortRange": "80-70"}]})),
+        with_container(serde_json::json!({"portMappings": [{"containerPortRange": "80-70"}]})),
         expect_test::expect![
             "Invalid 'containerPortRange' setting: '80-70'. Write the first and the last port, such as 8000-8010."
         ],
     );
     check(
-        with(serde_json::json!({"portMappings": [{"containerPort": 65536}]})),
+        with_container(serde_json::json!({"portMappings": [{"containerPort": 65536}]})),
         expect_test::expect!["containerPort must be between 0 and 65535: 65536 is not."],
     );
     check(
-        with(serde_json::json!({"command": ["x".repeat(65536)]})),
+        with_container(serde_json::json!({"command": ["x".repeat(65536)]})),
         expect_test::expect!["Actual length: '65554'. Max allowed length is '65536' bytes."],
     );
-    check(with(serde_json::json!({"memory": -1})), expect_test::expect!["memory must not be negative: -1."]);
     check(
-        with(serde_json::json!({"environment": [{"value": "x"}]})),
+        with_container(serde_json::json!({"memory": -1})),
+        expect_test::expect!["memory must not be negative: -1."],
+    );
+    check(
+        with_container(serde_json::json!({"environment": [{"value": "x"}]})),
         expect_test::expect!["Environment variable names cannot be blank."],
     );
 }

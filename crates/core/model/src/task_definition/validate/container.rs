@@ -1,4 +1,4 @@
-//! What holds for each container.
+//! Validation of a single container definition.
 
 use super::{linux, logs};
 use crate::container_definition::{
@@ -29,24 +29,25 @@ pub(super) fn check(spec: &TaskDefinitionSpec, container: &ContainerDefinition) 
             container.image
         )));
     }
-    memory(spec, container)?;
-    network(spec, container)?;
+    check_memory(spec, container)?;
+    check_network(spec, container)?;
     if container.working_directory.starts_with("/proc/self/fd") {
         return Err(Invalid::client(format!("Invalid working directory for container '{name}'.")));
     }
-    environment(spec, container)?;
-    resources(&container.name, &container.resource_requirements)?;
+    check_environment(spec, container)?;
+    check_resources(&container.name, &container.resource_requirements)?;
     linux::check(spec, container)?;
     logs::check(spec, container)?;
     if let Some(check) = &container.health_check {
-        health_check(name, check)?;
+        check_health_check(name, check)?;
     }
-    container.restart_policy.as_ref().map_or(Ok(()), |policy| restart_policy(name, policy))
+    container.restart_policy.as_ref().map_or(Ok(()), |policy| check_restart_policy(name, policy))
 }
 
-fn memory(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
-    let invalid =
-        |why: &str| Invalid::client(format!("Invalid setting for container '{}'. {why}", container.name));
+fn check_memory(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
+    let invalid = |reason: &str| {
+        Invalid::client(format!("Invalid setting for container '{}'. {reason}", container.name))
+    };
     if spec.memory_mib.is_none()
         && container.memory_mib.is_none()
         && container.memory_reservation_mib.is_none()
@@ -65,11 +66,11 @@ fn memory(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<
     }
 }
 
-/// With an interface of its own the task as a whole has one name and one set of name servers; on the host's network it has
-/// the host's.
-fn network(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
+/// Checks the network settings. In `awsvpc` mode the host name and DNS servers are per task; in `host` mode
+/// they are the host's.
+fn check_network(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     if spec.network_mode == NetworkMode::Awsvpc {
-        let refused = [
+        let unsupported = [
             (!container.links.is_empty(), "Links are not supported"),
             (!container.hostname.is_empty(), "hostname is not supported on container"),
             (!container.extra_hosts.is_empty(), "Extra hosts are not supported on container"),
@@ -77,8 +78,8 @@ fn network(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result
             (!container.dns_search_domains.is_empty(), "DNS search domains are not supported on container"),
             (container.disable_networking == Some(true), "Disable Networking is not supported on container"),
         ];
-        if let Some((_, what)) = refused.iter().find(|(is_set, _)| *is_set) {
-            return Err(Invalid::client(format!("{what} when networkMode=awsvpc.")));
+        if let Some((_, message)) = unsupported.iter().find(|(is_set, _)| *is_set) {
+            return Err(Invalid::client(format!("{message} when networkMode=awsvpc.")));
         }
     }
     if spec.network_mode == NetworkMode::Host && !container.hostname.is_empty() {
@@ -99,30 +100,30 @@ fn network(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result
         .find(|entry| entry.hostname.is_empty() || entry.ip_address.parse::<core::net::IpAddr>().is_err());
     match entry {
         Some(entry) => Err(Invalid::client(format!(
-            "Invalid 'extraHosts' setting for container '{}': '{}' is no address for '{}'.",
+            "Invalid 'extraHosts' setting for container '{}': '{}' is not a valid address for '{}'.",
             container.name, entry.ip_address, entry.hostname
         ))),
         None => Ok(()),
     }
 }
 
-fn environment(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
+fn check_environment(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     let name = &container.name;
     if let Some(key) = container.environment.keys().find(|key| key.is_empty() || key.contains(['=', '\0'])) {
         return Err(Invalid::client(format!(
             "Invalid environment variable name '{key}' in container '{name}'."
         )));
     }
-    environment_files(name, &container.environment_files)?;
+    check_environment_files(name, &container.environment_files)?;
     if !container.secrets.is_empty() && spec.execution_role_arn.is_empty() {
         return Err(Invalid::client(
             "When you are specifying container secrets, you must also specify a value for 'executionRoleArn'.",
         ));
     }
-    for (at, secret) in container.secrets.iter().enumerate() {
-        let is_taken = container.environment.contains_key(&secret.name)
-            || container.secrets.iter().skip(at + 1).any(|other| other.name == secret.name);
-        if is_taken {
+    for (index, secret) in container.secrets.iter().enumerate() {
+        let is_duplicate = container.environment.contains_key(&secret.name)
+            || container.secrets.iter().skip(index + 1).any(|other| other.name == secret.name);
+        if is_duplicate {
             return Err(Invalid::client(format!(
                 "The secret name must be unique and not shared with any new or existing environment variables set on the container, such as '{}'.",
                 secret.name
@@ -132,7 +133,7 @@ fn environment(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Re
     Ok(())
 }
 
-pub(super) fn environment_files(name: &str, files: &[String]) -> Result<(), Invalid> {
+pub(super) fn check_environment_files(name: &str, files: &[String]) -> Result<(), Invalid> {
     if files.len() > limits::ENVIRONMENT_FILES_MAX {
         return Err(Invalid::client(
             "The maximum number of environment files was exceeded. Specify ten or less and try again.",
@@ -146,34 +147,35 @@ pub(super) fn environment_files(name: &str, files: &[String]) -> Result<(), Inva
     }
 }
 
-pub(super) fn resources(name: &str, requirements: &[ResourceRequirement]) -> Result<(), Invalid> {
-    for wanted in requirements {
-        if !wanted.value.is_empty() && wanted.sharing.is_some() {
+pub(super) fn check_resources(name: &str, requirements: &[ResourceRequirement]) -> Result<(), Invalid> {
+    for requirement in requirements {
+        if !requirement.value.is_empty() && requirement.sharing.is_some() {
             return Err(Invalid::client("Only one of 'value' or 'sharingStrategy' can be specified."));
         }
-        let whole = wanted.thousandths().is_some_and(|amount| amount.is_multiple_of(1000));
-        let part = wanted.thousandths().is_some_and(|amount| amount < 1000);
-        let fits = match wanted.kind {
-            ResourceType::Gpu => whole || part || wanted.sharing.is_some(),
-            ResourceType::NeuronDevice => whole,
+        let is_whole = requirement.thousandths().is_some_and(|amount| amount.is_multiple_of(1000));
+        let is_fraction = requirement.thousandths().is_some_and(|amount| amount < 1000);
+        let is_valid = match requirement.kind {
+            ResourceType::Gpu => is_whole || is_fraction || requirement.sharing.is_some(),
+            ResourceType::NeuronDevice => is_whole,
         };
-        if !fits {
+        if !is_valid {
             return Err(Invalid::client(format!(
                 "Invalid 'resourceRequirements' setting for container '{name}': '{}' is no number of {}s.",
-                wanted.value, wanted.kind
+                requirement.value, requirement.kind
             )));
         }
     }
     Ok(())
 }
 
-fn health_check(name: &str, check: &HealthCheck) -> Result<(), Invalid> {
-    let invalid =
-        |what: &str| Err(Invalid::client(format!("Invalid health check of container '{name}': {what}.")));
+fn check_health_check(name: &str, check: &HealthCheck) -> Result<(), Invalid> {
+    let invalid = |message: &str| {
+        Err(Invalid::client(format!("Invalid health check of container '{name}': {message}.")))
+    };
     match check.command.first().map(String::as_str) {
         Some("CMD" | "CMD-SHELL") if check.command.len() > 1 => {}
         Some("NONE") if check.command.len() == 1 => {}
-        _ => return invalid("the command must be CMD or CMD-SHELL and what to run"),
+        _ => return invalid("the command must be CMD or CMD-SHELL followed by the command to run"),
     }
     if !(5..=300).contains(&check.interval_s) {
         return invalid("the interval must be 5 to 300 seconds");
@@ -190,7 +192,7 @@ fn health_check(name: &str, check: &HealthCheck) -> Result<(), Invalid> {
     Ok(())
 }
 
-fn restart_policy(name: &str, policy: &RestartPolicy) -> Result<(), Invalid> {
+fn check_restart_policy(name: &str, policy: &RestartPolicy) -> Result<(), Invalid> {
     if policy.attempt_period_s.is_some_and(|period| !(60..=1800).contains(&period)) {
         return Err(Invalid::client(format!(
             "the 'restartAttemptPeriod' setting for container '{name}' must be between 60 and 1800."

@@ -1,5 +1,5 @@
-//! Every dependency names another container, its condition can come true, and there is no circle: none of links and borrowed volumes
-//! either, for who has them starts after the other one as well.
+//! Validation of container dependencies: each names another container, has a satisfiable condition and is not
+//! part of a cycle. Links and `volumesFrom` also order startup, so they count towards cycles.
 
 use crate::container_definition::{ContainerDefinition, DependencyCondition};
 use crate::error::Invalid;
@@ -15,9 +15,9 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
                 dependency.container_name
             )));
         };
-        let ends =
+        let waits_for_exit =
             matches!(dependency.condition, DependencyCondition::Complete | DependencyCondition::Success);
-        if ends && other.essential {
+        if waits_for_exit && other.essential {
             return Err(Invalid::client(
                 "A dependency container with SUCCESS or COMPLETE condition cannot be an essential container.",
             ));
@@ -28,30 +28,30 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
             ));
         }
     }
-    no_circle(spec)
+    check_acyclic(spec)
 }
 
-/// Takes away containers whose dependencies are all taken away; what remains goes in a circle.
-fn no_circle(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
-    let mut settled: BTreeSet<&str> = BTreeSet::new();
+/// Repeatedly resolves containers whose prerequisites are all resolved; any that remain form a cycle.
+fn check_acyclic(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+    let mut resolved: BTreeSet<&str> = BTreeSet::new();
     loop {
-        let before = settled.len();
+        let before = resolved.len();
         for container in &spec.containers {
-            if before_it(spec, container).all(|name| settled.contains(name)) {
-                settled.insert(&container.name);
+            if prerequisites(spec, container).all(|name| resolved.contains(name)) {
+                resolved.insert(&container.name);
             }
         }
-        if settled.len() == spec.containers.len() {
+        if resolved.len() == spec.containers.len() {
             return Ok(());
         }
-        if settled.len() == before {
+        if resolved.len() == before {
             return Err(Invalid::client("Container dependencies must not form a cycle."));
         }
     }
 }
 
-/// The containers that must be there before one can start. Whoever writes to a log router starts after it.
-fn before_it<'a>(
+/// Returns the containers that must start before `container`, including its log router.
+fn prerequisites<'a>(
     spec: &'a TaskDefinitionSpec,
     container: &'a ContainerDefinition,
 ) -> impl Iterator<Item = &'a str> {

@@ -1,4 +1,4 @@
-//! What a task must keep to so that its machine need not be seen.
+//! The restrictions on Fargate-compatible task definitions.
 
 use crate::container_definition::{ContainerDefinition, LogDriver};
 use crate::error::Invalid;
@@ -6,7 +6,7 @@ use crate::task_definition::{NetworkMode, PidMode, TaskDefinitionSpec};
 use crate::volume::VolumeSource;
 use alloc::format;
 
-/// CPU units with the least, the most and the step of memory in MiB.
+/// Supported sizes: CPU units, then the minimum, maximum and step of memory in MiB.
 const SIZES: [(u32, u32, u32, u32); 7] = [
     (256, 512, 2048, 512),
     (512, 1024, 4096, 1024),
@@ -17,16 +17,16 @@ const SIZES: [(u32, u32, u32, u32); 7] = [
     (16_384, 32_768, 122_880, 8192),
 ];
 
-/// Whether Fargate has tasks of this size.
+/// Returns whether Fargate supports tasks of this size.
 #[must_use]
 pub fn is_fargate_size(cpu_units: u32, memory_mib: u32) -> bool {
-    // The smallest is the one that doubles: 512, 1024, 2048.
-    let is_odd = (cpu_units, memory_mib) == (256, 1536);
-    !is_odd
-        && SIZES.iter().any(|(cpu, least, most, step)| {
+    // For the smallest CPU size, memory doubles instead of using a fixed step: 512, 1024, 2048.
+    let is_excluded = (cpu_units, memory_mib) == (256, 1536);
+    !is_excluded
+        && SIZES.iter().any(|(cpu, min, max, step)| {
             *cpu == cpu_units
-                && (*least..=*most).contains(&memory_mib)
-                && (memory_mib - least).is_multiple_of(*step)
+                && (*min..=*max).contains(&memory_mib)
+                && (memory_mib - min).is_multiple_of(*step)
         })
 }
 
@@ -61,16 +61,16 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     }
     let is_host = |source: &VolumeSource| matches!(source, VolumeSource::Host(_));
     let is_docker = |source: &VolumeSource| matches!(source, VolumeSource::Docker(_));
-    unsupported(&[
+    reject_unsupported(&[
         (spec.ipc_mode.is_some(), "ipcMode"),
         (!spec.placement_constraints.is_empty(), "constraints"),
         (spec.volumes.iter().any(|volume| is_host(&volume.source)), "sourcePath"),
         (spec.volumes.iter().any(|volume| is_docker(&volume.source)), "dockerVolumeConfiguration"),
     ])?;
-    spec.containers.iter().try_for_each(|container| of_container(spec, container))
+    spec.containers.iter().try_for_each(|container| check_container(spec, container))
 }
 
-fn unsupported(fields: &[(bool, &str)]) -> Result<(), Invalid> {
+fn reject_unsupported(fields: &[(bool, &str)]) -> Result<(), Invalid> {
     match fields.iter().find(|(is_set, _)| *is_set) {
         Some((_, field)) => {
             Err(Invalid::client(format!("Fargate compatible task definitions do not support {field}")))
@@ -79,7 +79,7 @@ fn unsupported(fields: &[(bool, &str)]) -> Result<(), Invalid> {
     }
 }
 
-fn of_container(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
+fn check_container(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     if container.privileged == Some(true) {
         return Err(Invalid::client("Fargate requires that the 'privileged' setting be 'false'."));
     }
@@ -92,7 +92,7 @@ fn of_container(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> R
         return Err(Invalid::client("Fargate requires that 'stopTimeout' be between 2 and 120 seconds."));
     }
     let linux = container.linux_parameters.clone().unwrap_or_default();
-    unsupported(&[
+    reject_unsupported(&[
         (!container.docker_security_options.is_empty(), "dockerSecurityOptions"),
         (!linux.devices.is_empty(), "devices"),
         (linux.shared_memory_size_mib.is_some(), "sharedMemorySize"),

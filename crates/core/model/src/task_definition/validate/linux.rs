@@ -1,4 +1,4 @@
-//! What only Linux knows: capabilities, devices, limits, file systems in memory, kernel parameters.
+//! Validation of Linux-specific settings: capabilities, devices, ulimits, tmpfs mounts and kernel parameters.
 
 use crate::container_definition::{ContainerDefinition, LinuxParameters, SystemControl, Tmpfs};
 use crate::error::Invalid;
@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Capabilities that ECS knows, without `CAP_`.
+/// Capabilities that ECS accepts, without `CAP_`.
 const CAPABILITIES: &[&str] = &[
     "ALL",
     "AUDIT_CONTROL",
@@ -49,7 +49,7 @@ const CAPABILITIES: &[&str] = &[
     "WAKE_ALARM",
 ];
 
-/// Options of `mount` that ECS knows for file systems in memory. Some take a value.
+/// Mount options that ECS accepts for tmpfs. Some take a value.
 const MOUNT_OPTIONS: &[&str] = &[
     "defaults",
     "ro",
@@ -98,28 +98,28 @@ const MOUNT_OPTIONS: &[&str] = &[
 
 pub(super) fn check(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     if let Some(linux) = &container.linux_parameters {
-        parameters(&container.name, linux)?;
+        check_parameters(&container.name, linux)?;
     }
     for ulimit in &container.ulimits {
-        let is_above = match (ulimit.soft_limit, ulimit.hard_limit) {
+        let soft_exceeds_hard = match (ulimit.soft_limit, ulimit.hard_limit) {
             (_, ..0) => false,
             (..0, _) => true,
             (soft, hard) => soft > hard,
         };
-        if is_above {
+        if soft_exceeds_hard {
             return Err(Invalid::client(format!(
                 "Invalid 'ulimits' setting for container '{}': the soft limit of {} is above the hard one.",
                 container.name, ulimit.name
             )));
         }
     }
-    container.system_controls.iter().try_for_each(|control| system_control(spec, container, control))
+    container.system_controls.iter().try_for_each(|control| check_system_control(spec, container, control))
 }
 
-fn parameters(name: &str, linux: &LinuxParameters) -> Result<(), Invalid> {
-    for (member, given) in [("add", &linux.capabilities_add), ("drop", &linux.capabilities_drop)] {
+fn check_parameters(name: &str, linux: &LinuxParameters) -> Result<(), Invalid> {
+    for (member, capabilities) in [("add", &linux.capabilities_add), ("drop", &linux.capabilities_drop)] {
         let unknown: Vec<&str> =
-            given.iter().map(String::as_str).filter(|name| !CAPABILITIES.contains(name)).collect();
+            capabilities.iter().map(String::as_str).filter(|name| !CAPABILITIES.contains(name)).collect();
         if !unknown.is_empty() {
             return Err(Invalid::client(format!(
                 "Unrecognized Linux capabilities in {member}: [{}]",
@@ -129,7 +129,7 @@ fn parameters(name: &str, linux: &LinuxParameters) -> Result<(), Invalid> {
     }
     if let Some(device) = linux.devices.iter().find(|device| !device.host_path.starts_with('/')) {
         return Err(Invalid::client(format!(
-            "Invalid 'devices' setting for container '{name}': '{}' is no path of a device.",
+            "Invalid 'devices' setting for container '{name}': '{}' is not an absolute device path.",
             device.host_path
         )));
     }
@@ -143,10 +143,10 @@ fn parameters(name: &str, linux: &LinuxParameters) -> Result<(), Invalid> {
             "Invalid 'sharedMemorySize' setting for container '{name}': it must be above 0."
         )));
     }
-    linux.tmpfs.iter().try_for_each(|tmpfs| in_memory(name, tmpfs))
+    linux.tmpfs.iter().try_for_each(|tmpfs| check_tmpfs(name, tmpfs))
 }
 
-fn in_memory(name: &str, tmpfs: &Tmpfs) -> Result<(), Invalid> {
+fn check_tmpfs(name: &str, tmpfs: &Tmpfs) -> Result<(), Invalid> {
     if !tmpfs.container_path.starts_with('/') || tmpfs.size_mib == 0 {
         return Err(Invalid::client(format!(
             "Invalid 'tmpfs' setting for container '{name}': it needs an absolute path and a size."
@@ -161,31 +161,31 @@ fn in_memory(name: &str, tmpfs: &Tmpfs) -> Result<(), Invalid> {
     }
 }
 
-/// Only parameters that belong to a namespace may be set, and only where that is the container's own.
-fn system_control(
+/// Allows only namespaced parameters, and only if the namespace is not shared with the host.
+fn check_system_control(
     spec: &TaskDefinitionSpec,
     container: &ContainerDefinition,
     control: &SystemControl,
 ) -> Result<(), Invalid> {
     let name = control.namespace.as_str();
-    let of_network = name.starts_with("net.");
-    let of_ipc = name.starts_with("fs.mqueue.")
+    let is_network = name.starts_with("net.");
+    let is_ipc = name.starts_with("fs.mqueue.")
         || ["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni", "shm_rmid_forced"]
             .iter()
             .any(|known| name.strip_prefix("kernel.") == Some(known));
-    let refuse = |why: &str| {
+    let reject = |reason: &str| {
         let message =
-            format!("Invalid 'systemControls' setting for container '{}': {name} {why}.", container.name);
+            format!("Invalid 'systemControls' setting for container '{}': {name} {reason}.", container.name);
         Err(Invalid::client(message))
     };
-    if !of_network && !of_ipc {
-        return refuse("belongs to no namespace of a container");
+    if !is_network && !is_ipc {
+        return reject("is not a namespaced kernel parameter");
     }
-    if of_network && spec.network_mode == NetworkMode::Host {
-        return refuse("is not supported when networkMode=host");
+    if is_network && spec.network_mode == NetworkMode::Host {
+        return reject("is not supported when networkMode=host");
     }
-    if of_ipc && spec.ipc_mode == Some(IpcMode::Host) {
-        return refuse("is not supported when ipcMode=host");
+    if is_ipc && spec.ipc_mode == Some(IpcMode::Host) {
+        return reject("is not supported when ipcMode=host");
     }
     Ok(())
 }

@@ -1,12 +1,13 @@
-//! Log drivers have what they cannot do without, and a task has at most one log router (FireLens).
+//! Validation of log configurations: drivers have their required options, and a task has at most one FireLens
+//! log router.
 
 use crate::container_definition::{ContainerDefinition, FirelensConfiguration, LogConfiguration, LogDriver};
 use crate::error::Invalid;
 use crate::task_definition::TaskDefinitionSpec;
 use alloc::format;
 
-/// Lines that may wait for a log router are fewer than this.
-const BUFFER_LIMIT_END: u32 = 536_870_912;
+/// Exclusive upper bound on the number of lines buffered for a log router.
+const BUFFER_LIMIT_EXCLUSIVE_MAX: u32 = 536_870_912;
 
 pub(super) fn check(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     if let Some(router) = &container.firelens_configuration {
@@ -29,11 +30,11 @@ fn check_routed(spec: &TaskDefinitionSpec, log: &LogConfiguration) -> Result<(),
         ));
     }
     let limit = log.options.get("log-driver-buffer-limit");
-    let is_number = |limit: &str| limit.parse::<u32>().is_ok_and(|lines| lines < BUFFER_LIMIT_END);
+    let is_number = |limit: &str| limit.parse::<u32>().is_ok_and(|lines| lines < BUFFER_LIMIT_EXCLUSIVE_MAX);
     if limit.is_some_and(|limit| !is_number(limit)) {
         return Err(Invalid::client(format!(
             "The log option log-driver-buffer-limit must be a number of lines from 0 to {}.",
-            BUFFER_LIMIT_END - 1
+            BUFFER_LIMIT_EXCLUSIVE_MAX - 1
         )));
     }
     Ok(())
@@ -72,7 +73,7 @@ fn check_router(
     }
     if router.options.contains_key("config-file-type") != router.options.contains_key("config-file-value") {
         return Err(Invalid::client(
-            "The firelens options config-file-type and config-file-value go together.",
+            "The firelens options config-file-type and config-file-value must be specified together.",
         ));
     }
     Ok(())

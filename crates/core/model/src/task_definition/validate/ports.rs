@@ -1,4 +1,4 @@
-//! Ports follow the network mode, and no two containers want the same one.
+//! Validation of port mappings: they must suit the network mode and must not conflict.
 
 use crate::container_definition::{ContainerDefinition, PortMapping, PortRange};
 use crate::error::Invalid;
@@ -10,8 +10,8 @@ use alloc::format;
 use alloc::vec::Vec;
 
 pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
-    spec.containers.iter().try_for_each(|container| of_container(spec.network_mode, container))?;
-    static_ports(spec)?;
+    spec.containers.iter().try_for_each(|container| check_container(spec.network_mode, container))?;
+    check_static_ports(spec)?;
     ranges(spec)?;
     let mappings = spec.containers.iter().flat_map(|container| &container.port_mappings);
     let mut names = BTreeSet::new();
@@ -23,7 +23,7 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     Ok(())
 }
 
-fn of_container(mode: NetworkMode, container: &ContainerDefinition) -> Result<(), Invalid> {
+fn check_container(mode: NetworkMode, container: &ContainerDefinition) -> Result<(), Invalid> {
     let mappings = &container.port_mappings;
     if mappings.len() > limits::PORT_MAPPINGS_MAX {
         return Err(Invalid::client(format!("Too many port mappings in container '{}'.", container.name)));
@@ -31,10 +31,10 @@ fn of_container(mode: NetworkMode, container: &ContainerDefinition) -> Result<()
     if mode == NetworkMode::None && !mappings.is_empty() {
         return Err(Invalid::client("Port mappings are not supported with network mode 'none'."));
     }
-    mappings.iter().try_for_each(|mapping| of_mapping(mode, container, mapping))
+    mappings.iter().try_for_each(|mapping| check_mapping(mode, container, mapping))
 }
 
-fn of_mapping(
+fn check_mapping(
     mode: NetworkMode,
     container: &ContainerDefinition,
     mapping: &PortMapping,
@@ -54,8 +54,8 @@ fn of_mapping(
             container.name
         )));
     }
-    let same = mapping.host_port == 0 || mapping.host_port == mapping.container_port;
-    if matches!(mode, NetworkMode::Host | NetworkMode::Awsvpc) && !same {
+    let ports_match = mapping.host_port == 0 || mapping.host_port == mapping.container_port;
+    if matches!(mode, NetworkMode::Host | NetworkMode::Awsvpc) && !ports_match {
         return Err(Invalid::client(format!(
             "When networkMode={}, the host ports and container ports in port mappings must match.",
             mode.as_str()
@@ -64,18 +64,19 @@ fn of_mapping(
     Ok(())
 }
 
-fn static_ports(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
-    // On the host's network and on the task's own a container's port is the network's, whether the mapping says so or not.
-    let shared = matches!(spec.network_mode, NetworkMode::Host | NetworkMode::Awsvpc);
-    let mut taken: BTreeMap<Port, &str> = BTreeMap::new();
+fn check_static_ports(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
+    // In `host` and `awsvpc` modes the container port is bound directly, whether or not the mapping specifies
+    // a host port.
+    let is_shared = matches!(spec.network_mode, NetworkMode::Host | NetworkMode::Awsvpc);
+    let mut owners: BTreeMap<Port, &str> = BTreeMap::new();
     for container in &spec.containers {
-        for mapping in container.port_mappings.iter().filter(|mapping| shared || mapping.host_port != 0) {
-            let number = if shared { mapping.container_port } else { mapping.host_port };
+        for mapping in container.port_mappings.iter().filter(|mapping| is_shared || mapping.host_port != 0) {
+            let number = if is_shared { mapping.container_port } else { mapping.host_port };
             let port = Port { protocol: mapping.protocol, number };
             if number == 0 {
                 continue;
             }
-            if let Some(other) = taken.insert(port, &container.name) {
+            if let Some(other) = owners.insert(port, &container.name) {
                 return Err(Invalid::client(format!(
                     "Host port {port} is used by container '{other}' and again by container '{}'.",
                     container.name
@@ -92,7 +93,7 @@ fn ranges(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
         mappings.filter_map(|mapping| Some((mapping.protocol, mapping.container_port_range?))).collect();
     ranges.sort_unstable_by_key(|(protocol, range)| (*protocol, range.first));
     let overlaps = ranges.windows(2).any(|pair| match pair {
-        [(one, before), (other, after)] => one == other && after.first <= before.last,
+        [(protocol, before), (other, after)] => protocol == other && after.first <= before.last,
         _ => false,
     });
     if overlaps {

@@ -1,4 +1,4 @@
-//! The task is large enough for its containers.
+//! Validation of task-level CPU and memory against the containers' amounts.
 
 use crate::error::Invalid;
 use crate::limits;
@@ -14,8 +14,8 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
                 limits::TASK_CPU_UNITS_MAX
             )));
         }
-        let of_containers = spec.containers.iter().map(|c| u64::from(c.cpu_units)).sum::<u64>();
-        if of_containers > u64::from(cpu) {
+        let containers_total = spec.containers.iter().map(|c| u64::from(c.cpu_units)).sum::<u64>();
+        if containers_total > u64::from(cpu) {
             return Err(Invalid::client(
                 "The sum of all container 'cpu' values cannot be greater than the task-level 'cpu' value.",
             ));
@@ -31,8 +31,8 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
             container.name
         )));
     }
-    let of_containers = spec.containers.iter().map(|c| u64::from(c.reserved_memory_mib())).sum::<u64>();
-    if of_containers > u64::from(memory) {
+    let containers_total = spec.containers.iter().map(|c| u64::from(c.reserved_memory_mib())).sum::<u64>();
+    if containers_total > u64::from(memory) {
         return Err(Invalid::client(
             "Invalid 'memory' setting for container: The sum of all container memory values cannot be greater than the task memory.",
         ));

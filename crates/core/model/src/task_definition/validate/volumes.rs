@@ -1,4 +1,4 @@
-//! Volumes and the containers that mount them name each other.
+//! Validation of volumes and the mount points that refer to them.
 
 use crate::container_definition::ContainerDefinition;
 use crate::error::Invalid;
@@ -25,14 +25,14 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     }
     for container in &spec.containers {
         mounts(&names, container)?;
-        volumes_from(spec, container)?;
+        check_volumes_from(spec, container)?;
     }
-    let mounted = |volume: &&Volume| {
+    let is_mounted = |volume: &&Volume| {
         let mut mounts = spec.containers.iter().flat_map(|container| &container.mount_points);
         mounts.any(|mount| mount.source_volume == volume.name)
     };
     let at_launch = spec.volumes.iter().filter(|volume| volume.source == VolumeSource::AtLaunch);
-    match at_launch.filter(|volume| !mounted(volume)).map(|volume| volume.name.as_str()).next() {
+    match at_launch.filter(|volume| !is_mounted(volume)).map(|volume| volume.name.as_str()).next() {
         Some(name) => {
             Err(Invalid::client(format!("Volumes [{name}] are not referenced by any of the containers.")))
         }
@@ -46,12 +46,13 @@ fn mounts(volumes: &BTreeSet<&str>, container: &ContainerDefinition) -> Result<(
         if !volumes.contains(mount.source_volume.as_str()) {
             return Err(Invalid::client(format!("Unknown volume '{}'.", mount.source_volume)));
         }
-        // Windows has drives.
+        // Windows paths start with a drive letter.
         let path = mount.container_path.trim_end_matches('/');
         let is_absolute = mount.container_path.starts_with('/') || path.get(1..2) == Some(":");
         if path.is_empty() || !is_absolute || path.split('/').any(|part| part == "..") {
             return Err(Invalid::client(format!(
-                "Invalid 'mountPoints' setting for container '{}': '{}' is no absolute path of a directory below the root.",
+                "Invalid 'mountPoints' setting for container '{}': '{}' is not an absolute path below \
+                 the root directory.",
                 container.name, mount.container_path
             )));
         }
@@ -65,8 +66,8 @@ fn mounts(volumes: &BTreeSet<&str>, container: &ContainerDefinition) -> Result<(
     Ok(())
 }
 
-/// The other container exists, and does not itself take its volumes from somebody who waits for it.
-fn volumes_from(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
+/// Checks that each source container exists and that the `volumesFrom` references form no cycle.
+fn check_volumes_from(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> Result<(), Invalid> {
     for from in &container.volumes_from {
         let source = &from.source_container;
         if *source == container.name || spec.container(source).is_none() {
@@ -74,7 +75,7 @@ fn volumes_from(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> R
                 "Invalid 'volumesFrom' setting. Unknown container: '{source}'."
             )));
         }
-        // As many steps as there are containers lead everywhere, or in a circle.
+        // One step per container is enough to reach every transitive source.
         let mut reached: BTreeSet<&str> = BTreeSet::from([source.as_str()]);
         for _ in &spec.containers {
             let next = spec.containers.iter().filter(|other| reached.contains(other.name.as_str()));
@@ -93,9 +94,9 @@ fn volumes_from(spec: &TaskDefinitionSpec, container: &ContainerDefinition) -> R
 
 fn source(volume: &Volume) -> Result<(), Invalid> {
     match &volume.source {
-        VolumeSource::Host(path) => host(&volume.name, path),
-        VolumeSource::Docker(docker) => named(&volume.name, docker),
-        VolumeSource::Efs(efs) => elastic(efs),
+        VolumeSource::Host(path) => check_host_path(&volume.name, path),
+        VolumeSource::Docker(docker) => check_docker_volume(&volume.name, docker),
+        VolumeSource::Efs(efs) => check_efs_volume(efs),
         VolumeSource::Scratch
         | VolumeSource::FsxWindows(_)
         | VolumeSource::S3Files(_)
@@ -103,17 +104,17 @@ fn source(volume: &Volume) -> Result<(), Invalid> {
     }
 }
 
-fn host(name: &str, path: &str) -> Result<(), Invalid> {
+fn check_host_path(name: &str, path: &str) -> Result<(), Invalid> {
     let is_absolute = path.starts_with('/') || path.get(1..2) == Some(":");
     if !is_absolute || path.split(['/', '\\']).any(|part| part == "..") {
         return Err(Invalid::client(format!(
-            "Invalid 'sourcePath' of volume '{name}': '{path}' is no absolute path without '..'."
+            "Invalid 'sourcePath' of volume '{name}': '{path}' must be an absolute path without '..'."
         )));
     }
     Ok(())
 }
 
-fn named(name: &str, docker: &DockerVolume) -> Result<(), Invalid> {
+fn check_docker_volume(name: &str, docker: &DockerVolume) -> Result<(), Invalid> {
     if docker.autoprovision.is_some() && docker.scope != Some(VolumeScope::Shared) {
         return Err(Invalid::client(format!(
             "Invalid 'dockerVolumeConfiguration' of volume '{name}': autoprovision is only for the scope 'shared'."
@@ -122,19 +123,19 @@ fn named(name: &str, docker: &DockerVolume) -> Result<(), Invalid> {
     Ok(())
 }
 
-fn elastic(efs: &EfsVolume) -> Result<(), Invalid> {
+fn check_efs_volume(efs: &EfsVolume) -> Result<(), Invalid> {
     let is_encrypted = efs.transit_encryption == Some(true);
-    let refuse = |message: &str| Err(Invalid::client(String::from(message)));
+    let reject = |message: &str| Err(Invalid::client(String::from(message)));
     if !efs.access_point_id.is_empty() && !matches!(efs.root_directory.as_str(), "" | "/") {
-        return refuse(
+        return reject(
             "When using an EFS access point, the root directory must either be set to \"/\" or be omitted.",
         );
     }
     if efs.iam == Some(true) && !is_encrypted {
-        return refuse("EFS IAM authorization requires TransitEncryption to be enabled.");
+        return reject("EFS IAM authorization requires TransitEncryption to be enabled.");
     }
     if efs.transit_encryption_port.is_some() && !is_encrypted {
-        return refuse("TransitEncryptionPort requires that TransitEncryption is enabled.");
+        return reject("TransitEncryptionPort requires that TransitEncryption is enabled.");
     }
     Ok(())
 }

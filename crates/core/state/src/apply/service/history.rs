@@ -1,4 +1,4 @@
-//! What is remembered of the deployments of a service: a record for each, and the revision that it brought.
+//! The deployment history of a service: a record for each deployment, and its revision.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -12,15 +12,16 @@ use barque_model::{
 use super::progress;
 use crate::state::State;
 
-/// The PRIMARY deployment has just begun, beside `base` if that is kept for it. What was under way before is over.
+/// Records the start of the PRIMARY deployment, alongside `base` if that is retained. Any deployment in
+/// progress is marked STOPPED.
 pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Timestamp) {
     let Some(primary) = service.primary() else { return };
     let (id, definition) = (primary.id, primary.definition.clone());
     end(service, ServiceDeploymentStatus::Stopped, format!("Replaced by deployment {id}."), now);
     let progress = progress::begin(service, base, now);
-    // Numbers are drawn at random: one that comes again takes the place of the first.
-    service.revisions.retain(|known| known.id != id);
-    service.history.retain(|known| known.id != id);
+    // IDs are random, so a repeated ID replaces the earlier entry.
+    service.revisions.retain(|entry| entry.id != id);
+    service.history.retain(|entry| entry.id != id);
     let revision = ServiceRevision {
         id,
         definition,
@@ -31,19 +32,19 @@ pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Time
         created_at: now,
     };
     service.revisions.insert(0, revision);
-    let others = service.deployments.iter().filter(|known| known.status != DeploymentStatus::Primary);
+    let others = service.deployments.iter().filter(|entry| entry.status != DeploymentStatus::Primary);
     let record = ServiceDeployment {
         id,
         status: ServiceDeploymentStatus::InProgress,
         status_reason: String::new(),
-        sources: others.map(|known| known.id).collect(),
+        sources: others.map(|entry| entry.id).collect(),
         target: id,
         rollback: None,
         configuration: service.deployment_configuration.clone(),
         failed_tasks: 0,
         failing_since: Timestamp::default(),
         tripped: false,
-        former_alarms: Vec::new(),
+        preexisting_alarms: Vec::new(),
         triggered_alarms: Vec::new(),
         progress,
         created_at: now,
@@ -51,21 +52,22 @@ pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Time
         finished_at: None,
     };
     service.history.insert(0, record);
-    forget(service);
+    prune(service);
 }
 
-/// The deployment that has just begun does not listen to alarms that are on already: as a rule they are why it begins.
-pub(super) fn pass_over_alarms(service: &mut Service, state: &State) {
-    let is_on = |name: &&String| state.alarm(name).is_some_and(|alarm| alarm.state == AlarmState::Alarm);
+/// Makes the new deployment ignore alarms that are already firing, which are usually the reason for
+/// deploying.
+pub(super) fn record_preexisting_alarms(service: &mut Service, state: &State) {
+    let is_firing = |name: &&String| state.alarm(name).is_some_and(|alarm| alarm.state == AlarmState::Alarm);
     if let Some(record) = service.history.first_mut() {
         let guard = &record.configuration.rollout.alarms;
-        record.former_alarms = guard.names.iter().filter(is_on).cloned().collect();
+        record.preexisting_alarms = guard.names.iter().filter(is_firing).cloned().collect();
     }
 }
 
-/// Whatever is under way is over, and this is what became of it.
+/// Finishes the deployment in progress, if any, with the given outcome.
 pub(super) fn end(service: &mut Service, status: ServiceDeploymentStatus, reason: String, now: Timestamp) {
-    if let Some(record) = service.history.first_mut().filter(|record| record.is_under_way()) {
+    if let Some(record) = service.history.first_mut().filter(|record| record.is_in_progress()) {
         record.status = status;
         record.status_reason = reason;
         record.updated_at = now;
@@ -73,9 +75,9 @@ pub(super) fn end(service: &mut Service, status: ServiceDeploymentStatus, reason
     }
 }
 
-/// The PRIMARY deployment has reached its steady state.
+/// Records that the PRIMARY deployment has reached a steady state.
 pub(super) fn complete(service: &mut Service, now: Timestamp) {
-    let Some(record) = service.under_way() else { return };
+    let Some(record) = service.active_deployment() else { return };
     let (status, reason) = match &record.rollback {
         None => (ServiceDeploymentStatus::Successful, String::new()),
         Some(rollback) => (ServiceDeploymentStatus::RollbackSuccessful, rollback.reason.clone()),
@@ -83,10 +85,10 @@ pub(super) fn complete(service: &mut Service, now: Timestamp) {
     end(service, status, reason, now);
 }
 
-/// The PRIMARY deployment is given up, for the one of `rollback_to` if there is such a revision. Answers what people
-/// should read of it.
+/// Fails the PRIMARY deployment and rolls back to `rollback_to` if that revision exists. Returns the service
+/// event messages.
 ///
-/// A rollback that fails too is recorded as that, but goes on: what it brings is the best there is.
+/// A failed rollback is recorded as such but continues, because there is no better revision.
 pub(super) fn fail(
     service: &mut Service,
     cause: FailureCause,
@@ -94,7 +96,7 @@ pub(super) fn fail(
     now: Timestamp,
 ) -> [Option<String>; 2] {
     let Some(failed) = service.primary().map(|primary| primary.id) else { return [None, None] };
-    let (reason, words) = match cause {
+    let (reason, event_text) = match cause {
         FailureCause::CircuitBreaker => {
             ("ECS deployment circuit breaker: tasks failed to start.", "tasks failed to start")
         }
@@ -106,16 +108,16 @@ pub(super) fn fail(
         FailureCause::Timeout => ("ECS deployment lifecycle stage timed out.", "lifecycle stage timed out"),
     };
     let name = service.key.name.clone();
-    let event = format!("(service {name}) (deployment {failed}) deployment failed: {words}.");
-    if service.under_way().is_some_and(|record| record.rollback.is_some()) {
+    let event = format!("(service {name}) (deployment {failed}) deployment failed: {event_text}.");
+    if service.active_deployment().is_some_and(|record| record.rollback.is_some()) {
         end(service, ServiceDeploymentStatus::RollbackFailed, reason.into(), now);
-        give_way(service, now);
+        abandon_staged_rollback(service, now);
         return [Some(event), None];
     }
-    for known in service.deployments.iter_mut().filter(|known| known.id == failed) {
-        known.rollout_state = RolloutState::Failed;
-        known.rollout_state_reason = reason.into();
-        known.updated_at = now;
+    for entry in service.deployments.iter_mut().filter(|entry| entry.id == failed) {
+        entry.rollout_state = RolloutState::Failed;
+        entry.rollout_state_reason = reason.into();
+        entry.updated_at = now;
     }
     let tripped = cause == FailureCause::CircuitBreaker;
     if let Some(record) = service.history.first_mut() {
@@ -127,42 +129,42 @@ pub(super) fn fail(
     };
     super::deployment::restore(service, &revision, cause, now);
     if let Some(record) = service.history.first_mut() {
-        record.progress = progress::go_back(record, revision.id, now);
+        record.progress = progress::begin_rollback(record, revision.id, now);
         record.status = ServiceDeploymentStatus::RollbackInProgress;
         record.status_reason = reason.into();
         record.rollback = Some(Rollback { reason: reason.into(), started_at: now, revision: revision.id });
         record.failed_tasks = 0;
         record.updated_at = now;
     }
-    // What gets traffic keeps its tasks until it does not any more.
-    progress::keep(service, now);
+    // A revision keeps its tasks for as long as it receives traffic.
+    progress::resize_previous_deployments(service, now);
     [Some(event), Some(format!("(service {name}) rolling back to deployment {}.", revision.id))]
 }
 
-/// A way back that failed too comes to its end at once: what it brings is all there is.
-fn give_way(service: &mut Service, now: Timestamp) {
+/// Skips a failed rollback to CLEAN_UP, because there is no other revision to wait for.
+fn abandon_staged_rollback(service: &mut Service, now: Timestamp) {
     let Some(progress) = service.history.first_mut().and_then(|record| record.progress.as_mut()) else {
         return;
     };
-    progress.direct(Share::NOTHING, Share::NOTHING);
+    progress.set_traffic_shares(Share::ZERO, Share::ZERO);
     progress.stage = LifecycleStage::CleanUp;
-    progress::keep(service, now);
+    progress::resize_previous_deployments(service, now);
 }
 
-/// Lets old records go, but never that of the last deployment that was completed, and then the revisions that nothing
-/// names any more.
-fn forget(service: &mut Service) {
-    while service.history.len() > limits::SERVICE_DEPLOYMENTS_KEPT {
-        let completed = service.history.iter().position(|record| record.reached().is_some());
-        let oldest = (0..service.history.len()).rev().find(|at| Some(*at) != completed);
+/// Drops the oldest records, except that of the last completed deployment, and then all unreferenced
+/// revisions.
+fn prune(service: &mut Service) {
+    while service.history.len() > limits::SERVICE_DEPLOYMENTS_RETAINED {
+        let completed = service.history.iter().position(|record| record.completed_revision().is_some());
+        let oldest = (0..service.history.len()).rev().find(|index| Some(*index) != completed);
         service.history.remove(oldest.unwrap_or_default());
     }
     let Service { revisions, history, deployments, .. } = service;
     revisions.retain(|revision| {
-        deployments.iter().any(|known| known.id == revision.id)
+        deployments.iter().any(|entry| entry.id == revision.id)
             || history.iter().any(|record| {
                 record.target == revision.id
-                    || record.heads_for() == revision.id
+                    || record.effective_target() == revision.id
                     || record.sources.contains(&revision.id)
             })
     });

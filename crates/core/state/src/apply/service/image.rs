@@ -1,43 +1,43 @@
-//! What the images of a revision stand for: a tag may come to mean something else while its tasks are started.
+//! Pins a revision's images to digests, because a tag can move while its tasks are being started.
 
 use crate::apply::change::Change;
 use crate::table::service_key;
 use alloc::vec::Vec;
 use barque_model::{Task, TaskReport};
 
-/// The longest digest that there is, `sha512:...`, and no more.
+/// Length of the longest digest, `sha512:...`.
 const DIGEST_LENGTH_MAX: usize = 135;
 
-/// A task has got its images. What a registry gave to the first one of a revision, all later ones get; but for containers that want
-/// their tag to be followed.
-pub(in crate::apply) fn images_were_pulled(change: &mut Change<'_>, task: &Task, report: &TaskReport) {
+/// Records the registry digests reported by the first task of a revision, so that all later tasks use them.
+/// Containers with `versionConsistency` disabled are skipped.
+pub(in crate::apply) fn pin_image_digests(change: &mut Change<'_>, task: &Task, report: &TaskReport) {
     let (Some(key), Some((_, id))) = (service_key(task), &task.service) else { return };
-    let known = change.state.services.get(&key).and_then(|service| service.revision(*id));
+    let revision = change.state.services.get(&key).and_then(|service| service.revision(*id));
     let definition = change.state.task_definition(&task.definition);
-    let Some((revision, definition)) = known.zip(definition) else { return };
-    let is_wanted = |name: &str| {
+    let Some((revision, definition)) = revision.zip(definition) else { return };
+    let should_pin = |name: &str| {
         let container = definition.spec.container(name);
         container.is_some_and(|container| container.version_consistency != Some(false))
     };
-    let news = report.containers.iter().filter(|container| {
+    let new_digests = report.containers.iter().filter(|container| {
         container.is_from_registry
             && is_digest(&container.image_digest)
             && !revision.image_digests.contains_key(&container.name)
-            && is_wanted(&container.name)
+            && should_pin(&container.name)
     });
-    let news: Vec<_> =
-        news.map(|container| (container.name.clone(), container.image_digest.clone())).collect();
-    if news.is_empty() {
+    let new_digests: Vec<_> =
+        new_digests.map(|container| (container.name.clone(), container.image_digest.clone())).collect();
+    if new_digests.is_empty() {
         return;
     }
     let _changed = change.state.services.change(&key, |service| {
         if let Some(revision) = service.revisions.iter_mut().find(|revision| revision.id == *id) {
-            revision.image_digests.extend(news);
+            revision.image_digests.extend(new_digests);
         }
     });
 }
 
-/// `ALGORITHM:HEX`.
+/// Returns whether `text` has the form `ALGORITHM:HEX`.
 fn is_digest(text: &str) -> bool {
     let parts = text.split_once(':').filter(|_| text.len() <= DIGEST_LENGTH_MAX);
     parts.is_some_and(|(algorithm, hex)| {

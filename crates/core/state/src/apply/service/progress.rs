@@ -1,5 +1,5 @@
-//! Deployments that come about in stages, beside the revision that serves. Which stage follows which is the model's; whether
-//! one is over is decided by whoever plans; here it is checked and done.
+//! Staged deployments, which run alongside the serving revision. The model defines the order of stages and
+//! the planner decides when a stage is over; this module validates and applies those steps.
 
 use alloc::vec::Vec;
 use barque_model::{
@@ -9,43 +9,45 @@ use barque_model::{
 
 use crate::command::DeploymentStep;
 
-/// The revision that serves now, and what a new deployment begins beside; `None` if there is nothing to keep for it: what has not
-/// proved itself yet is replaced task by task.
-pub(super) fn serving(service: &Service) -> Option<DeploymentId> {
+/// Returns the revision that is serving traffic, alongside which a new deployment starts. Returns `None` if
+/// no revision is worth retaining: one that has not completed is replaced task by task.
+pub(super) fn serving_revision(service: &Service) -> Option<DeploymentId> {
     if service.deployment_configuration.rollout.strategy == DeploymentStrategy::Rolling {
         return None;
     }
-    if let Some((record, progress)) = service.in_stages() {
-        let has_most = progress.production >= progress.production.rest();
-        let serving = if has_most { Some(record.target) } else { progress.base };
-        return serving.filter(|id| service.deployments.iter().any(|known| known.id == *id));
+    if let Some((record, progress)) = service.staged_deployment() {
+        let target_has_majority = progress.production >= progress.production.complement();
+        let serving = if target_has_majority { Some(record.target) } else { progress.base };
+        return serving.filter(|id| service.deployments.iter().any(|entry| entry.id == *id));
     }
     let primary = service.primary().filter(|primary| primary.rollout_state == RolloutState::Completed);
     primary.map(|primary| primary.id)
 }
 
-/// How a deployment begins beside `base`. Former revisions are waited for if there are others than that.
+/// Returns the initial progress of a deployment alongside `base`. If other revisions still exist, the
+/// deployment first waits for them to be retired.
 pub(super) fn begin(service: &Service, base: Option<DeploymentId>, now: Timestamp) -> Option<Progress> {
     let last = service.history.first().and_then(|record| record.progress.as_ref());
     let is_split = last.is_some_and(|last| {
-        let is_apart = last.base.is_some() && last.stage < LifecycleStage::CleanUp;
-        !last.is_directed || is_apart && (last.production, last.test) != (Share::NOTHING, Share::NOTHING)
+        let is_side_by_side = last.base.is_some() && last.stage < LifecycleStage::CleanUp;
+        !last.is_traffic_shifted
+            || is_side_by_side && (last.production, last.test) != (Share::ZERO, Share::ZERO)
     });
-    let share = if base.is_some() { Share::NOTHING } else { Share::WHOLE };
+    let share = if base.is_some() { Share::ZERO } else { Share::WHOLE };
     let mut progress = Progress {
         stage: LifecycleStage::CleanUp,
         entered_at: now,
         base,
         production: share,
         test: share,
-        is_directed: !is_split,
+        is_traffic_shifted: !is_split,
         pauses: Vec::new(),
     };
     if base.is_none() {
-        // All tasks serve together from now on, which somebody may have to be told.
+        // All tasks now serve traffic together, so an earlier traffic split must be undone.
         return is_split.then_some(progress);
     }
-    let is_other = |known: &Deployment| known.status != DeploymentStatus::Primary && Some(known.id) != base;
+    let is_other = |entry: &Deployment| entry.status != DeploymentStatus::Primary && Some(entry.id) != base;
     let has_others = service.deployments.iter().any(is_other);
     let first =
         if has_others || is_split { LifecycleStage::ReconcileService } else { LifecycleStage::PreScaleUp };
@@ -53,8 +55,9 @@ pub(super) fn begin(service: &Service, base: Option<DeploymentId>, now: Timestam
     Some(progress)
 }
 
-/// How a deployment goes back to `revision`, after that has become PRIMARY again. Traffic returns before anything stops.
-pub(super) fn go_back(
+/// Returns the progress of a rollback to `revision`, which is PRIMARY again. Traffic is shifted back before
+/// any task stops.
+pub(super) fn begin_rollback(
     record: &mut ServiceDeployment,
     revision: DeploymentId,
     now: Timestamp,
@@ -63,61 +66,61 @@ pub(super) fn go_back(
     let rollout = &record.configuration.rollout;
     if rollout.strategy == DeploymentStrategy::Rolling {
         progress.stage = LifecycleStage::CleanUp;
-        return (!progress.is_directed).then_some(progress);
+        return (!progress.is_traffic_shifted).then_some(progress);
     }
     close_pauses(&mut progress, HookStatus::Failed);
-    let is_there = progress.base == Some(revision) && progress.stage < LifecycleStage::CleanUp;
+    let is_base_running = progress.base == Some(revision) && progress.stage < LifecycleStage::CleanUp;
     let has_traffic =
-        !progress.is_directed || (progress.production, progress.test) != (Share::NOTHING, Share::NOTHING);
+        !progress.is_traffic_shifted || (progress.production, progress.test) != (Share::ZERO, Share::ZERO);
     progress.base = Some(revision);
-    let stage = match (has_traffic, is_there) {
+    let stage = match (has_traffic, is_base_running) {
         (true, false) => LifecycleStage::ScaleUp,
         (true, true) => LifecycleStage::ProductionTrafficShift,
         (false, _) => LifecycleStage::CleanUp,
     };
-    if is_there {
-        progress.direct(Share::NOTHING, Share::NOTHING);
+    if is_base_running {
+        progress.set_traffic_shares(Share::ZERO, Share::ZERO);
     }
-    // On the way back nobody is asked again.
+    // Lifecycle hooks do not run during a rollback.
     (progress.stage, progress.entered_at) = (stage, now);
     Some(progress)
 }
 
-/// Ends the pauses that are still open.
+/// Closes all open pauses with `status`.
 fn close_pauses(progress: &mut Progress, status: HookStatus) {
     for pause in progress.pauses.iter_mut().filter(|pause| pause.status == HookStatus::AwaitingAction) {
         pause.status = status;
     }
 }
 
-/// Whether a step fits how far the deployment is.
-pub(super) fn admits(service: &Service, step: &DeploymentStep, now: Timestamp) -> bool {
+/// Returns whether `step` is valid for the deployment's current progress.
+pub(super) fn is_valid_step(service: &Service, step: &DeploymentStep, now: Timestamp) -> bool {
     let Some(record) = service.history.first() else { return false };
-    let is_under_way = record.is_under_way();
+    let is_in_progress = record.is_in_progress();
     match (step, &record.progress) {
-        (DeploymentStep::Bake, progress) => is_under_way && progress.is_none(),
+        (DeploymentStep::Bake, progress) => is_in_progress && progress.is_none(),
         (DeploymentStep::Proceed { from, production }, Some(progress)) => {
             let due_at = progress.due_at(&record.configuration.rollout, record.rollback.is_some());
-            is_under_way
+            is_in_progress
                 && (progress.stage, progress.production) == (*from, *production)
-                && progress.is_directed
+                && progress.is_traffic_shifted
                 && progress.open_pause().is_none()
                 && now >= due_at
         }
-        (DeploymentStep::Direct { production, test }, Some(progress)) => {
+        (DeploymentStep::ShiftTraffic { production, test }, Some(progress)) => {
             (progress.production, progress.test) == (*production, *test)
         }
         (DeploymentStep::Resume { pause, .. }, Some(progress)) => {
-            is_under_way && progress.open_pause().is_some_and(|open| open.id == *pause)
+            is_in_progress && progress.open_pause().is_some_and(|open| open.id == *pause)
         }
         _ => false,
     }
 }
 
-/// Takes a step that fits.
-pub(super) fn take(service: &mut Service, step: &DeploymentStep, now: Timestamp) {
+/// Applies a validated step.
+pub(super) fn apply_step(service: &mut Service, step: &DeploymentStep, now: Timestamp) {
     let Some(record) = service.history.first_mut() else { return };
-    let goes_back = record.rollback.is_some();
+    let is_rollback = record.rollback.is_some();
     record.updated_at = now;
     match (step, &mut record.progress) {
         (DeploymentStep::Bake, progress) => {
@@ -127,40 +130,41 @@ pub(super) fn take(service: &mut Service, step: &DeploymentStep, now: Timestamp)
                 base: None,
                 production: Share::WHOLE,
                 test: Share::WHOLE,
-                is_directed: true,
+                is_traffic_shifted: true,
                 pauses: Vec::new(),
             });
         }
         (DeploymentStep::Proceed { .. }, Some(progress)) => {
-            progress.advance(&record.configuration.rollout, goes_back, now);
+            progress.advance(&record.configuration.rollout, is_rollback, now);
             if progress.stage == LifecycleStage::CleanUp {
-                keep(service, now);
+                resize_previous_deployments(service, now);
             }
         }
-        (DeploymentStep::Direct { .. }, Some(progress)) => progress.is_directed = true,
+        (DeploymentStep::ShiftTraffic { .. }, Some(progress)) => progress.is_traffic_shifted = true,
         (DeploymentStep::Resume { pause, is_timeout }, Some(progress)) => {
             let status = if *is_timeout { HookStatus::TimedOut } else { HookStatus::Succeeded };
-            for known in progress.pauses.iter_mut().filter(|known| known.id == *pause) {
-                known.status = status;
+            for entry in progress.pauses.iter_mut().filter(|entry| entry.id == *pause) {
+                entry.status = status;
             }
-            // How long somebody took to answer is not the stage's fault.
+            // Time spent paused does not count towards the stage's time limit.
             progress.entered_at = now;
         }
         _ => {}
     }
 }
 
-/// Former deployments have all their tasks if they are kept, and need none otherwise.
-pub(super) fn keep(service: &mut Service, now: Timestamp) {
+/// Sets each previous deployment's desired count to the service's count if it is retained, and to 0
+/// otherwise.
+pub(super) fn resize_previous_deployments(service: &mut Service, now: Timestamp) {
     let count = service.desired_count;
-    let kept: Vec<DeploymentId> =
-        service.deployments.iter().map(|known| known.id).filter(|id| service.is_kept(*id)).collect();
-    let former = |known: &&mut Deployment| known.status != DeploymentStatus::Primary;
-    for known in service.deployments.iter_mut().filter(former) {
-        let wanted = if kept.contains(&known.id) { count } else { 0 };
-        if known.desired_count != wanted {
-            known.desired_count = wanted;
-            known.updated_at = now;
+    let retained: Vec<DeploymentId> =
+        service.deployments.iter().map(|entry| entry.id).filter(|id| service.is_retained(*id)).collect();
+    let is_previous = |entry: &&mut Deployment| entry.status != DeploymentStatus::Primary;
+    for entry in service.deployments.iter_mut().filter(is_previous) {
+        let desired = if retained.contains(&entry.id) { count } else { 0 };
+        if entry.desired_count != desired {
+            entry.desired_count = desired;
+            entry.updated_at = now;
         }
     }
 }

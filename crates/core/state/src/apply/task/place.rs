@@ -1,7 +1,9 @@
-//! Tasks that waited for capacity go to their instances.
+//! Places tasks that were waiting for capacity.
 
 use super::device;
-use super::start::{Place, able, first_status, fits, is_for, taking};
+use super::start::{
+    TaskRequirements, check_attributes, check_fit, check_launch_type, find_available_instance, initial_status,
+};
 use crate::apply::change::{Change, task_ref};
 use crate::apply::{network, task_definition};
 use crate::command::PlaceTasks;
@@ -12,61 +14,61 @@ use crate::state::State;
 use alloc::vec::Vec;
 use barque_model::device::DeviceShare;
 use barque_model::id::{ClusterName, InstanceId};
-use barque_model::{NetworkInterface, PlacementConstraint, PlacementWish, TaskId};
+use barque_model::{NetworkInterface, PlacementConstraint, PlacementRules, TaskId};
 
-/// Later tasks of a batch see the earlier ones.
+/// Places the tasks in order, so later ones see the reservations of earlier ones.
 pub(in crate::apply) fn place(change: &mut Change<'_>, command: &PlaceTasks) -> Output {
     let index = change.index;
     let mut accepted = Vec::new();
-    let mut refused = Vec::new();
-    for &(id, instance) in &command.places {
-        let (devices, interface) = match may_go(change.state, &command.cluster, id, instance) {
-            Ok(given) => given,
+    let mut rejected = Vec::new();
+    for &(id, instance) in &command.placements {
+        let (devices, interface) = match check_placement(change.state, &command.cluster, id, instance) {
+            Ok(allocation) => allocation,
             Err(rejection) => {
-                refused.push((id, rejection));
+                rejected.push((id, rejection));
                 continue;
             }
         };
         let placed = change.state.tasks.place(id, instance, |task| {
-            task.last_status = first_status(interface.is_some());
+            task.last_status = initial_status(interface.is_some());
             task.devices = devices;
-            task.placement = PlacementWish::default();
+            task.placement = PlacementRules::default();
             task.interface = interface;
             task.generation = index;
             task.version += 1;
         });
         if let Some(task) = placed {
-            network::note(change, &task);
-            change.tell(Event::TaskStarted(task_ref(&task)));
+            network::record_address(change, &task);
+            change.emit(Event::TaskStarted(task_ref(&task)));
             accepted.push(task);
         }
     }
-    Output::Tasks { accepted, refused }
+    Output::Tasks { accepted, rejected }
 }
 
-/// Answers the devices that it gets there, and its interface.
-fn may_go(
+/// Checks that the task fits on the instance, and returns its devices and network interface.
+fn check_placement(
     state: &State,
     cluster: &ClusterName,
     id: TaskId,
     instance: InstanceId,
 ) -> Result<(Vec<DeviceShare>, Option<NetworkInterface>), Rejection> {
-    let known = state.tasks.get(id).filter(|task| task.cluster == *cluster);
-    let task = known.ok_or(Rejection::TaskNotFound(id))?;
+    let found = state.tasks.get(id).filter(|task| task.cluster == *cluster);
+    let task = found.ok_or(Rejection::TaskNotFound(id))?;
     if !task.is_waiting() {
         return Err(CapacityRejection::TaskNotWaiting(id).into());
     }
-    let place = Place {
+    let requirements = TaskRequirements {
         group: &task.group,
         distinct_instance: task.placement.constraints.contains(&PlacementConstraint::DistinctInstance),
-        wanted: task.reserved,
+        required: task.reserved,
         ports: &task.ports,
     };
-    let instance = taking(state, cluster, instance)?;
+    let instance = find_available_instance(state, cluster, instance)?;
     let definition = task_definition::find(state, &task.definition)?;
-    is_for(state, instance, task.launch_type, task.reserved)?;
-    able(instance, definition, &task.overrides)?;
-    fits(state, instance, &place)?;
+    check_launch_type(state, instance, task.launch_type, task.reserved)?;
+    check_attributes(instance, definition, &task.overrides)?;
+    check_fit(state, instance, &requirements)?;
     let devices = device::assign(state, instance, definition, &task.overrides)?;
     let interface = network::interface(state, instance, &definition.spec, task.network.as_ref())?;
     Ok((devices, interface))

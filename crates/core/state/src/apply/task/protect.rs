@@ -1,4 +1,4 @@
-//! Protecting tasks from scaling in and from deployments.
+//! Task protection from scale-in and deployments.
 
 use crate::apply::change::{Change, task_ref};
 use crate::command::ProtectTasks;
@@ -11,11 +11,11 @@ use alloc::vec::Vec;
 use barque_model::{DesiredStatus, Invalid, TaskId};
 
 pub(in crate::apply) fn protect(change: &mut Change<'_>, command: &ProtectTasks) -> Output {
-    let (mut accepted, mut refused) = (Vec::new(), Vec::new());
+    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
     let until = command.duration_ms.map(|duration| change.now().plus_ms(duration));
     for &id in &command.tasks {
         if let Err(rejection) = check(change.state, command, id) {
-            refused.push((id, rejection));
+            rejected.push((id, rejection));
             continue;
         }
         change.state.tasks.change(id, |task| {
@@ -23,17 +23,17 @@ pub(in crate::apply) fn protect(change: &mut Change<'_>, command: &ProtectTasks)
             task.version += 1;
         });
         if let Some(task) = change.state.tasks.get(id).map(Arc::clone) {
-            change.tell(Event::TaskUpdated(task_ref(&task)));
+            change.emit(Event::TaskUpdated(task_ref(&task)));
             accepted.push(task);
         }
     }
-    Output::Tasks { accepted, refused }
+    Output::Tasks { accepted, rejected }
 }
 
-/// Only a service stops tasks by itself, and only those that it has not told to stop yet.
+/// Only service tasks can be protected, and only before their stop has been requested.
 fn check(state: &State, command: &ProtectTasks, id: TaskId) -> Result<(), Rejection> {
-    let known = state.tasks.get(id).filter(|task| task.cluster == command.cluster);
-    let task = known.ok_or(Rejection::TaskNotFound(id))?;
+    let found = state.tasks.get(id).filter(|task| task.cluster == command.cluster);
+    let task = found.ok_or(Rejection::TaskNotFound(id))?;
     if task.service.is_none() {
         return Err(Invalid::parameter("The task does not belong to a service.").into());
     }

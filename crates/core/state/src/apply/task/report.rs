@@ -1,8 +1,9 @@
-//! What agents say of their tasks. Reports may come twice, late and out of order: status only rises, and what is said
-//! once of exit codes, reasons and times stays. Health goes both ways, so a report that is behind does not touch it.
+//! Applies agents' task status reports. Reports may be duplicated, delayed or reordered, so the status never
+//! decreases and exit codes, reasons and times are set once. Health can change in both directions, so stale
+//! reports do not update it.
 
-use super::transition::{set_stopped, want_stopped};
-use crate::apply::change::{Change, clipped, task_ref};
+use super::transition::{request_stop, set_stopped};
+use crate::apply::change::{Change, task_ref, truncate_reason};
 use crate::apply::service;
 use crate::command::ReportTasks;
 use crate::entry::Output;
@@ -15,16 +16,17 @@ use barque_model::{
     Timestamp, limits,
 };
 
-/// ECS's words, for an agent that gives none.
+/// ECS's stop reasons, used if the agent reports none.
 const EXITED_REASON: &str = "Essential container in task exited";
 const FAILED_REASON: &str = "Task failed to start";
 
 pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -> Output {
     let (now, index) = (change.now(), change.index);
     for report in &command.reports {
-        let known =
+        let current =
             change.state.tasks.get(report.task).filter(|task| task.instance == Some(command.instance));
-        let Some(before) = known.filter(|task| !task.is_stopped()).map(|task| Before::of(task)) else {
+        let Some(before) = current.filter(|task| !task.is_stopped()).map(|task| PreviousState::of(task))
+        else {
             continue;
         };
         let merged = change.state.tasks.change(report.task, |task| {
@@ -33,51 +35,51 @@ pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -
             changed
         });
         if merged == Some(true) {
-            tell(change, report, before);
+            emit_events(change, report, before);
         }
     }
     Output::Done
 }
 
-/// What of a task decides about its events.
-struct Before {
+/// The fields from before a report that determine which events are emitted.
+struct PreviousState {
     had_run: bool,
     health: HealthStatus,
 }
 
-impl Before {
+impl PreviousState {
     fn of(task: &Task) -> Self {
         Self { had_run: task.times.started_at.is_some(), health: task.health }
     }
 }
 
-fn tell(change: &mut Change<'_>, report: &TaskReport, before: Before) {
+fn emit_events(change: &mut Change<'_>, report: &TaskReport, before: PreviousState) {
     let Some(task) = change.state.tasks.get(report.task).cloned() else { return };
     let reference = task_ref(&task);
-    let came_to_run = task.times.started_at.is_some() && !before.had_run;
-    service::images_were_pulled(change, &task, report);
-    change.tell(if task.is_stopped() {
+    let reached_running = task.times.started_at.is_some() && !before.had_run;
+    service::pin_image_digests(change, &task, report);
+    change.emit(if task.is_stopped() {
         Event::TaskStopped(reference)
-    } else if came_to_run {
-        Event::TaskCameToRun(reference)
+    } else if reached_running {
+        Event::TaskReachedRunning(reference)
     } else {
         Event::TaskUpdated(reference)
     });
-    if came_to_run {
-        service::task_came_to_run(change, &task);
+    if reached_running {
+        service::on_task_running(change, &task);
     }
     if task.health == HealthStatus::Healthy && before.health != HealthStatus::Healthy {
-        service::task_became_healthy(change, &task);
+        service::on_task_healthy(change, &task);
     }
-    if task.is_stopped() && stopped_by_itself(&task) {
-        service::task_ended(change, &task);
+    if task.is_stopped() && stopped_unexpectedly(&task) {
+        service::on_task_exited(change, &task);
     } else if task.is_stopped() && task.stopped_reason == FAILED_HEALTH_CHECKS_REASON {
-        service::task_was_unhealthy(change, &task);
+        service::on_unhealthy_task_stopped(change, &task);
     }
 }
 
-/// Whether the task ended without having been told to.
-fn stopped_by_itself(task: &Task) -> bool {
+/// Returns whether the task stopped without being asked to.
+fn stopped_unexpectedly(task: &Task) -> bool {
     match task.stop_code {
         Some(StopCode::TaskFailedToStart | StopCode::EssentialContainerExited) => true,
         Some(StopCode::UserInitiated | StopCode::ServiceSchedulerInitiated | StopCode::TerminationNotice)
@@ -85,13 +87,13 @@ fn stopped_by_itself(task: &Task) -> bool {
     }
 }
 
-/// Brings a task that is not STOPPED up to a report. Says whether anything changed.
+/// Merges a report into a task that is not STOPPED. Returns whether anything changed.
 fn merge(task: &mut Task, report: &TaskReport, now: Timestamp, index: u64) -> bool {
-    let is_late = report.last_status < task.last_status;
+    let is_stale = report.last_status < task.last_status;
     let mut changed = false;
     for container in &report.containers {
-        if let Some(known) = task.containers.iter_mut().find(|known| known.name == container.name) {
-            changed |= merge_container(known, container);
+        if let Some(current) = task.containers.iter_mut().find(|current| current.name == container.name) {
+            changed |= merge_container(current, container);
         }
     }
     let times = &mut task.times;
@@ -100,36 +102,36 @@ fn merge(task: &mut Task, report: &TaskReport, now: Timestamp, index: u64) -> bo
     let has_run = report.last_status >= TaskStatus::Running;
     changed |= set_once(&mut times.started_at, report.started_at.filter(|_| has_run));
     changed |= set_once(&mut times.execution_stopped_at, report.execution_stopped_at);
-    if !is_late && task.health != report.health {
+    if !is_stale && task.health != report.health {
         task.health = report.health;
         task.health_changed_at = now;
         changed = true;
     }
     if report.last_status > task.last_status {
-        rise(task, report, now, index);
+        advance_status(task, report, now, index);
         changed = true;
     }
     changed
 }
 
-/// The report says that the task has come further.
-fn rise(task: &mut Task, report: &TaskReport, now: Timestamp, index: u64) {
+/// Advances the task to the reported, higher status.
+fn advance_status(task: &mut Task, report: &TaskReport, now: Timestamp, index: u64) {
     if report.last_status == TaskStatus::Running && task.times.started_at.is_none() {
         task.times.started_at = Some(now);
     }
     if report.last_status > TaskStatus::Running && task.desired_status == DesiredStatus::Running {
-        let (code, words) = if task.times.started_at.is_some() {
+        let (code, default_reason) = if task.times.started_at.is_some() {
             (StopCode::EssentialContainerExited, EXITED_REASON)
         } else {
             (StopCode::TaskFailedToStart, FAILED_REASON)
         };
-        let reason = if report.reason.is_empty() { words } else { &report.reason };
-        want_stopped(task, now, index, report.stop_code.unwrap_or(code), reason);
+        let reason = if report.reason.is_empty() { default_reason } else { &report.reason };
+        request_stop(task, now, index, report.stop_code.unwrap_or(code), reason);
     }
     if report.last_status == TaskStatus::Stopped {
         set_stopped(task, now);
-        // Its agent says so only once nothing of it is left. A task that is lost keeps its address until it is forgotten:
-        // its machine may be cut off and run it still.
+        // The agent reports STOPPED only after removing the task's resources. A lost task keeps its address
+        // until it is purged, because a partitioned host may still be running it.
         if let Some(interface) = &mut task.interface {
             interface.is_released = true;
         }
@@ -138,37 +140,37 @@ fn rise(task: &mut Task, report: &TaskReport, now: Timestamp, index: u64) {
     }
 }
 
-fn merge_container(known: &mut ContainerState, report: &ContainerReport) -> bool {
+fn merge_container(current: &mut ContainerState, report: &ContainerReport) -> bool {
     let mut changed = false;
-    if report.exit_code.is_some() && known.exit_code.is_none() {
-        known.exit_code = report.exit_code;
+    if report.exit_code.is_some() && current.exit_code.is_none() {
+        current.exit_code = report.exit_code;
         changed = true;
     }
-    if known.reason.is_empty() && !report.reason.is_empty() {
-        known.reason = clipped(&report.reason);
+    if current.reason.is_empty() && !report.reason.is_empty() {
+        current.reason = truncate_reason(&report.reason);
         changed = true;
     }
-    if report.restart_count > known.restart_count {
-        known.restart_count = report.restart_count;
+    if report.restart_count > current.restart_count {
+        current.restart_count = report.restart_count;
         changed = true;
     }
-    if report.last_status < known.last_status {
+    if report.last_status < current.last_status {
         return changed;
     }
-    changed |= replace_text(&mut known.runtime_id, &report.runtime_id);
-    changed |= replace_text(&mut known.image_digest, &report.image_digest);
-    if known.health != report.health {
-        known.health = report.health;
+    changed |= replace_text(&mut current.runtime_id, &report.runtime_id);
+    changed |= replace_text(&mut current.image_digest, &report.image_digest);
+    if current.health != report.health {
+        current.health = report.health;
         changed = true;
     }
     let bindings =
         report.network_bindings.get(..limits::PORT_MAPPINGS_MAX).unwrap_or(&report.network_bindings);
-    if !bindings.is_empty() && known.network_bindings != bindings {
-        known.network_bindings = bindings.to_vec();
+    if !bindings.is_empty() && current.network_bindings != bindings {
+        current.network_bindings = bindings.to_vec();
         changed = true;
     }
-    if report.last_status > known.last_status {
-        known.last_status = report.last_status;
+    if report.last_status > current.last_status {
+        current.last_status = report.last_status;
         changed = true;
     }
     changed
@@ -182,13 +184,13 @@ fn set_once(time: &mut Option<Timestamp>, reported: Option<Timestamp>) -> bool {
     true
 }
 
-/// What is not known yet (empty) replaces nothing.
-fn replace_text(known: &mut String, reported: &str) -> bool {
+/// Updates `current` unless the reported value is empty. Returns whether it changed.
+fn replace_text(current: &mut String, reported: &str) -> bool {
     let reported =
         reported.get(..reported.floor_char_boundary(limits::REASON_LENGTH_MAX)).unwrap_or_default();
-    if reported.is_empty() || known == reported {
+    if reported.is_empty() || current == reported {
         return false;
     }
-    reported.clone_into(known);
+    reported.clone_into(current);
     true
 }

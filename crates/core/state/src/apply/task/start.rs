@@ -1,4 +1,4 @@
-//! Starting tasks: the decision of placement is checked against the true state, task by task.
+//! Starts tasks, validating each placement decision against the current state.
 
 use super::device;
 use crate::apply::change::{Change, active_cluster, task_ref};
@@ -7,7 +7,7 @@ use crate::command::{ClientToken, CompleteCall, NewTask, StartTasks};
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::{CapacityRejection, Rejection};
-use crate::request::TokenUse;
+use crate::request::TokenRecord;
 use crate::state::State;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -20,71 +20,71 @@ use barque_model::task::TaskTimes;
 use barque_model::task_definition::validate_overrides;
 use barque_model::{
     Attribute, ContainerInstance, ContainerState, DeploymentStatus, DesiredStatus, HealthStatus,
-    InstanceStatus, Invalid, LaunchType, NetworkInterface, OnDisconnect, PlacementWish, Port, Resources,
+    InstanceStatus, Invalid, LaunchType, NetworkInterface, OnDisconnect, PlacementRules, Port, Resources,
     SchedulingStrategy, ServiceStatus, Task, TaskDefinition, TaskOverride, TaskStatus, attribute, capability,
 };
 
-/// Later tasks of a batch see the earlier ones. A token is remembered if anything was started: what was refused as a
-/// whole may be asked for again.
+/// Starts the tasks in order, so later ones see the reservations of earlier ones. The client token is
+/// recorded only if a task was started, so a fully rejected call can be retried.
 pub(in crate::apply) fn start(change: &mut Change<'_>, command: &StartTasks) -> Result<Output, Rejection> {
     active_cluster(change.state, &command.cluster)?;
     if let Some(token) = &command.token
-        && let Some(accepted) = started_before(change.state, token)?
+        && let Some(accepted) = tasks_for_token(change.state, token)?
     {
-        return Ok(Output::Tasks { accepted, refused: Vec::new() });
+        return Ok(Output::Tasks { accepted, rejected: Vec::new() });
     }
     let mut accepted = Vec::new();
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for new in &command.tasks {
         match admit(change.state, &command.cluster, new) {
             Ok(admitted) => {
-                let task = Arc::new(make(change, &command.cluster, new, admitted));
+                let task = Arc::new(build_task(change, &command.cluster, new, admitted));
                 change.state.tasks.insert(Arc::clone(&task));
-                network::note(change, &task);
+                network::record_address(change, &task);
                 let reference = task_ref(&task);
                 if task.is_waiting() {
                     if task.launch_type == LaunchType::Fargate {
-                        capacity_provider::provide(change, &task);
+                        capacity_provider::ensure_fargate_provider(change, &task);
                     }
-                    change.tell(Event::TaskQueued(reference));
+                    change.emit(Event::TaskQueued(reference));
                 } else {
-                    change.tell(Event::TaskStarted(reference));
+                    change.emit(Event::TaskStarted(reference));
                 }
                 accepted.push(task);
             }
-            Err(rejection) => refused.push((new.id, rejection)),
+            Err(rejection) => rejected.push((new.id, rejection)),
         }
     }
     if let Some(token) = &command.token
         && !accepted.is_empty()
     {
         let tasks = accepted.iter().map(|task| task.id).collect();
-        let used = TokenUse { tasks, ..TokenUse::new(token.parameters_digest, change.now()) };
-        change.state.tokens.insert(token.token.clone(), used);
+        let token_record = TokenRecord { tasks, ..TokenRecord::new(token.parameters_digest, change.now()) };
+        change.state.tokens.insert(token.token.clone(), token_record);
     }
-    Ok(Output::Tasks { accepted, refused })
+    Ok(Output::Tasks { accepted, rejected })
 }
 
-/// A token that is forgotten already needs no answer.
+/// Records the full result of a call. Does nothing if the token has already expired.
 pub(in crate::apply) fn complete_call(change: &mut Change<'_>, command: &CompleteCall) -> Output {
-    if let Some(used) = change.state.tokens.get(&command.token) {
+    if let Some(token_record) = change.state.tokens.get(&command.token) {
         let (tasks, failures) = (command.tasks.clone(), command.failures.clone());
-        let used = TokenUse { tasks, failures, ..used.clone() };
-        change.state.tokens.insert(command.token.clone(), used);
+        let token_record = TokenRecord { tasks, failures, ..token_record.clone() };
+        change.state.tokens.insert(command.token.clone(), token_record);
     }
     Output::Done
 }
 
-/// The tasks that this token started, as they are now; those forgotten meanwhile are left out.
-fn started_before(state: &State, token: &ClientToken) -> Result<Option<Vec<Arc<Task>>>, Rejection> {
-    let Some(used) = state.tokens.get(&token.token) else { return Ok(None) };
-    if used.parameters_digest != token.parameters_digest {
-        return Err(Rejection::TokenConflict(used.tasks.clone()));
+/// Returns the current state of the tasks that this token started, omitting purged ones.
+fn tasks_for_token(state: &State, token: &ClientToken) -> Result<Option<Vec<Arc<Task>>>, Rejection> {
+    let Some(token_record) = state.tokens.get(&token.token) else { return Ok(None) };
+    if token_record.parameters_digest != token.parameters_digest {
+        return Err(Rejection::TokenConflict(token_record.tasks.clone()));
     }
-    Ok(Some(used.tasks.iter().filter_map(|id| state.tasks.get(*id).cloned()).collect()))
+    Ok(Some(token_record.tasks.iter().filter_map(|id| state.tasks.get(*id).cloned()).collect()))
 }
 
-/// What a task that may start runs and takes.
+/// The definition and reservations of a task that passed admission.
 struct Admitted {
     definition: Arc<TaskDefinition>,
     reserved: Resources,
@@ -104,42 +104,46 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
         }
     }
     let instance = match new.instance {
-        Some(id) => Some(taking(state, cluster, id)?),
+        Some(id) => Some(find_available_instance(state, cluster, id)?),
         None if new.capacity_provider.is_some() || new.launch_type == LaunchType::Fargate => None,
         None => return Err(Invalid::parameter("A task on no instance needs a capacity provider.").into()),
     };
     let definition = match &new.service {
         None => task_definition::find_active(state, &new.definition)?,
         Some((name, deployment)) => {
-            wanted_by_service(state, cluster, name, *deployment, new)?;
+            check_service_capacity(state, cluster, name, *deployment, new)?;
             task_definition::find(state, &new.definition)?
         }
     };
     validate_overrides(&definition.spec, &new.overrides)?;
-    security_group::known(state, new.network.as_ref())?;
+    security_group::check_groups_exist(state, new.network.as_ref())?;
     let reserved = definition.spec.reserved_with(&new.overrides);
     let ports = definition.spec.static_ports();
     let mut devices = Vec::new();
     let mut interface = None;
     if let Some(instance) = instance {
-        is_for(state, instance, new.launch_type, reserved)?;
-        able(instance, definition, &new.overrides)?;
+        check_launch_type(state, instance, new.launch_type, reserved)?;
+        check_attributes(instance, definition, &new.overrides)?;
         let (group, distinct_instance) = (&new.group, new.distinct_instance);
-        fits(state, instance, &Place { group, distinct_instance, wanted: reserved, ports: &ports })?;
+        check_fit(
+            state,
+            instance,
+            &TaskRequirements { group, distinct_instance, required: reserved, ports: &ports },
+        )?;
         devices = device::assign(state, instance, definition, &new.overrides)?;
         interface = network::interface(state, instance, &definition.spec, new.network.as_ref())?;
     }
     Ok(Admitted { definition: Arc::clone(definition), reserved, ports, devices, interface })
 }
 
-/// Instances that Barque provides are for tasks of launch type `FARGATE` and of their size, and the others are not.
-pub(super) fn is_for(
+/// Checks that `FARGATE` tasks run only on Fargate instances of their size, and that other tasks do not.
+pub(super) fn check_launch_type(
     state: &State,
     instance: &ContainerInstance,
     launch_type: LaunchType,
     size: Resources,
 ) -> Result<(), Rejection> {
-    let is_wanted = match launch_type {
+    let is_compatible = match launch_type {
         LaunchType::Fargate => {
             let provider = CapacityProviderName::new(instance.group()).ok();
             let provider = provider.and_then(|name| state.capacity_providers.get(&name));
@@ -148,25 +152,25 @@ pub(super) fn is_for(
                 machine.size == size && machine.group(&instance.cluster) == instance.group()
             })
         }
-        LaunchType::Ec2 | LaunchType::External => !instance.is_provided(),
+        LaunchType::Ec2 | LaunchType::External => !instance.is_fargate(),
     };
-    if is_wanted {
+    if is_compatible {
         return Ok(());
     }
     let attribute = Attribute { name: attribute::INSTANCE_GROUP.into(), value: None };
     Err(Rejection::AttributeMissing { instance: instance.id, attribute })
 }
 
-/// The instance can do what the definition and the overrides ask of it.
-pub(super) fn able(
+/// Checks that the instance has the attributes that the definition and the overrides require.
+pub(super) fn check_attributes(
     instance: &ContainerInstance,
     definition: &TaskDefinition,
     overrides: &TaskOverride,
 ) -> Result<(), Rejection> {
-    let more = capability::required_by_overrides(&definition.spec, overrides);
-    let all = definition.requires_attributes.iter().chain(&more);
-    let mut required = all.filter(|it| capability::must_be_advertised(it));
-    match required.find(|wanted| !instance.has(wanted)) {
+    let from_overrides = capability::required_by_overrides(&definition.spec, overrides);
+    let all = definition.requires_attributes.iter().chain(&from_overrides);
+    let mut required = all.filter(|attribute| capability::must_be_advertised(attribute));
+    match required.find(|attribute| !instance.has_attribute(attribute)) {
         Some(attribute) => {
             Err(Rejection::AttributeMissing { instance: instance.id, attribute: attribute.clone() })
         }
@@ -174,8 +178,8 @@ pub(super) fn able(
     }
 }
 
-/// The instance, if it takes tasks.
-pub(super) fn taking<'a>(
+/// Returns the instance if it is ACTIVE and connected.
+pub(super) fn find_available_instance<'a>(
     state: &'a State,
     cluster: &ClusterName,
     id: InstanceId,
@@ -190,8 +194,8 @@ pub(super) fn taking<'a>(
     Ok(instance)
 }
 
-/// The service is ACTIVE, has the deployment, and has room for one more task.
-fn wanted_by_service(
+/// Checks that the service is ACTIVE, has the deployment, and is below its maximum task count.
+fn check_service_capacity(
     state: &State,
     cluster: &ClusterName,
     name: &ServiceName,
@@ -205,74 +209,87 @@ fn wanted_by_service(
     if service.status != ServiceStatus::Active {
         return Err(Rejection::ServiceNotActive(key));
     }
-    let known = service.deployments.iter().find(|known| known.id == deployment);
-    let takes_tasks = |status| matches!(status, DeploymentStatus::Primary | DeploymentStatus::Active);
-    let Some(known) = known.filter(|known| takes_tasks(known.status)) else {
+    let entry = service.deployments.iter().find(|entry| entry.id == deployment);
+    let accepts_tasks = |status| matches!(status, DeploymentStatus::Primary | DeploymentStatus::Active);
+    let Some(entry) = entry.filter(|entry| accepts_tasks(entry.status)) else {
         return Err(Rejection::DeploymentNotFound(key, deployment));
     };
     let configuration = &service.deployment_configuration;
     let is_full = match service.scheduling_strategy {
-        // A daemon has one task per instance, which distinctInstance bounds; its count follows the fleet.
+        // distinctInstance limits a daemon to one task per instance, and its count follows the fleet.
         SchedulingStrategy::Daemon => false,
-        SchedulingStrategy::Replica if known.task_set.is_some() || service.apart().is_some() => {
-            state.tasks.wanted_of(&key, deployment) >= configuration.total_max(known.desired_count)
+        SchedulingStrategy::Replica
+            if entry.task_set.is_some() || service.side_by_side_deployment().is_some() =>
+        {
+            state.tasks.desired_running_count(&key, deployment)
+                >= configuration.total_max(entry.desired_count)
         }
         SchedulingStrategy::Replica => {
-            state.tasks.counts_of_service(&key).wanted >= configuration.total_max(service.desired_count)
+            state.tasks.counts_of_service(&key).desired_running
+                >= configuration.total_max(service.desired_count)
         }
     };
-    if is_full || known.definition != new.definition {
+    if is_full || entry.definition != new.definition {
         return Err(Rejection::ServiceChanged(key));
     }
     Ok(())
 }
 
-/// What a task needs of the instance that it goes to.
-pub(super) struct Place<'a> {
+/// What a task requires of its instance.
+pub(super) struct TaskRequirements<'a> {
     pub(super) group: &'a String,
     pub(super) distinct_instance: bool,
-    pub(super) wanted: Resources,
+    pub(super) required: Resources,
     pub(super) ports: &'a [Port],
 }
 
-pub(super) fn fits(state: &State, instance: &ContainerInstance, place: &Place<'_>) -> Result<(), Rejection> {
-    let &Place { group, distinct_instance, wanted, ports } = place;
+pub(super) fn check_fit(
+    state: &State,
+    instance: &ContainerInstance,
+    requirements: &TaskRequirements<'_>,
+) -> Result<(), Rejection> {
+    let &TaskRequirements { group, distinct_instance, required, ports } = requirements;
     let usage = state.tasks.usage(instance.id);
-    let is_there = usage.is_some_and(|usage| usage.groups.contains_key(group));
-    if distinct_instance && is_there {
+    let has_group = usage.is_some_and(|usage| usage.groups.contains_key(group));
+    if distinct_instance && has_group {
         return Err(Rejection::NotDistinct(instance.id));
     }
-    let taken = usage.map(|usage| usage.reserved).unwrap_or_default();
-    // A machine that shrank below what is taken has nothing free, not even for a task that asks for the other amount.
-    let free = instance.registered.minus(taken);
-    if free.and_then(|free| free.minus(wanted)).is_none() {
-        return Err(Rejection::NoRoom { instance: instance.id, free: free.unwrap_or_default(), wanted });
+    let reserved = usage.map(|usage| usage.reserved).unwrap_or_default();
+    // A host that shrank below its reservations has nothing free, even for a task that needs only the other
+    // resource.
+    let free = instance.registered.checked_sub(reserved);
+    if free.and_then(|free| free.checked_sub(required)).is_none() {
+        return Err(Rejection::InsufficientResources {
+            instance: instance.id,
+            free: free.unwrap_or_default(),
+            required,
+        });
     }
-    let is_taken = |port: &Port| {
+    let is_in_use = |port: &Port| {
         instance.reserved_ports.binary_search(port).is_ok()
-            || usage.is_some_and(|usage| usage.has_taken(port))
+            || usage.is_some_and(|usage| usage.is_port_in_use(port))
     };
-    match ports.iter().find(|port| is_taken(port)) {
-        Some(&port) => Err(Rejection::PortTaken { instance: instance.id, port }),
+    match ports.iter().find(|port| is_in_use(port)) {
+        Some(&port) => Err(Rejection::PortInUse { instance: instance.id, port }),
         None => Ok(()),
     }
 }
 
-/// Where a task begins: something is to be made for it first, capacity or an interface, or nothing is.
-pub(super) const fn first_status(is_to_be_provided: bool) -> TaskStatus {
-    if is_to_be_provided { TaskStatus::Provisioning } else { TaskStatus::Pending }
+/// Returns PROVISIONING if the task needs capacity or an interface first, otherwise PENDING.
+pub(super) const fn initial_status(needs_provisioning: bool) -> TaskStatus {
+    if needs_provisioning { TaskStatus::Provisioning } else { TaskStatus::Pending }
 }
 
-/// After which silence its agent stops it, as its service wants it now.
+/// Returns the fencing timeout from the service's current disconnect policy.
 fn fence_after_s(state: &State, cluster: &ClusterName, new: &NewTask) -> Option<u32> {
     let (name, _) = new.service.as_ref()?;
     let key = ServiceKey { cluster: cluster.clone(), name: name.clone() };
-    OnDisconnect::of(&state.services.get(&key)?.tags).fence_after_s()
+    OnDisconnect::from_tags(&state.services.get(&key)?.tags).fence_after_s()
 }
 
-fn make(change: &Change<'_>, cluster: &ClusterName, new: &NewTask, admitted: Admitted) -> Task {
+fn build_task(change: &Change<'_>, cluster: &ClusterName, new: &NewTask, admitted: Admitted) -> Task {
     let now = change.now();
-    let waits = new.instance.is_none();
+    let is_waiting = new.instance.is_none();
     let containers = admitted.definition.spec.containers.iter().map(|container| ContainerState {
         name: container.name.clone(),
         image: container.image.clone(),
@@ -296,14 +313,14 @@ fn make(change: &Change<'_>, cluster: &ClusterName, new: &NewTask, admitted: Adm
         service: new.service.clone(),
         launch_type: new.launch_type,
         capacity_provider: new.capacity_provider.clone(),
-        placement: if waits { new.placement.clone() } else { PlacementWish::default() },
+        placement: if is_waiting { new.placement.clone() } else { PlacementRules::default() },
         tags: new.tags.clone(),
         enable_execute_command: new.enable_execute_command,
         reserved: admitted.reserved,
         ports: admitted.ports,
         devices: admitted.devices,
         desired_status: DesiredStatus::Running,
-        last_status: first_status(waits || admitted.interface.is_some()),
+        last_status: initial_status(is_waiting || admitted.interface.is_some()),
         health: HealthStatus::Unknown,
         health_changed_at: now,
         containers: containers.collect(),

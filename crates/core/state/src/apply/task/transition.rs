@@ -1,10 +1,10 @@
 //! Transitions that stop a task, shared by the command handlers.
 
-use crate::apply::change::{Change, clipped, task_ref};
+use crate::apply::change::{Change, task_ref, truncate_reason};
 use crate::event::Event;
 use barque_model::{DesiredStatus, StopCode, Task, TaskId, TaskStatus, Timestamp};
 
-/// The task is STOPPED, and with it its containers.
+/// Marks the task and its containers STOPPED.
 pub(super) fn set_stopped(task: &mut Task, now: Timestamp) {
     task.last_status = TaskStatus::Stopped;
     task.times.stopped_at = Some(now);
@@ -13,29 +13,30 @@ pub(super) fn set_stopped(task: &mut Task, now: Timestamp) {
     }
 }
 
-/// From now on the task should be STOPPED, and this is why. Code and reason are set here and nowhere else, once.
-pub(super) fn want_stopped(task: &mut Task, now: Timestamp, index: u64, stop_code: StopCode, reason: &str) {
+/// Sets the desired status to STOPPED. This is the only place that sets the stop code and reason, and it runs
+/// once per task.
+pub(super) fn request_stop(task: &mut Task, now: Timestamp, index: u64, stop_code: StopCode, reason: &str) {
     task.desired_status = DesiredStatus::Stopped;
     task.times.stopping_at = Some(now);
     task.stop_code = Some(stop_code);
-    task.stopped_reason = clipped(reason);
+    task.stopped_reason = truncate_reason(reason);
     task.generation = index;
 }
 
-/// The task's machine is gone, and nobody will report it any more.
-pub(in crate::apply) fn lose(change: &mut Change<'_>, id: TaskId) {
+/// Stops a task whose instance was removed, because no agent will report on it again.
+pub(in crate::apply) fn mark_lost(change: &mut Change<'_>, id: TaskId) {
     let (now, index) = (change.now(), change.index);
     change.state.tasks.change(id, |task| {
         if task.desired_status == DesiredStatus::Running {
-            want_stopped(task, now, index, StopCode::TerminationNotice, DEREGISTERED_REASON);
+            request_stop(task, now, index, StopCode::TerminationNotice, DEREGISTERED_REASON);
         }
         set_stopped(task, now);
         task.version += 1;
     });
     if let Some(task) = change.state.tasks.get(id).map(|task| task_ref(task)) {
-        change.tell(Event::TaskStopped(task));
+        change.emit(Event::TaskStopped(task));
     }
 }
 
-/// ECS's words for tasks that were on a machine which was taken out by force.
+/// ECS's stop reason for tasks on an instance that was deregistered by force.
 const DEREGISTERED_REASON: &str = "Container instance deregistration forced by user";

@@ -1,4 +1,4 @@
-//! The Docker Engine of this machine.
+//! The backend for this host's Docker Engine.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use barque_image::ImageRecipe;
 use barque_runtime::Runtime;
 use barque_runtime_docker::{DockerConfig, DockerRuntime};
 
-use super::{Absent, Backend, IMAGE, Kind, tool};
+use super::{Backend, IMAGE, Kind, Unavailable, tool};
 
 pub(crate) struct Docker {
     config: DockerConfig,
@@ -14,8 +14,8 @@ pub(crate) struct Docker {
 }
 
 impl Docker {
-    pub(crate) async fn prepare() -> Result<Self, Absent> {
-        let logs = tempfile::tempdir().map_err(|error| Absent::new("docker", error.to_string()))?;
+    pub(crate) async fn prepare() -> Result<Self, Unavailable> {
+        let logs = tempfile::tempdir().map_err(|error| Unavailable::new("docker", error.to_string()))?;
         let owner = format!("conformance-{}", std::process::id());
         let config = DockerConfig {
             owner,
@@ -23,13 +23,15 @@ impl Docker {
             image_dir: logs.path().join("images"),
             ..DockerConfig::default()
         };
-        DockerRuntime::probe(&config).await.map_err(|reason| Absent::new("docker", reason.to_string()))?;
+        DockerRuntime::probe(&config)
+            .await
+            .map_err(|reason| Unavailable::new("docker", reason.to_string()))?;
         let recipe = tool::recipe()?;
         let runtime = DockerRuntime::connect(config.clone()).await;
-        let runtime = runtime.map_err(|error| Absent::new("docker", error.to_string()))?;
-        let tar = rootfs(&recipe).map_err(|error| Absent::new("docker", error.to_string()))?;
+        let runtime = runtime.map_err(|error| Unavailable::new("docker", error.to_string()))?;
+        let tar = rootfs(&recipe).map_err(|error| Unavailable::new("docker", error.to_string()))?;
         let imported = runtime.import_image(IMAGE, tar.into(), &changes(&recipe)).await;
-        imported.map_err(|error| Absent::new("docker", error.to_string()))?;
+        imported.map_err(|error| Unavailable::new("docker", error.to_string()))?;
         Ok(Self { config, _logs: logs })
     }
 }
@@ -40,19 +42,19 @@ impl Backend for Docker {
         Kind::Docker
     }
 
-    async fn open(&self, machine: &str) -> Result<Arc<dyn Runtime>, String> {
-        // An owner of its own: who shares the Engine sees nothing of it.
-        let owner = format!("{}-{machine}", self.config.owner);
+    async fn open(&self, host: &str) -> Result<Arc<dyn Runtime>, String> {
+        // A separate owner isolates the case from others that share the Docker Engine.
+        let owner = format!("{}-{host}", self.config.owner);
         let config = DockerConfig { owner, ..self.config.clone() };
         let runtime = DockerRuntime::connect(config).await.map_err(|error| error.to_string())?;
         Ok(Arc::new(runtime))
     }
 
-    async fn clear(&self) {
+    async fn clean_up(&self) {
         if let Ok(runtime) = DockerRuntime::connect(self.config.clone()).await
             && let Err(error) = runtime.remove_image(IMAGE).await
         {
-            println!("the image of the suite stays behind: {error}");
+            println!("failed to remove the suite's image: {error}");
         }
     }
 }
@@ -69,7 +71,7 @@ fn rootfs(recipe: &ImageRecipe) -> std::io::Result<Vec<u8>> {
 }
 
 fn changes(recipe: &ImageRecipe) -> Vec<String> {
-    let list = |words: &[String]| serde_json::to_string(words).expect("strings are JSON");
+    let list = |words: &[String]| serde_json::to_string(words).expect("strings serialize to JSON");
     let mut changes = vec![
         format!("ENTRYPOINT {}", list(&recipe.entry_point)),
         format!("CMD {}", list(&recipe.command)),

@@ -1,4 +1,4 @@
-//! The embedded runtime, as root on this machine or without.
+//! The backend for the `oci` runtime, as root or rootless.
 
 use std::net::Ipv4Addr;
 use std::process::{Command, ExitCode};
@@ -9,15 +9,15 @@ use barque_image::ImageStore;
 use barque_runtime::Runtime;
 use barque_runtime_oci::{OciConfig, OciRuntime};
 
-use super::{Absent, Backend, IMAGE, Kind, rootless, tool};
+use super::{Backend, IMAGE, Kind, Unavailable, rootless, tool};
 
-/// The word that makes this program the shim of the embedded runtime.
+/// The argument that makes this binary act as the runtime's shim.
 const SHIM: &str = "oci-shim";
-/// A bridge of the suite's own, so that it disturbs no Barque that runs here.
+/// A dedicated bridge, so that the suite does not disturb a Barque installation on this host.
 const BRIDGE: &str = "bqconform0";
 const SUBNET: &str = "10.179.0.0/16";
 
-/// The embedded runtime executes this very program as its shim: does so now if that is what was asked for.
+/// Runs as a shim if the arguments request it. The `oci` runtime executes this test binary as its shim.
 pub(crate) fn run_as_shim() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
     (arguments.next()? == SHIM).then(|| barque_runtime_oci::shim_main(arguments))
@@ -28,21 +28,21 @@ pub(crate) struct Oci {
 }
 
 impl Oci {
-    pub(crate) async fn prepare() -> Result<Self, Absent> {
-        if rootless::is_here() {
-            return Err(Absent::new("root", "this is not root"));
+    pub(crate) async fn prepare() -> Result<Self, Unavailable> {
+        if rootless::is_unprivileged() {
+            return Err(Unavailable::new("root", "not running as root"));
         }
         Self::prepare_as("root").await
     }
 
-    /// `need` is what its absence is called.
-    pub(crate) async fn prepare_as(need: &'static str) -> Result<Self, Absent> {
-        let absent = |reason: String| Absent::new(need, reason);
-        barque_runtime_oci::probe().map_err(|error| absent(error.to_string()))?;
-        let directory = tempfile::tempdir().map_err(|error| absent(error.to_string()))?;
-        let store =
-            ImageStore::open(directory.path().join("images")).map_err(|error| absent(error.to_string()))?;
-        store.build(IMAGE, &tool::recipe()?).map_err(|error| absent(error.to_string()))?;
+    /// `requirement` names the requirement to report if the runtime is unavailable.
+    pub(crate) async fn prepare_as(requirement: &'static str) -> Result<Self, Unavailable> {
+        let unavailable = |reason: String| Unavailable::new(requirement, reason);
+        barque_runtime_oci::probe().map_err(|error| unavailable(error.to_string()))?;
+        let directory = tempfile::tempdir().map_err(|error| unavailable(error.to_string()))?;
+        let store = ImageStore::open(directory.path().join("images"))
+            .map_err(|error| unavailable(error.to_string()))?;
+        store.build(IMAGE, &tool::recipe()?).map_err(|error| unavailable(error.to_string()))?;
         Ok(Self { directory })
     }
 }
@@ -50,17 +50,17 @@ impl Oci {
 #[async_trait::async_trait]
 impl Backend for Oci {
     fn kind(&self) -> Kind {
-        if rootless::is_here() { Kind::Rootless } else { Kind::Oci }
+        if rootless::is_unprivileged() { Kind::Rootless } else { Kind::Oci }
     }
 
-    async fn open(&self, machine: &str) -> Result<Arc<dyn Runtime>, String> {
+    async fn open(&self, host: &str) -> Result<Arc<dyn Runtime>, String> {
         let root = self.directory.path();
-        let mut config = OciConfig::new(root.join(machine), vec!["/proc/self/exe".into(), SHIM.into()]);
+        let mut config = OciConfig::new(root.join(host), vec!["/proc/self/exe".into(), SHIM.into()]);
         config.images = root.join("images");
         config.publish_address = Ipv4Addr::LOCALHOST;
         config.bridge = BridgeConfig {
             name: BRIDGE.to_owned(),
-            subnet: SUBNET.parse().expect("a subnet"),
+            subnet: SUBNET.parse().expect("the subnet is valid"),
             state: root.join("network"),
             ..BridgeConfig::default()
         };
@@ -71,7 +71,7 @@ impl Backend for Oci {
 
 impl Drop for Oci {
     fn drop(&mut self) {
-        // A bridge that was never made, or a machine without `ip`: nothing to remove, or nobody to remove it.
-        let _absent = Command::new("ip").args(["link", "delete", BRIDGE]).output();
+        // Ignore errors: the bridge may not exist, or `ip` may not be installed.
+        let _ignored = Command::new("ip").args(["link", "delete", BRIDGE]).output();
     }
 }

@@ -1,38 +1,40 @@
-//! The embedded runtime without root: in this process if it is a plain user's, else in one that is.
+//! The rootless `oci` runtime. It runs in this process if that is unprivileged, and otherwise in an
+//! unprivileged subprocess.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-use super::{Absent, oci};
+use super::{Unavailable, oci};
 
-/// Set for the process that [`as_user`] runs: it tries this runtime only.
+/// Set for the subprocess that [`run_unprivileged`] runs, which tests only this runtime.
 const AS_USER: &str = "BARQUE_CONFORMANCE_AS_USER";
-/// Whom everything belongs to that belongs to nobody.
+/// The UID and GID of `nobody`.
 const NOBODY: u32 = 65_534;
 
-/// Whether this is the process of a plain user that [`as_user`] has started.
-pub(crate) fn is_started() -> bool {
+/// Returns whether this is the unprivileged subprocess started by [`run_unprivileged`].
+pub(crate) fn is_subprocess() -> bool {
     std::env::var_os(AS_USER).is_some()
 }
 
-/// Whether this process lacks root.
-pub(crate) fn is_here() -> bool {
+/// Returns whether this process runs without root.
+pub(crate) fn is_unprivileged() -> bool {
     !rustix::process::geteuid().is_root()
 }
 
-pub(crate) async fn prepare() -> Result<oci::Oci, Absent> {
+pub(crate) async fn prepare() -> Result<oci::Oci, Unavailable> {
     oci::Oci::prepare_as("rootless").await
 }
 
-/// Runs the suite as a plain user; answers with the last line that begins as `summary` does. Prints all others.
-pub(crate) fn as_user(parts: &[String], summary: &str) -> Result<String, Absent> {
-    let absent = |error: std::io::Error| Absent::new("rootless", error.to_string());
-    let home = tempfile::tempdir().map_err(absent)?;
-    std::os::unix::fs::chown(home.path(), Some(NOBODY), Some(NOBODY)).map_err(absent)?;
-    // By this name, for the way to the program may be closed to others.
+/// Runs the suite as an unprivileged user. Returns its summary line, which starts with `summary`, and prints
+/// all other lines.
+pub(crate) fn run_unprivileged(filters: &[String], summary: &str) -> Result<String, Unavailable> {
+    let unavailable = |error: std::io::Error| Unavailable::new("rootless", error.to_string());
+    let home = tempfile::tempdir().map_err(unavailable)?;
+    std::os::unix::fs::chown(home.path(), Some(NOBODY), Some(NOBODY)).map_err(unavailable)?;
+    // Use `/proc/self/exe`, because the binary's real path may be inaccessible to other users.
     let mut child = Command::new("/proc/self/exe")
-        .args(parts)
+        .args(filters)
         .uid(NOBODY)
         .gid(NOBODY)
         .current_dir("/")
@@ -41,16 +43,18 @@ pub(crate) fn as_user(parts: &[String], summary: &str) -> Result<String, Absent>
         .env("TMPDIR", home.path())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(absent)?;
+        .map_err(unavailable)?;
     let mut last = None;
     for line in child.stdout.take().into_iter().flat_map(|stdout| BufReader::new(stdout).lines()) {
-        let line = line.map_err(absent)?;
+        let line = line.map_err(unavailable)?;
         match line.starts_with(summary) && line.contains(" passed, ") {
             true => last = Some(line),
             false if line.is_empty() => {}
             false => println!("{line}"),
         }
     }
-    let status = child.wait().map_err(absent)?;
-    last.ok_or_else(|| Absent::new("rootless", format!("the process of a plain user ended with {status}")))
+    let status = child.wait().map_err(unavailable)?;
+    last.ok_or_else(|| {
+        Unavailable::new("rootless", format!("the unprivileged subprocess exited with {status}"))
+    })
 }

@@ -1,9 +1,9 @@
-//! Simulated machines. They fail at nothing, so that the cases mean something.
+//! The backend for simulated hosts, with failure injection disabled.
 
 use std::sync::Arc;
 
 use barque_runtime::Runtime;
-use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld, Span};
+use barque_runtime_sim::{LatencyRange, SimConfig, SimRuntime, SimWorld};
 
 use super::{Backend, Kind};
 
@@ -18,9 +18,9 @@ impl Backend for Sim {
         Kind::Sim
     }
 
-    async fn open(&self, machine: &str) -> Result<Arc<dyn Runtime>, String> {
-        let quick = Span { min: 1, max: 5 };
-        let instance = machine.to_owned();
+    async fn open(&self, host: &str) -> Result<Arc<dyn Runtime>, String> {
+        let quick = LatencyRange { min: 1, max: 5 };
+        let instance = host.to_owned();
         let config =
             SimConfig { instance, pull_ms: quick, start_ms: quick, stop_ms: quick, ..SimConfig::default() };
         Ok(Arc::new(SimRuntime::in_world(config, &self.world)))

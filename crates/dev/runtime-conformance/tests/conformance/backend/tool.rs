@@ -1,16 +1,16 @@
-//! The program inside the image, compiled when the suite runs.
+//! The test binary in the image, compiled when the suite runs.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
 use barque_image::{ImageFile, ImageRecipe};
 
-use super::{Absent, IMAGE_DIRECTORY, IMAGE_VARIABLE};
+use super::{IMAGE_DIRECTORY, IMAGE_VARIABLE, Unavailable};
 
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/tool.c");
 
-/// What the image is made of.
-pub(crate) fn recipe() -> Result<ImageRecipe, Absent> {
+/// Returns the recipe of the test image.
+pub(crate) fn recipe() -> Result<ImageRecipe, Unavailable> {
     let file = |path: &str, contents: Vec<u8>, mode| ImageFile { path: path.to_owned(), contents, mode };
     Ok(ImageRecipe {
         files: vec![
@@ -27,15 +27,16 @@ pub(crate) fn recipe() -> Result<ImageRecipe, Absent> {
     })
 }
 
-fn compile() -> Result<Vec<u8>, Absent> {
-    let absent = |reason: String| Absent::new("cc", reason);
-    let directory = tempfile::tempdir().map_err(|error| absent(error.to_string()))?;
-    let program = directory.path().join("tool");
-    let compiled = Command::new("cc").args(["-static", "-O1", "-s", "-o"]).arg(&program).arg(SOURCE).output();
-    let compiled = compiled.map_err(|error| absent(format!("no C compiler (cc): {error}")))?;
+fn compile() -> Result<Vec<u8>, Unavailable> {
+    let unavailable = |reason: String| Unavailable::new("cc", reason);
+    let directory = tempfile::tempdir().map_err(|error| unavailable(error.to_string()))?;
+    let binary = directory.path().join("tool");
+    let compiled = Command::new("cc").args(["-static", "-O1", "-s", "-o"]).arg(&binary).arg(SOURCE).output();
+    let compiled =
+        compiled.map_err(|error| unavailable(format!("failed to run the C compiler (cc): {error}")))?;
     if !compiled.status.success() {
-        let why = String::from_utf8_lossy(&compiled.stderr).into_owned();
-        return Err(absent(format!("cc cannot link a static program: {why}")));
+        let stderr = String::from_utf8_lossy(&compiled.stderr).into_owned();
+        return Err(unavailable(format!("cc failed to link a static binary: {stderr}")));
     }
-    std::fs::read(program).map_err(|error| absent(error.to_string()))
+    std::fs::read(binary).map_err(|error| unavailable(error.to_string()))
 }

@@ -1,103 +1,123 @@
-//! Getting images.
+//! Cases for pulling and removing images.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use barque_runtime::{ContainerSpec, KeptImage, NetworkMode, PullBehavior, RuntimeErrorKind};
+use barque_runtime::{ContainerSpec, NetworkMode, PullBehavior, PulledImage, RuntimeErrorKind};
 
 use crate::backend::IMAGE;
-use crate::bench::{Bench, ended};
 use crate::case::cases;
+use crate::fixture::{Fixture, exited};
 use crate::registry::Registry;
 
 cases! {
-    "an image that is here is used without asking a registry" => Life, cached;
-    "an image of no registry is CannotPullContainerError" => Life, unknown;
-    "a name that is no reference is CannotPullContainerError" => Process, malformed;
-    "an unreachable registry does not keep a local image from being used" => Process, falls_back;
-    "an unreachable registry is an error when the registry must be asked" => Process, always_asks;
-    "an image from a registry is told to whoever cleans up, and can be removed when nothing uses it" => Process, cleaned_up;
-    "the disks that containers fill are told" => Process, disks;
+    "a cached image is used without querying a registry" => Life, cached;
+    "an unknown registry is CannotPullContainerError" => Life, unknown;
+    "an invalid reference is CannotPullContainerError" => Process, malformed;
+    "the default pull behavior falls back to the local image" => Process, falls_back;
+    "the always pull behavior fails if the registry is unreachable" => Process, always_pulls;
+    "a pulled image is listed for garbage collection and can be removed once unused" => Process, garbage_collection;
+    "the runtime reports its disks" => Process, disks;
 }
 
-/// A registry that refuses connections at once.
-const NOWHERE: &str = "127.0.0.1:9";
+/// A registry address that refuses connections immediately.
+const UNREACHABLE_REGISTRY: &str = "127.0.0.1:9";
 
-async fn cached(bench: Bench) {
-    let image = bench.runtime.pull(IMAGE, PullBehavior::PreferCached, None).await.expect("it is here");
+async fn cached(fixture: Fixture) {
+    let image =
+        fixture.runtime.pull(IMAGE, PullBehavior::PreferCached, None).await.expect("the image is cached");
     assert_eq!(image.reference, IMAGE);
     assert!(image.image_id.starts_with("sha256:") && image.image_id.len() == 71, "{}", image.image_id);
     assert!(image.size_bytes > 0);
-    let again = bench.runtime.pull(IMAGE, PullBehavior::PreferCached, None).await.expect("it is still here");
+    let again = fixture
+        .runtime
+        .pull(IMAGE, PullBehavior::PreferCached, None)
+        .await
+        .expect("the image is still cached");
     assert_eq!(image, again);
-    let id = bench.run_app(&["exit", "0"]).await;
-    assert_eq!(bench.observed(&id).await.expect("listed").image_id, image.image_id);
-    assert_eq!(bench.ended(&id).await, ended(0));
+    let id = fixture.run_app(&["exit", "0"]).await;
+    assert_eq!(fixture.observed(&id).await.expect("listed").image_id, image.image_id);
+    assert_eq!(fixture.wait_for_exit(&id).await, exited(0));
 }
 
-async fn unknown(bench: Bench) {
+async fn unknown(fixture: Fixture) {
     for behavior in
         [PullBehavior::Default, PullBehavior::PreferCached, PullBehavior::Once, PullBehavior::Always]
     {
-        let error = bench
+        let error = fixture
             .runtime
             .pull("registry.invalid/no/such:1", behavior, None)
             .await
-            .expect_err("there is none");
+            .expect_err("the registry does not exist");
         assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{error}");
         assert!(error.to_string().starts_with("CannotPullContainerError: "), "{error}");
     }
 }
 
-async fn malformed(bench: Bench) {
+async fn malformed(fixture: Fixture) {
     for name in ["UPPER/case", "a b", "", "web:", "-web"] {
-        let error = bench.runtime.pull(name, PullBehavior::Default, None).await.expect_err("no reference");
+        let error = fixture
+            .runtime
+            .pull(name, PullBehavior::Default, None)
+            .await
+            .expect_err("the reference is invalid");
         assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{name:?}: {error}");
     }
 }
 
-async fn falls_back(bench: Bench) {
-    // The image's own host does not exist: the registry fails, the local image stays.
-    let image = bench.runtime.pull(IMAGE, PullBehavior::Default, None).await.expect("the local one is used");
+async fn falls_back(fixture: Fixture) {
+    // The image's registry does not exist, so the pull fails and the local image is used.
+    let image =
+        fixture.runtime.pull(IMAGE, PullBehavior::Default, None).await.expect("the local image is used");
     assert_eq!(image.reference, IMAGE);
 }
 
-async fn always_asks(bench: Bench) {
-    let error =
-        bench.runtime.pull(IMAGE, PullBehavior::Always, None).await.expect_err("its registry does not exist");
+async fn always_pulls(fixture: Fixture) {
+    let error = fixture
+        .runtime
+        .pull(IMAGE, PullBehavior::Always, None)
+        .await
+        .expect_err("the registry does not exist");
     assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{error}");
-    let refused = format!("{NOWHERE}/web:1");
-    let error = bench.runtime.pull(&refused, PullBehavior::Always, None).await.expect_err("it refuses");
+    let refused = format!("{UNREACHABLE_REGISTRY}/web:1");
+    let error = fixture
+        .runtime
+        .pull(&refused, PullBehavior::Always, None)
+        .await
+        .expect_err("the connection is refused");
     assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{error}");
 }
 
-async fn cleaned_up(bench: Bench) {
+async fn garbage_collection(fixture: Fixture) {
     let registry = Registry::start().await;
-    let (image, runtime) = (registry.image(), &bench.runtime);
-    let kept = async || {
-        let images = runtime.images().await.expect("images are told");
-        assert!(images.iter().all(|kept| kept.reference != IMAGE), "no registry could give that one again");
-        images.into_iter().find(|kept| kept.reference == image)
+    let (image, runtime) = (registry.image(), &fixture.runtime);
+    let find_pulled = async || {
+        let images = runtime.images().await.expect("list the images");
+        assert!(
+            images.iter().all(|find_pulled| find_pulled.reference != IMAGE),
+            "a locally built image is not listed"
+        );
+        images.into_iter().find(|find_pulled| find_pulled.reference == image)
     };
-    // Some file systems keep the time to a tick of the kernel only.
+    // Some file systems store timestamps only at the resolution of a kernel tick.
     let before = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() - 20;
-    runtime.pull(&image, PullBehavior::Always, None).await.expect("it is served");
-    runtime.create_sandbox(&bench.sandbox(NetworkMode::None)).await.expect("create the sandbox");
-    let spec = ContainerSpec { image: image.clone(), ..bench.spec("app", &["/hello"]) };
+    runtime.pull(&image, PullBehavior::Always, None).await.expect("pull the image");
+    runtime.create_sandbox(&fixture.sandbox(NetworkMode::None)).await.expect("create the sandbox");
+    let spec = ContainerSpec { image: image.clone(), ..fixture.spec("app", &["/hello"]) };
     runtime.create_container(&spec).await.expect("create the container");
-    let KeptImage { is_used, used_at_ms, .. } = kept().await.expect("it is here");
+    let PulledImage { is_used, used_at_ms, .. } = find_pulled().await.expect("the image is listed");
     assert!(is_used && u128::from(used_at_ms) >= before, "{used_at_ms} < {before}");
 
-    runtime.remove_sandbox(&bench.task).await.expect("remove the sandbox");
-    assert!(!kept().await.expect("it is still here").is_used);
+    runtime.remove_sandbox(&fixture.task).await.expect("remove the sandbox");
+    assert!(!find_pulled().await.expect("the image is still listed").is_used);
     runtime.remove_image(&image).await.expect("remove the image");
-    assert_eq!(kept().await, None);
-    runtime.remove_image(&image).await.expect("it is gone already");
+    assert_eq!(find_pulled().await, None);
+    runtime.remove_image(&image).await.expect("removal is idempotent");
     drop(registry);
-    runtime.pull(&image, PullBehavior::PreferCached, None).await.expect_err("nothing of it is left");
+    runtime.pull(&image, PullBehavior::PreferCached, None).await.expect_err("the image has been removed");
 }
 
-async fn disks(bench: Bench) {
-    let disks = bench.runtime.disks().await.expect("they are told");
+async fn disks(fixture: Fixture) {
+    let disks = fixture.runtime.disks().await.expect("list the disks");
     assert!(disks.iter().any(|disk| disk.has_images), "{disks:?}");
     assert!(
         disks.iter().all(|disk| disk.free_bytes <= disk.total_bytes && disk.total_bytes > 0),

@@ -1,67 +1,68 @@
-//! Bounds of a container.
+//! Cases for resource limits.
 
 use crate::backend::Kind;
-use crate::bench::{Bench, Ended, ended, told_end};
 use crate::case::cases;
+use crate::fixture::{ExitStatus, Fixture, exited, wait_for_exit_event};
 
 cases! {
-    "beyond its memory a container is killed, and the reason is told" => Life, memory;
-    "within its memory a container lives" => Process, memory_enough;
-    "a limit of processes holds" => Process, pids;
-    "a container with a share and a quota of CPU runs" => Process, cpu;
+    "exceeding the memory limit is reported as an OOM kill" => Life, memory;
+    "a container within its memory limit is not killed" => Process, memory_within_limit;
+    "the process limit is enforced" => Process, pids;
+    "CPU shares and quota are applied" => Process, cpu;
 }
 
-async fn memory(bench: Bench) {
-    bench.prepare().await;
-    let mut events = bench.runtime.events();
-    // A busy Engine hears of the kernel's reason after the end, or, if the container's control group is gone by then, never.
-    let tries = if bench.runtime.name() == "docker" { 3 } else { 1 };
-    let killed = Ended { exit_code: 137, oom_killed: true };
-    for attempt in 1..=tries {
-        let mut spec = bench.spec(&format!("app-{attempt}"), &["alloc", "200"]);
+async fn memory(fixture: Fixture) {
+    fixture.prepare().await;
+    let mut events = fixture.runtime.events();
+    // A busy Docker Engine learns of an OOM kill after the exit, or never if the container's cgroup is
+    // already gone.
+    let attempts = if fixture.runtime.name() == "docker" { 3 } else { 1 };
+    let killed = ExitStatus { exit_code: 137, oom_killed: true };
+    for attempt in 1..=attempts {
+        let mut spec = fixture.spec(&format!("app-{attempt}"), &["alloc", "200"]);
         spec.limits.memory_mib = 32;
-        bench.run(&spec).await;
-        let told = told_end(&mut events, &spec.id).await;
-        assert_eq!(told.exit_code, killed.exit_code);
-        if told == killed || attempt == tries {
-            assert_eq!(told, killed);
-            assert_eq!(bench.ended(&spec.id).await, killed);
+        fixture.run(&spec).await;
+        let reported = wait_for_exit_event(&mut events, &spec.id).await;
+        assert_eq!(reported.exit_code, killed.exit_code);
+        if reported == killed || attempt == attempts {
+            assert_eq!(reported, killed);
+            assert_eq!(fixture.wait_for_exit(&spec.id).await, killed);
             return;
         }
     }
 }
 
-async fn memory_enough(bench: Bench) {
-    bench.prepare().await;
-    let mut spec = bench.spec("app", &["alloc", "8"]);
+async fn memory_within_limit(fixture: Fixture) {
+    fixture.prepare().await;
+    let mut spec = fixture.spec("app", &["alloc", "8"]);
     spec.limits.memory_mib = 64;
     spec.limits.memory_reservation_mib = 16;
-    bench.run(&spec).await;
-    assert_eq!(bench.ended(&spec.id).await, ended(0));
+    fixture.run(&spec).await;
+    assert_eq!(fixture.wait_for_exit(&spec.id).await, exited(0));
 }
 
-async fn pids(bench: Bench) {
-    bench.prepare().await;
-    let mut spec = bench.spec("app", &["children", "50"]);
+async fn pids(fixture: Fixture) {
+    fixture.prepare().await;
+    let mut spec = fixture.spec("app", &["children", "50"]);
     spec.limits.pids_max = 10;
-    let (_, started) = bench.output_of(&spec).await;
-    let started: u32 = started.parse().expect("a number");
-    assert!((1..10).contains(&started), "{started} children beside their parent");
+    let (_, started) = fixture.output_of(&spec).await;
+    let started: u32 = started.parse().expect("the output is a number");
+    assert!((1..10).contains(&started), "{started} children were started");
 }
 
-async fn cpu(bench: Bench) {
-    bench.prepare().await;
-    let mut spec = bench.spec("app", &["trap", "0"]);
+async fn cpu(fixture: Fixture) {
+    fixture.prepare().await;
+    let mut spec = fixture.spec("app", &["trap", "0"]);
     spec.limits.cpu_units = 0;
     spec.limits.cpu_quota_millis = 500;
-    let started = bench.run(&spec).await;
-    // Control groups are root's.
-    if bench.backend.kind() != Kind::Rootless {
-        assert_eq!(quota(started.pid), Some("50000".to_owned()), "microseconds of 100 000");
+    let started = fixture.run(&spec).await;
+    // cgroups require root.
+    if fixture.backend.kind() != Kind::Rootless {
+        assert_eq!(quota(started.pid), Some("50000".to_owned()), "quota in microseconds per 100 ms");
     }
 }
 
-/// How long a process may run in each tenth of a second, as its control group has it (version 1 or 2).
+/// Returns a process's CPU quota per 100 ms period from its cgroup (v1 or v2).
 fn quota(pid: u32) -> Option<String> {
     let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let read =

@@ -1,4 +1,4 @@
-//! Real registries: whom they let in, lines that break, and the way there.
+//! Cases with real registries: authentication, interrupted transfers, TLS and proxies.
 
 use std::collections::BTreeMap;
 
@@ -6,136 +6,151 @@ use barque_image::reference::with_digest;
 use barque_image::{ImageStore, Proxies, PullOptions, Registries, RegistrySettings};
 use barque_runtime::{PullBehavior, RegistryCredentials, RuntimeErrorKind};
 
-use crate::bench::Bench;
 use crate::case::cases;
-use crate::docker_registry::{DockerRegistry, LAYER_BYTES, Manner, PASSWORD, USER, Way};
+use crate::docker_registry::{DockerRegistry, LAYER_BYTES, PASSWORD, Proxy, RegistryMode, USER};
+use crate::fixture::Fixture;
 
 cases! {
-    "a registry that wants a password gives its image to who knows it" => Registry, passwords;
-    "a registry that wants a token gives its image to who gets one" => Registry, tokens;
-    "a pull that breaks off goes on where it was" => Registry, goes_on;
-    "what a tag stood for is still here by its digest when the tag has moved" => Registry, tag_moves;
-    "a line that always breaks is CannotPullContainerError, and leaves nothing in the way" => OwnRegistry, breaks;
-    "a registry with TLS is trusted if its authority is named, through a proxy too" => OwnRegistry, trusts;
-    "a registry is reached through a proxy unless it is named as one that is not" => OwnRegistry, by_proxy;
+    "a pull authenticates with a password" => Registry, passwords;
+    "a pull authenticates with a token" => Registry, tokens;
+    "an interrupted pull resumes" => Registry, resumes;
+    "an image stays available by digest after its tag moves" => Registry, tag_moves;
+    "a pull that is always interrupted is CannotPullContainerError and does not block later pulls" => OwnRegistry, always_interrupted;
+    "a TLS registry is trusted if its CA is configured, also through a proxy" => OwnRegistry, custom_ca;
+    "a registry is reached through the proxy unless it is excluded" => OwnRegistry, by_proxy;
 }
 
-/// Where no name server knows anybody.
-const ELSEWHERE: &str = "registry.test:5000";
+/// A registry address that does not resolve in DNS.
+const UNRESOLVABLE_REGISTRY: &str = "registry.test:5000";
 
-async fn passwords(bench: Bench) {
-    admits(&bench, Manner::Basic).await;
+async fn passwords(fixture: Fixture) {
+    check_authentication(&fixture, RegistryMode::Basic).await;
 }
 
-async fn tokens(bench: Bench) {
-    admits(&bench, Manner::Token).await;
+async fn tokens(fixture: Fixture) {
+    check_authentication(&fixture, RegistryMode::Token).await;
 }
 
-async fn admits(bench: &Bench, manner: Manner) {
-    let registry = DockerRegistry::start(manner).await;
+async fn check_authentication(fixture: &Fixture, mode: RegistryMode) {
+    let registry = DockerRegistry::start(mode).await;
     let image = registry.image();
     let wrong = RegistryCredentials { user: USER.to_owned(), password: "wrong".to_owned() };
-    for (credentials, says) in
+    for (credentials, expected) in
         [(None, "needs credentials"), (Some(&wrong), "password of \"ann\" may be wrong")]
     {
-        let error =
-            bench.runtime.pull(&image, PullBehavior::Default, credentials).await.expect_err("it refuses");
+        let error = fixture
+            .runtime
+            .pull(&image, PullBehavior::Default, credentials)
+            .await
+            .expect_err("the registry denies access");
         assert_eq!(error.kind, RuntimeErrorKind::CannotPullContainer, "{error}");
-        assert!(error.message.contains(says), "{error}");
+        assert!(error.message.contains(expected), "{error}");
     }
-    let right = RegistryCredentials { user: USER.to_owned(), password: PASSWORD.to_owned() };
-    let pulled =
-        bench.runtime.pull(&image, PullBehavior::Always, Some(&right)).await.expect("it gives the image");
+    let valid = RegistryCredentials { user: USER.to_owned(), password: PASSWORD.to_owned() };
+    let pulled = fixture
+        .runtime
+        .pull(&image, PullBehavior::Always, Some(&valid))
+        .await
+        .expect("pull with valid credentials");
     assert!(pulled.digest.starts_with("sha256:"), "{pulled:?}");
-    bench.runtime.remove_image(&image).await.expect("remove the image");
+    fixture.runtime.remove_image(&image).await.expect("remove the image");
 }
 
-async fn goes_on(bench: Bench) {
-    let registry = DockerRegistry::start(Manner::Open).await;
-    let way = Way::start(&registry.address, 1, LAYER_BYTES as u64 / 2).await;
-    let image = registry.image().replace(&registry.address, &way.address);
-    bench.runtime.pull(&image, PullBehavior::Always, None).await.expect("it goes on");
-    let requests = way.requests.lock().join("").to_ascii_lowercase();
-    assert!(requests.contains("range: bytes="), "the rest is asked for: {requests}");
-    bench.runtime.remove_image(&image).await.expect("remove the image");
+async fn resumes(fixture: Fixture) {
+    let registry = DockerRegistry::start(RegistryMode::Open).await;
+    let proxy = Proxy::start(&registry.address, 1, LAYER_BYTES as u64 / 2).await;
+    let image = registry.image().replace(&registry.address, &proxy.address);
+    fixture.runtime.pull(&image, PullBehavior::Always, None).await.expect("the pull resumes");
+    let requests = proxy.requests.lock().join("").to_ascii_lowercase();
+    assert!(requests.contains("range: bytes="), "the remainder is requested: {requests}");
+    fixture.runtime.remove_image(&image).await.expect("remove the image");
 }
 
-async fn tag_moves(bench: Bench) {
-    let registry = DockerRegistry::start(Manner::Open).await;
+async fn tag_moves(fixture: Fixture) {
+    let registry = DockerRegistry::start(RegistryMode::Open).await;
     let image = registry.image();
-    let pull = async |name: &str| bench.runtime.pull(name, PullBehavior::Default, None).await;
-    let former = pull(&image).await.expect("it is served");
+    let pull = async |name: &str| fixture.runtime.pull(name, PullBehavior::Default, None).await;
+    let previous = pull(&image).await.expect("pull the first image");
     registry.replace_image().await;
-    let next = pull(&image).await.expect("another one is served");
-    assert_ne!(former.digest, next.digest);
+    let next = pull(&image).await.expect("pull the replacement image");
+    assert_ne!(previous.digest, next.digest);
     drop(registry);
-    let by_digest = with_digest(&image, &former.digest);
-    assert_eq!(pull(&by_digest).await.expect("it needs no registry").image_id, former.image_id);
+    let by_digest = with_digest(&image, &previous.digest);
+    assert_eq!(pull(&by_digest).await.expect("the digest is cached").image_id, previous.image_id);
     for name in [by_digest, image] {
-        bench.runtime.remove_image(&name).await.expect("remove the image");
+        fixture.runtime.remove_image(&name).await.expect("remove the image");
     }
 }
 
 fn store() -> (tempfile::TempDir, ImageStore) {
-    let directory = tempfile::tempdir().expect("a directory");
-    let store = ImageStore::open(directory.path()).expect("a store");
+    let directory = tempfile::tempdir().expect("create a directory");
+    let store = ImageStore::open(directory.path()).expect("open the store");
     (directory, store)
 }
 
-async fn breaks(_bench: Bench) {
-    let registry = DockerRegistry::start(Manner::Open).await;
-    let way = Way::start(&registry.address, usize::MAX, 4096).await;
-    // More than that is never sent: each time some bytes come, so it is the deadline that ends it.
-    let image = registry.image().replace(&registry.address, &way.address);
+async fn always_interrupted(_fixture: Fixture) {
+    let registry = DockerRegistry::start(RegistryMode::Open).await;
+    let proxy = Proxy::start(&registry.address, usize::MAX, 4096).await;
+    // Every attempt makes a little progress, so only the pull timeout ends it.
+    let image = registry.image().replace(&registry.address, &proxy.address);
     let (directory, store) = store();
-    let options = PullOptions { deadline: std::time::Duration::from_secs(3), ..PullOptions::default() };
-    let error = store.pull(&image, PullBehavior::Default, None, &options).await.expect_err("it never ends");
+    let options = PullOptions { timeout: std::time::Duration::from_secs(3), ..PullOptions::default() };
+    let error =
+        store.pull(&image, PullBehavior::Default, None, &options).await.expect_err("the pull times out");
     assert!(barque_runtime::RuntimeError::from(error).to_string().starts_with("CannotPullContainerError: "));
-    assert_eq!(store.list().expect("a list"), []);
-    drop(way);
+    assert_eq!(store.list().expect("list the images"), []);
+    drop(proxy);
     let image = registry.image();
-    store.pull(&image, PullBehavior::Default, None, &options).await.expect("another way works");
+    store.pull(&image, PullBehavior::Default, None, &options).await.expect("a direct pull succeeds");
     drop(directory);
 }
 
-async fn trusts(_bench: Bench) {
-    let registry = DockerRegistry::start(Manner::Tls).await;
-    let way = Way::start(&registry.address, 0, 0).await;
-    let image = registry.image().replace(&registry.address, ELSEWHERE);
+async fn custom_ca(_fixture: Fixture) {
+    let registry = DockerRegistry::start(RegistryMode::Tls).await;
+    let proxy = Proxy::start(&registry.address, 0, 0).await;
+    let image = registry.image().replace(&registry.address, UNRESOLVABLE_REGISTRY);
     let (_directory, store) = store();
-    let proxies = Proxies { http: Some(way.address.clone()), ..Proxies::default() };
+    let proxies = Proxies { http: Some(proxy.address.clone()), ..Proxies::default() };
     let mut options = PullOptions {
-        registries: Registries { proxies, special: BTreeMap::new() },
+        registries: Registries { proxies, overrides: BTreeMap::new() },
         ..PullOptions::default()
     };
-    let error = store.pull(&image, PullBehavior::Default, None, &options).await.expect_err("nobody vouches");
-    assert!(error.to_string().contains("name its `certificate_authority`"), "{error}");
-    let settings =
-        RegistrySettings { authorities: vec![registry.certificate.clone()], ..RegistrySettings::default() };
-    options.registries.special.insert(ELSEWHERE.to_owned(), settings);
-    store.pull(&image, PullBehavior::Default, None, &options).await.expect("it is trusted");
-    assert!(way.requests.lock().iter().all(|request| request.starts_with("CONNECT registry.test:5000 ")));
+    let error =
+        store.pull(&image, PullBehavior::Default, None, &options).await.expect_err("the CA is not trusted");
+    assert!(error.to_string().contains("set its `certificate_authority`"), "{error}");
+    let settings = RegistrySettings {
+        ca_certificates: vec![registry.certificate.clone()],
+        ..RegistrySettings::default()
+    };
+    options.registries.overrides.insert(UNRESOLVABLE_REGISTRY.to_owned(), settings);
+    store.pull(&image, PullBehavior::Default, None, &options).await.expect("the CA is trusted");
+    assert!(proxy.requests.lock().iter().all(|request| request.starts_with("CONNECT registry.test:5000 ")));
 }
 
-async fn by_proxy(_bench: Bench) {
-    let registry = DockerRegistry::start(Manner::Open).await;
-    let way = Way::start(&registry.address, 0, 0).await;
-    let image = registry.image().replace(&registry.address, ELSEWHERE);
+async fn by_proxy(_fixture: Fixture) {
+    let registry = DockerRegistry::start(RegistryMode::Open).await;
+    let proxy = Proxy::start(&registry.address, 0, 0).await;
+    let image = registry.image().replace(&registry.address, UNRESOLVABLE_REGISTRY);
     let (_directory, store) = store();
     let plain = RegistrySettings { plain_http: true, ..RegistrySettings::default() };
-    let proxies =
-        Proxies { http: Some(way.address.clone()), none_for: "10.0.0.0/8".to_owned(), ..Proxies::default() };
-    let special = BTreeMap::from([(ELSEWHERE.to_owned(), plain)]);
-    let mut options = PullOptions { registries: Registries { proxies, special }, ..PullOptions::default() };
-    store.pull(&image, PullBehavior::Default, None, &options).await.expect("the proxy knows the way");
-    let asked = way.requests.lock().len();
+    let proxies = Proxies {
+        http: Some(proxy.address.clone()),
+        no_proxy: "10.0.0.0/8".to_owned(),
+        ..Proxies::default()
+    };
+    let overrides = BTreeMap::from([(UNRESOLVABLE_REGISTRY.to_owned(), plain)]);
+    let mut options = PullOptions { registries: Registries { proxies, overrides }, ..PullOptions::default() };
+    store.pull(&image, PullBehavior::Default, None, &options).await.expect("the proxy reaches the registry");
+    let request_count = proxy.requests.lock().len();
     store
         .pull(&registry.image(), PullBehavior::Default, None, &options)
         .await
-        .expect("this machine needs none");
-    assert_eq!(way.requests.lock().len(), asked);
-    options.registries.proxies.none_for = ".test".to_owned();
-    let error =
-        store.pull(&image, PullBehavior::Always, None, &options).await.expect_err("nobody knows the way");
+        .expect("a local registry bypasses the proxy");
+    assert_eq!(proxy.requests.lock().len(), request_count);
+    options.registries.proxies.no_proxy = ".test".to_owned();
+    let error = store
+        .pull(&image, PullBehavior::Always, None, &options)
+        .await
+        .expect_err("the registry is unreachable without the proxy");
     assert!(error.to_string().contains("cannot be reached"), "{error}");
 }

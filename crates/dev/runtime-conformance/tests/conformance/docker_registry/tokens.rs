@@ -1,4 +1,4 @@
-//! A server that gives tokens for passwords, as the registry's documentation describes it.
+//! A token server that exchanges passwords for bearer tokens, as specified in the registry's documentation.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{PASSWORD, USER};
 
-/// A key, and the certificate that it signed for itself.
+/// A key and its self-signed certificate.
 pub(super) struct Identity {
     pub(super) der: Vec<u8>,
     pub(super) pem: String,
@@ -24,9 +24,10 @@ pub(super) struct Identity {
 
 impl Identity {
     pub(super) fn new(name: &str) -> Self {
-        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key");
-        let params = CertificateParams::new([name.to_owned(), "127.0.0.1".to_owned()]).expect("a name");
-        let certificate = params.self_signed(&key).expect("a certificate");
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("generate a key");
+        let params =
+            CertificateParams::new([name.to_owned(), "127.0.0.1".to_owned()]).expect("the names are valid");
+        let certificate = params.self_signed(&key).expect("sign the certificate");
         Self {
             der: certificate.der().to_vec(),
             pem: certificate.pem(),
@@ -36,7 +37,7 @@ impl Identity {
     }
 }
 
-/// Answers on this machine until it is dropped.
+/// A token server on this host that runs until it is dropped.
 pub(super) struct TokenServer {
     pub(super) address: String,
     _server: AbortOnDropHandle<()>,
@@ -44,21 +45,21 @@ pub(super) struct TokenServer {
 
 impl TokenServer {
     pub(super) async fn start(identity: Identity) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a port");
+        let address = listener.local_addr().expect("get the local address").to_string();
         let identity = Arc::new(identity);
         let server = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let identity = Arc::clone(&identity);
-                connections.spawn(async move { answer(stream, &identity).await });
+                connections.spawn(async move { respond(stream, &identity).await });
             }
         });
         Self { address, _server: AbortOnDropHandle::new(server) }
     }
 }
 
-async fn answer(mut stream: TcpStream, identity: &Identity) {
+async fn respond(mut stream: TcpStream, identity: &Identity) {
     let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut buffer).await {
@@ -78,11 +79,11 @@ async fn answer(mut stream: TcpStream, identity: &Identity) {
         "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
         body.len()
     );
-    // Who hangs up has what he wanted.
+    // The client may have disconnected.
     let _ = stream.write_all(&[head.as_bytes(), body.as_bytes()].concat()).await;
 }
 
-/// Lets its bearer pull the image for five minutes.
+/// Returns a token that allows pulling the image for five minutes.
 fn token(identity: &Identity) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
     let header =
@@ -95,8 +96,8 @@ fn token(identity: &Identity) -> String {
     let part = |json: serde_json::Value| BASE64_URL_SAFE_NO_PAD.encode(json.to_string());
     let signed = format!("{}.{}", part(header), part(claims));
     let random = SystemRandom::new();
-    let key =
-        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &identity.key, &random).expect("a key");
-    let signature = key.sign(&random, signed.as_bytes()).expect("a signature");
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &identity.key, &random)
+        .expect("parse the key");
+    let signature = key.sign(&random, signed.as_bytes()).expect("sign the token");
     format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature))
 }

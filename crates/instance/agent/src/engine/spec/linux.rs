@@ -1,12 +1,12 @@
-//! What a container asks of the kernel, in the runtime's words.
+//! Converts a container's Linux settings to the runtime's types.
 
 use barque_model::container_definition::{
     self as model, ContainerDefinition, DevicePermission, LinuxParameters,
 };
 use barque_model::task_definition::{IpcMode, PidMode};
-use barque_runtime::{Device, Link, LinuxSettings, NameSettings, Sharing, Ulimit};
+use barque_runtime::{Device, Link, LinuxSettings, NameSettings, NamespaceMode, Ulimit};
 
-/// Capabilities, devices, limits and parameters of the kernel.
+/// Builds the capabilities, devices, ulimits and kernel parameters.
 pub(super) fn settings(container: &ContainerDefinition, linux: &LinuxParameters) -> LinuxSettings {
     let controls = container.system_controls.iter();
     LinuxSettings {
@@ -15,7 +15,7 @@ pub(super) fn settings(container: &ContainerDefinition, linux: &LinuxParameters)
         devices: linux.devices.iter().map(device).collect(),
         shared_memory_mib: linux.shared_memory_size_mib.unwrap_or_default(),
         ulimits: container.ulimits.iter().map(ulimit).collect(),
-        system_controls: controls.map(|it| (it.namespace.clone(), it.value.clone())).collect(),
+        system_controls: controls.map(|control| (control.namespace.clone(), control.value.clone())).collect(),
         init_process: linux.init_process_enabled == Some(true),
         security_options: container.docker_security_options.clone(),
     }
@@ -39,7 +39,7 @@ fn device(device: &model::Device) -> Device {
 }
 
 fn ulimit(ulimit: &model::Ulimit) -> Ulimit {
-    // -1 is no limit.
+    // -1 means unlimited.
     let number = |limit: i32| u64::try_from(limit).ok();
     Ulimit {
         name: ulimit.name.as_str().to_owned(),
@@ -48,8 +48,8 @@ fn ulimit(ulimit: &model::Ulimit) -> Ulimit {
     }
 }
 
-/// Whom it finds by name.
-pub(super) fn names(container: &ContainerDefinition) -> NameSettings {
+/// Builds the container's name resolution settings.
+pub(super) fn name_settings(container: &ContainerDefinition) -> NameSettings {
     let link = |link: &String| {
         let (name, alias) = link.split_once(':').unwrap_or((link, link));
         Link { container: name.to_owned(), alias: alias.to_owned() }
@@ -63,20 +63,20 @@ pub(super) fn names(container: &ContainerDefinition) -> NameSettings {
     }
 }
 
-/// Whose processes the containers see.
-pub(super) fn processes(mode: Option<PidMode>) -> Sharing {
+/// Converts the task's PID namespace mode.
+pub(super) fn pid_mode(mode: Option<PidMode>) -> NamespaceMode {
     match mode {
-        None => Sharing::Own,
-        Some(PidMode::Task) => Sharing::Task,
-        Some(PidMode::Host) => Sharing::Host,
+        None => NamespaceMode::Private,
+        Some(PidMode::Task) => NamespaceMode::Task,
+        Some(PidMode::Host) => NamespaceMode::Host,
     }
 }
 
-/// Whose shared memory they use.
-pub(super) fn ipc(mode: Option<IpcMode>) -> Sharing {
+/// Converts the task's IPC namespace mode.
+pub(super) fn ipc_mode(mode: Option<IpcMode>) -> NamespaceMode {
     match mode {
-        None | Some(IpcMode::None) => Sharing::Own,
-        Some(IpcMode::Task) => Sharing::Task,
-        Some(IpcMode::Host) => Sharing::Host,
+        None | Some(IpcMode::None) => NamespaceMode::Private,
+        Some(IpcMode::Task) => NamespaceMode::Task,
+        Some(IpcMode::Host) => NamespaceMode::Host,
     }
 }

@@ -1,4 +1,4 @@
-//! What a container writes to, in the runtime's words: volumes, memory.
+//! Converts a container's volumes and tmpfs mounts to the runtime's types.
 
 use barque_model::container_definition::{ContainerDefinition, LinuxParameters};
 use barque_model::volume::{DockerVolume, VolumeScope as Scope, VolumeSource};
@@ -7,7 +7,8 @@ use barque_runtime::{
     Mount, MountSource, RuntimeError, RuntimeErrorKind, Tmpfs, Volume, VolumeScope, VolumesFrom,
 };
 
-/// What a container mounts. An error for what no runtime does; placement sends nothing like it here.
+/// Builds a container's mounts. Fails for volume types that no runtime supports, which placement never
+/// assigns here.
 pub(super) fn mounts(
     definition: &TaskDefinition,
     container: &ContainerDefinition,
@@ -15,7 +16,8 @@ pub(super) fn mounts(
     let mount = |mount: &barque_model::container_definition::MountPoint| {
         let volume = definition.spec.volumes.iter().find(|volume| volume.name == mount.source_volume);
         let source = volume.and_then(source).ok_or_else(|| {
-            let message = format!("this machine has no volumes like \"{}\"", mount.source_volume);
+            let message =
+                format!("the type of volume \"{}\" is not supported on this host", mount.source_volume);
             RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
         })?;
         Ok(Mount {
@@ -33,7 +35,7 @@ fn source(volume: &volume::Volume) -> Option<MountSource> {
             Some(MountSource::Volume(Volume { name: volume.name.clone(), ..Volume::default() }))
         }
         VolumeSource::Host(path) => Some(MountSource::Host(path.into())),
-        VolumeSource::Docker(docker) => Some(MountSource::Volume(named(&volume.name, docker))),
+        VolumeSource::Docker(docker) => Some(MountSource::Volume(docker_volume(&volume.name, docker))),
         VolumeSource::Efs(_)
         | VolumeSource::FsxWindows(_)
         | VolumeSource::S3Files(_)
@@ -41,7 +43,7 @@ fn source(volume: &volume::Volume) -> Option<MountSource> {
     }
 }
 
-fn named(name: &str, docker: &DockerVolume) -> Volume {
+fn docker_volume(name: &str, docker: &DockerVolume) -> Volume {
     Volume {
         name: name.to_owned(),
         scope: match docker.scope.unwrap_or(Scope::Task) {
@@ -54,7 +56,7 @@ fn named(name: &str, docker: &DockerVolume) -> Volume {
     }
 }
 
-/// Containers whose mounts it has, too.
+/// Returns the containers whose mounts this container inherits.
 pub(super) fn volumes_from(container: &ContainerDefinition) -> Vec<VolumesFrom> {
     let from = |from: &barque_model::container_definition::VolumeFrom| VolumesFrom {
         container: from.source_container.clone(),
@@ -63,7 +65,7 @@ pub(super) fn volumes_from(container: &ContainerDefinition) -> Vec<VolumesFrom> 
     container.volumes_from.iter().map(from).collect()
 }
 
-/// File systems in memory.
+/// Returns the container's tmpfs mounts.
 pub(super) fn tmpfs(linux: &LinuxParameters) -> Vec<Tmpfs> {
     let tmpfs = |tmpfs: &barque_model::container_definition::Tmpfs| Tmpfs {
         container_path: tmpfs.container_path.clone(),

@@ -1,10 +1,11 @@
-//! Questions and what is answered.
+//! Tests of DNS query handling.
 
 use super::*;
 use barque_proto::agent::v1::NamedService;
 use expect_test::{Expect, expect};
 
-/// `web` in `default` with two tasks, `Queue_1` in `Prod` with one, `idle` in `default` with none.
+/// Builds a table with `web` in `default` (two tasks), `Queue_1` in `Prod` (one task) and `idle` in `default`
+/// (no tasks).
 fn table() -> Table {
     let task = |task: &str, address: [u8; 4], ports: &[(&str, u32, bool)]| TaskAddress {
         task: task.to_owned(),
@@ -20,7 +21,7 @@ fn table() -> Table {
     };
     let http = [("http", 80, false), ("stats", 8125, true)];
     let web = vec![task("0a", [10, 0, 0, 1], &http), task("0b", [10, 0, 0, 2], &http)];
-    // On the machine of whoever asks.
+    // The unspecified address means that the task runs on the client's host.
     let queue = vec![task("0c", [0, 0, 0, 0], &[("", 32768, false)])];
     let services = vec![
         service("default", "web", web),
@@ -29,7 +30,7 @@ fn table() -> Table {
         gone("default", "nobody"),
         gone("nowhere", "web"),
     ];
-    knowing(services)
+    table_with(services)
 }
 
 fn service(cluster: &str, name: &str, tasks: Vec<TaskAddress>) -> NamedService {
@@ -40,36 +41,36 @@ fn gone(cluster: &str, name: &str) -> NamedService {
     NamedService { is_gone: true, ..service(cluster, name, Vec::new()) }
 }
 
-/// A table that has asked for these services, and heard of them.
-fn knowing(services: Vec<NamedService>) -> Table {
+/// Builds a table in which these services have been queried and cached.
+fn table_with(services: Vec<NamedService>) -> Table {
     let mut table = Table::default();
     for service in &services {
-        assert!(table.ask_for(&(service.cluster.clone(), service.name.clone()), Instant::now()));
+        assert!(table.record_query(&(service.cluster.clone(), service.name.clone()), Instant::now()));
     }
-    table.learn(NamedServices { services });
+    table.apply_update(NamedServices { services });
     table
 }
 
-/// The answer as it goes over the wire, or why there is none.
-fn ask(table: &mut Table, name: &str, kind: TYPE) -> Result<Vec<u8>, &'static str> {
+/// Returns the response in wire format, or the reason why there is none.
+fn query(table: &mut Table, name: &str, kind: TYPE) -> Result<Vec<u8>, &'static str> {
     let mut question = Packet::new_query(4711);
     question.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
-    let machine = Some(Ipv4Addr::new(10, 177, 0, 1));
-    match table.reply(&question, machine, Instant::now(), &mut rand::rng()) {
+    let host_address = Some(Ipv4Addr::new(10, 177, 0, 1));
+    match table.reply(&question, host_address, Instant::now(), &mut rand::rng()) {
         Reply::Answer(answer) => {
             assert_eq!(answer.id(), 4711);
             Ok(answer.build_bytes_vec_compressed().unwrap())
         }
-        Reply::Unheard(_) => Err("not heard of yet"),
-        Reply::Foreign => Err("not ours"),
+        Reply::CacheMiss(_) => Err("cache miss"),
+        Reply::OutOfZone => Err("out of zone"),
     }
 }
 
 fn code(table: &mut Table, name: &str) -> RCODE {
-    Packet::parse(&ask(table, name, TYPE::A).unwrap()).unwrap().rcode()
+    Packet::parse(&query(table, name, TYPE::A).unwrap()).unwrap().rcode()
 }
 
-fn shown(record: &ResourceRecord<'_>) -> String {
+fn format_record(record: &ResourceRecord<'_>) -> String {
     let data = if let RData::A(A { address }) = &record.rdata {
         Ipv4Addr::from_bits(*address).to_string()
     } else if let RData::SRV(SRV { priority, weight, port, target }) = &record.rdata {
@@ -80,7 +81,7 @@ fn shown(record: &ResourceRecord<'_>) -> String {
     format!("[{} {} {data}]", record.name, record.ttl)
 }
 
-/// Asks `KIND NAME` and prints what is answered, in order; after `+` what goes with it.
+/// Sends each `TYPE NAME` query and compares the sorted answers. Additional records are prefixed with `+`.
 fn check(questions: &[&str], expected: Expect) {
     let (mut table, mut text) = (table(), String::new());
     for question in questions {
@@ -90,22 +91,22 @@ fn check(questions: &[&str], expected: Expect) {
             "AAAA" => TYPE::AAAA,
             _ => TYPE::SRV,
         };
-        let said = ask(&mut table, name, kind).map_or_else(str::to_owned, |bytes| {
+        let outcome = query(&mut table, name, kind).map_or_else(str::to_owned, |bytes| {
             let answer = Packet::parse(&bytes).unwrap();
-            let mut records: Vec<String> = answer.answers.iter().map(shown).collect();
+            let mut records: Vec<String> = answer.answers.iter().map(format_record).collect();
             records.sort();
-            let mut more: Vec<String> = answer.additional_records.iter().map(shown).collect();
-            more.sort();
-            records.extend(more.into_iter().map(|record| format!("+{record}")));
+            let mut additional: Vec<String> = answer.additional_records.iter().map(format_record).collect();
+            additional.sort();
+            records.extend(additional.into_iter().map(|record| format!("+{record}")));
             format!("{:?} {}", answer.rcode(), records.join(" ")).trim_end().to_owned()
         });
-        text += &format!("{question}: {said}\n");
+        text += &format!("{question}: {outcome}\n");
     }
     expected.assert_eq(&text);
 }
 
 #[test]
-fn a_service_is_found_by_its_name_in_any_letters() {
+fn resolves_service_case_insensitively() {
     check(
         &[
             "A web.default.barque.internal",
@@ -127,7 +128,7 @@ fn a_service_is_found_by_its_name_in_any_letters() {
 }
 
 #[test]
-fn ports_are_told_with_whose_they_are() {
+fn srv_records_name_ports_and_tasks() {
     check(
         &[
             "SRV web.default.barque.internal",
@@ -145,7 +146,7 @@ fn ports_are_told_with_whose_they_are() {
 }
 
 #[test]
-fn what_is_not_there_and_what_is_not_ours_are_two_things() {
+fn distinguishes_missing_from_out_of_zone_names() {
     check(
         &[
             "A nobody.default.barque.internal",
@@ -175,46 +176,47 @@ fn what_is_not_there_and_what_is_not_ours_are_two_things() {
 }
 
 #[test]
-fn changes_leave_the_others_as_they_are() {
+fn delta_preserves_other_entries() {
     let mut table = table();
     let [first, second] =
-        [1, 2].map(|at| TaskAddress { task: format!("0{at}"), address: at, ports: Vec::new() });
+        [1, 2].map(|number| TaskAddress { task: format!("0{number}"), address: number, ports: Vec::new() });
     let change = |tasks, left: &[&str]| NamedService {
         is_change: true,
         left: left.iter().map(|id| (*id).to_owned()).collect(),
         ..service("default", "web", tasks)
     };
     let mut count = |services| {
-        table.learn(NamedServices { services });
-        let answer = ask(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
+        table.apply_update(NamedServices { services });
+        let answer = query(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
         Packet::parse(&answer).unwrap().answers.len()
     };
-    assert_eq!(count(vec![change(vec![first], &["0a"])]), 2, "one came, one went");
-    assert_eq!(count(vec![service("default", "web", vec![second])]), 1, "these are all");
+    assert_eq!(count(vec![change(vec![first], &["0a"])]), 2, "one task was added and one removed");
+    assert_eq!(count(vec![service("default", "web", vec![second])]), 1, "a full update replaces all tasks");
     assert_eq!(count(vec![gone("default", "web")]), 0);
     assert_eq!(code(&mut table, "web.default.barque.internal"), RCODE::NameError);
     assert_eq!(code(&mut table, "queue_1.prod.barque.internal"), RCODE::NoError);
 }
 
 #[test]
-fn what_nobody_asks_for_any_more_makes_room() {
+fn evicts_idle_services() {
     let (mut table, start) = (Table::default(), Instant::now());
     let named = |number: usize| ("default".to_owned(), number.to_string());
     for number in 0..limits::NAMED_SERVICES_MAX {
-        assert!(table.ask_for(&named(number), start + Duration::from_millis(number as u64)));
+        assert!(table.record_query(&named(number), start + Duration::from_millis(number as u64)));
     }
-    assert!(!table.ask_for(&named(0), start + Duration::from_secs(2)), "that is known");
-    assert!(table.ask_for(&named(5000), start + Duration::from_secs(3)));
+    assert!(!table.record_query(&named(0), start + Duration::from_secs(2)), "the service is already tracked");
+    assert!(table.record_query(&named(5000), start + Duration::from_secs(3)));
     assert!(table.services.contains_key(&named(0)) && !table.services.contains_key(&named(1)));
-    assert!(table.ask_for(&named(5001), start + KEPT_FOR + Duration::from_secs(2)));
-    assert_eq!(table.asked_for().len(), 2, "the last two");
+    assert!(table.record_query(&named(5001), start + IDLE_TIMEOUT + Duration::from_secs(2)));
+    assert_eq!(table.subscriptions().len(), 2, "only the last two services remain");
 }
 
 #[test]
-fn of_many_tasks_eight_are_named() {
-    let task = |at: u32| TaskAddress { task: format!("{at:02x}"), address: at, ports: Vec::new() };
-    let mut table = knowing(vec![service("default", "web", (1..=100).map(task).collect())]);
-    let answer = ask(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
-    assert!(answer.len() <= 512, "it fits into any packet");
+fn limits_answer_to_eight_tasks() {
+    let task =
+        |number: u32| TaskAddress { task: format!("{number:02x}"), address: number, ports: Vec::new() };
+    let mut table = table_with(vec![service("default", "web", (1..=100).map(task).collect())]);
+    let answer = query(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
+    assert!(answer.len() <= 512, "the response should fit in a 512-byte packet");
     assert_eq!(Packet::parse(&answer).unwrap().answers.len(), TASKS_MAX);
 }

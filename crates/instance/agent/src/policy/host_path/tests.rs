@@ -16,24 +16,27 @@ fn admit(policy: &TaskPolicy, source: MountSource, read_only: bool) -> Result<()
     policy.admit(&mut ContainerSpec { mounts, ..ContainerSpec::default() }).map_err(|error| error.to_string())
 }
 
-/// Checks paths, which are absolute or below `root`, against a part of their refusal; an empty one means admitted.
+/// Checks each path (absolute or relative to `root`) against a fragment of its expected error. An empty
+/// fragment means that the path is admitted.
 fn check(policy: &TaskPolicy, root: &Path, read_only: bool, expected: &[(&str, &str)]) {
-    for (path, refusal) in expected {
+    for (path, expected_error) in expected {
         match admit(policy, MountSource::Host(root.join(path)), read_only) {
-            Ok(()) => assert_eq!(*refusal, "", "{path} was admitted"),
-            Err(why) => assert!(!refusal.is_empty() && why.contains(refusal), "{path}: {why}"),
+            Ok(()) => assert_eq!(*expected_error, "", "{path} was admitted"),
+            Err(error) => {
+                assert!(!expected_error.is_empty() && error.contains(expected_error), "{path}: {error}")
+            }
         }
     }
 }
 
 /// Checks whitespace-separated absolute paths against the default policy.
-fn check_default(paths: &str, read_only: bool, refusal: &str) {
-    let expected: Vec<_> = paths.split_whitespace().map(|path| (path, refusal)).collect();
+fn check_default(paths: &str, read_only: bool, expected_error: &str) {
+    let expected: Vec<_> = paths.split_whitespace().map(|path| (path, expected_error)).collect();
     check(&TaskPolicy::default(), Path::new("/"), read_only, &expected);
 }
 
 #[test]
-fn paths_that_control_the_host_are_refused_by_default() {
+fn rejects_protected_paths_by_default() {
     let secrets = "/root /boot /run/systemd /var/log/journal /var/lib/barque/server / /var /var/lib /var/log
         /etc/barque /proc/sys /var/run/docker.sock /run/podman/podman.sock /run/dbus /var/lib/docker/volumes
         /var/spool/cron/crontabs /home /home/ann /home/ann/.ssh/authorized_keys /home/ann/.bashrc";
@@ -51,7 +54,7 @@ fn paths_that_control_the_host_are_refused_by_default() {
 }
 
 #[test]
-fn the_running_executable_cannot_be_mounted_writable() {
+fn rejects_writable_mount_of_own_executable() {
     let executable = std::env::current_exe().unwrap();
     // The build directory may be in root's home.
     let policy =
@@ -61,7 +64,7 @@ fn the_running_executable_cannot_be_mounted_writable() {
 }
 
 #[test]
-fn links_sockets_and_denied_paths_are_refused() {
+fn rejects_links_sockets_and_denied_paths() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path().canonicalize().unwrap();
     for directory in ["real/agent", "links"] {
@@ -75,7 +78,7 @@ fn links_sockets_and_denied_paths_are_refused() {
     let expected = [
         ("/", "mount /: / is denied"),
         ("/etc/passwd", "/etc is denied"),
-        ("/srv/../etc", "there is a \"..\" in it"),
+        ("/srv/../etc", "the path contains \"..\""),
         ("data/new", ""),
         ("real/agent/oci/tasks", "/agent is denied"),
         ("real", "/agent is inside it"),
@@ -86,9 +89,7 @@ fn links_sockets_and_denied_paths_are_refused() {
     ];
     check(&policy, &root, WRITABLE, &expected);
     assert!(
-        admit(&policy, MountSource::Host("etc".into()), WRITABLE)
-            .unwrap_err()
-            .contains("does not begin with")
+        admit(&policy, MountSource::Host("etc".into()), WRITABLE).unwrap_err().contains("is not absolute")
     );
 }
 
@@ -135,7 +136,7 @@ fn exceptions_allow_exactly_what_they_name() {
 }
 
 #[test]
-fn a_bind_through_volume_options_counts_as_writable() {
+fn bind_via_volume_options_counts_as_writable() {
     for device in ["/root", "/usr/local/bin"] {
         let options = [("o".into(), "bind,ro".into()), ("device".into(), device.into())].into();
         let volume = MountSource::Volume(Volume { options, ..Volume::default() });
@@ -144,7 +145,7 @@ fn a_bind_through_volume_options_counts_as_writable() {
 }
 
 #[test]
-fn bind_mounts_of_the_host_do_not_hide_a_protected_path() {
+fn rejects_bind_mount_aliases_of_protected_paths() {
     let mounts = MountTable::parse(
         "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n\
          2 1 8:2 / /big\\040disk rw - ext4 /dev/sda2 rw\n\

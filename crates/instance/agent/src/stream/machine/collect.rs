@@ -1,9 +1,9 @@
-//! What an agent has logged and how it, its tasks and its machine are, as one archive.
+//! Collects the agent's logs and the state of the agent, its tasks and its host into one archive.
 
-use super::access::{MachineAccess, OUTPUT_BYTES_MAX, say};
+use super::access::{MachineAccess, OUTPUT_BYTES_MAX, send_output};
 use crate::engine::Shared;
 use crate::stream::error::StreamError;
-use crate::stream::frames::{Outcome, ToCaller};
+use crate::stream::frames::{CallerSender, Outcome};
 use crate::{introspection, naming};
 use barque_runtime::ObservedContainer;
 use flate2::Compression;
@@ -11,26 +11,27 @@ use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 
-pub(super) async fn serve(shared: &Shared, access: &MachineAccess, caller: &ToCaller) -> Outcome {
-    let mut files = match &access.program {
+pub(super) async fn serve(shared: &Shared, access: &MachineAccess, caller: &CallerSender) -> Outcome {
+    let mut files = match &access.binary {
         Some(program) => program.report().await,
         None => Vec::new(),
     };
     let state = serde_json::to_vec_pretty(&state(shared, access).await)
         .map_err(|error| StreamError::Archive(error.into()))?;
     files.push(("state.json".to_owned(), state));
-    // Some megabytes of logs are work for a processor.
+    // Compressing megabytes of logs is CPU-bound.
     let packed = tokio::task::spawn_blocking(move || pack(&files))
         .await
         .map_err(|error| StreamError::Archive(error.into()))?;
     let archive = packed.map_err(StreamError::Archive)?;
-    for piece in archive.chunks(OUTPUT_BYTES_MAX) {
-        say(caller, piece).await?;
+    for chunk in archive.chunks(OUTPUT_BYTES_MAX) {
+        send_output(caller, chunk).await?;
     }
     Ok(0)
 }
 
-/// The agent as it sees itself. No secrets: tasks are told by their ids, not by what they were given.
+/// Returns the agent's view of its own state. It contains no secrets: tasks appear by ID, without their
+/// environment.
 async fn state(shared: &Shared, access: &MachineAccess) -> Value {
     let session = access.session.lock().clone();
     let containers = match shared.runtime.list().await {
@@ -45,7 +46,7 @@ async fn state(shared: &Shared, access: &MachineAccess) -> Value {
         "master": session.master,
         "masters": session.identity.masters,
         "fullDisk": *shared.full_disk.borrow(),
-        "tasks": introspection::tasks_of(&naming::scope(&session.identity), &shared.views),
+        "tasks": introspection::tasks_json(&naming::scope(&session.identity), &shared.views),
         "containers": containers,
     })
 }

@@ -1,4 +1,4 @@
-//! A command with everything that it starts.
+//! Runs a command and its descendants in a process group.
 
 use crate::stream::error::StreamError;
 use rustix::io::retry_on_intr;
@@ -8,65 +8,66 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use tokio::process::{Child, Command};
 
-/// Variables of the agent that a command may see. Others may be secrets.
-const ENVIRONMENT: [&str; 4] = ["HOME", "LANG", "PATH", "TZ"];
-/// Where programs are, should the agent not know.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Environment variables that a command inherits from the agent. Others may contain secrets.
+const INHERITED_VARIABLES: [&str; 4] = ["HOME", "LANG", "PATH", "TZ"];
+/// Search path used if the agent has no `DEFAULT_PATH`.
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// A process group that ends with this value. What leaves the group, as daemons do, lives on.
-pub(super) struct Group {
+/// A process group that is killed on drop. Processes that leave the group, such as daemons, keep running.
+pub(super) struct ProcessGroup {
     pub(super) leader: Child,
     id: Pid,
-    is_over: bool,
+    is_reaped: bool,
 }
 
-impl Group {
-    /// Starts a command with pipes to all its ends.
-    pub(super) fn start(words: &[String]) -> Result<Self, StreamError> {
-        let [program, arguments @ ..] = words else { return Err(StreamError::EmptyCommand) };
+impl ProcessGroup {
+    /// Spawns a command with piped stdin, stdout and stderr.
+    pub(super) fn start(argv: &[String]) -> Result<Self, StreamError> {
+        let [program, arguments @ ..] = argv else { return Err(StreamError::EmptyCommand) };
         let failed = |source| StreamError::Run { executable: program.clone(), source };
         let mut command = Command::new(program);
-        command.args(arguments).env_clear().env("PATH", PATH).envs(environment()).current_dir("/");
+        command.args(arguments).env_clear().env("PATH", DEFAULT_PATH).envs(environment()).current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let leader = command.process_group(0).kill_on_drop(true).spawn().map_err(failed)?;
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let id = id.ok_or_else(|| failed(std::io::Error::other("the process has no PID")))?;
-        // The agent may be the last to go when memory runs out; what a person types is not.
+        // The agent may be protected from the OOM killer; an operator's command must not inherit that.
         let _ = std::fs::write(format!("/proc/{}/oom_score_adj", id.as_raw_pid()), "0");
-        Ok(Self { leader, id, is_over: false })
+        Ok(Self { leader, id, is_reaped: false })
     }
 
-    /// Waits until the leader has ended. It stays a zombie, so that nobody else can get the group's id before the rest is killed.
-    pub(super) async fn leader_ended(&self) {
+    /// Waits for the group leader to exit without reaping it, so that the group ID cannot be reused before
+    /// the remaining processes are killed.
+    pub(super) async fn wait_for_leader(&self) {
         let leader = WaitId::Pid(self.id);
         let wait =
             move || retry_on_intr(|| waitid(leader.clone(), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT));
-        // Should that fail, the leader is asked for its code all the same.
+        // If this fails, `finish` still collects the leader's exit code.
         let _ = tokio::task::spawn_blocking(wait).await;
     }
 
-    /// Kills all that is left, and gives the leader's code.
+    /// Kills the remaining processes and returns the leader's exit code.
     pub(super) async fn finish(mut self) -> Result<i32, StreamError> {
         self.kill();
         let status = self.leader.wait().await.map_err(StreamError::Wait)?;
-        self.is_over = true;
+        self.is_reaped = true;
         Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
     }
 
     pub(super) fn kill(&self) {
-        // All of it may have ended.
+        // All processes may have exited already.
         let _ = kill_process_group(self.id, Signal::KILL);
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
-        if !self.is_over {
+        if !self.is_reaped {
             self.kill();
         }
     }
 }
 
 fn environment() -> impl Iterator<Item = (&'static str, OsString)> {
-    ENVIRONMENT.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)))
+    INHERITED_VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)))
 }

@@ -1,53 +1,53 @@
-//! Another program that comes in, to be the agent in the place of this one.
+//! Receives a new binary that replaces the running agent.
 
-use super::access::{MachineAccess, say};
+use super::access::{MachineAccess, send_output};
 use crate::stream::error::StreamError;
-use crate::stream::frames::{Outcome, ToCaller};
-use crate::stream::spool::receive;
-use barque_proto::agent::v1::{AgentUpdateWanted, StreamFrame};
+use crate::stream::frames::{CallerSender, Outcome};
+use crate::stream::spool_dir::receive;
+use barque_proto::agent::v1::{AgentUpdateRequest, StreamFrame};
 use tempfile::TempPath;
 use tonic::Streaming;
 
-/// The exit code of an update that changes nothing.
-const IS_SAME: i32 = 1;
-/// That of one that comes too early.
-const IN_PROGRESS: i32 = 2;
+/// Exit code when the new binary is identical to the current one.
+const EXIT_UNCHANGED: i32 = 1;
+/// Exit code when another update is in progress.
+const EXIT_IN_PROGRESS: i32 = 2;
 
-/// An update that begins when its stream has ended.
-pub(in crate::stream) struct Ready {
+/// A validated update that is applied after its stream has ended.
+pub(in crate::stream) struct PendingUpdate {
     file: TempPath,
     update: String,
 }
 
-impl Ready {
-    /// Ends this agent.
-    pub(in crate::stream) fn begin(self, access: &MachineAccess) {
-        if let Some(program) = &access.program {
-            program.replace(self.file, self.update);
+impl PendingUpdate {
+    /// Replaces the binary, which terminates this agent.
+    pub(in crate::stream) fn apply(self, access: &MachineAccess) {
+        if let Some(binary) = &access.binary {
+            binary.replace(self.file, self.update);
         }
     }
 }
 
-/// Takes a program in and looks at it; what is to begin then, if anything.
+/// Receives and validates a binary. Sets `pending` if there is an update to apply.
 pub(in crate::stream) async fn serve(
     access: &MachineAccess,
-    wanted: AgentUpdateWanted,
+    request: AgentUpdateRequest,
     input: &mut Streaming<StreamFrame>,
-    caller: &ToCaller,
-    ready: &mut Option<Ready>,
+    caller: &CallerSender,
+    pending: &mut Option<PendingUpdate>,
 ) -> Outcome {
-    let AgentUpdateWanted { caller: who, update } = wanted;
+    let AgentUpdateRequest { caller: principal, update } = request;
     access.policy.admit_update()?;
-    let program = access.program.as_ref().ok_or(StreamError::UpdateUnsupported)?;
-    let Ok(place) = access.updates.try_acquire() else { return Ok(IN_PROGRESS) };
-    let file = receive(program.directory(), ".barque-", "", input).await?;
-    let candidate = program.examine(&file).await.map_err(StreamError::Provider)?;
-    say(caller, candidate.version.as_str()).await?;
+    let binary = access.binary.as_ref().ok_or(StreamError::UpdateUnsupported)?;
+    let Ok(permit) = access.updates.try_acquire() else { return Ok(EXIT_IN_PROGRESS) };
+    let file = receive(binary.directory(), ".barque-", "", input).await?;
+    let candidate = binary.validate(&file).await.map_err(StreamError::Provider)?;
+    send_output(caller, candidate.version.as_str()).await?;
     if candidate.is_same {
-        return Ok(IS_SAME);
+        return Ok(EXIT_UNCHANGED);
     }
-    tracing::info!(who, version = candidate.version, "an operator updates this agent");
-    place.forget();
-    *ready = Some(Ready { file, update });
+    tracing::info!(principal, version = candidate.version, "updating the agent at an operator's request");
+    permit.forget();
+    *pending = Some(PendingUpdate { file, update });
     Ok(0)
 }

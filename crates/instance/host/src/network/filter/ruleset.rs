@@ -1,8 +1,8 @@
-//! Which rules the kernel should have, as values.
+//! The desired nftables rules, as plain data.
 //!
-//! For each task there is one chain for what reaches it and one for what it begins, shared by tasks that are in the same groups.
-//! What is said here of packets is what the kernel does with each: what answers comes through, everything else must be allowed
-//! now, so that a rule that was taken away ends connections that it allowed.
+//! Each task has an ingress chain and an egress chain, shared by all tasks in the same groups. Reply packets
+//! are always accepted. Every other packet is checked against the current rules, so revoking a rule also ends
+//! the connections that it allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,65 +11,65 @@ use std::sync::Arc;
 
 use barque_runtime::{SecurityGroups, Traffic, TrafficPeer, TrafficRule};
 
-/// A task on this machine.
+/// The network endpoint of a task on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
-    /// Its address.
+pub(crate) struct TaskEndpoint {
+    /// The task's IP address.
     pub(crate) address: Ipv4Addr,
-    /// Ids of its security groups; none lets everything through.
+    /// IDs of the task's security groups. If empty, all traffic is allowed.
     pub(crate) groups: Vec<String>,
 }
 
-/// The rules for all tasks of this machine.
+/// The rules for all tasks on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Ruleset {
-    /// Addresses and names of chains for what reaches tasks and what they begin, by the name of the task's port.
+    /// Task addresses and chain names, by bridge port name.
     pub(super) ports: BTreeMap<String, Port>,
-    /// Rules by the name of their chain.
+    /// Rules by chain name.
     pub(super) chains: BTreeMap<String, Vec<Rule>>,
-    /// Addresses by the name of their set.
+    /// Member addresses by set name.
     pub(super) sets: BTreeMap<String, Arc<BTreeSet<Ipv4Addr>>>,
 }
 
-/// The port of a task.
+/// The bridge port of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Port {
     pub(super) address: Ipv4Addr,
-    /// The chain for what reaches the task and the one for what it begins, unless both may be anything.
+    /// The ingress and egress chains, or `None` if the task is unfiltered.
     pub(super) chains: Option<[String; 2]>,
 }
 
-/// Lets through what all of it fits; without a word about them, everything.
+/// A rule that accepts packets matching all of its conditions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Rule {
-    /// Whether it looks at the destination; else at the source.
+    /// Whether `peer` matches the destination rather than the source.
     pub(super) is_egress: bool,
     pub(super) traffic: Traffic,
     pub(super) peer: TrafficPeer,
 }
 
 impl Ruleset {
-    /// What tasks need, by the names of their ports.
-    pub(super) fn of(places: &BTreeMap<String, Place>, groups: &SecurityGroups) -> Self {
+    /// Builds the ruleset for tasks keyed by bridge port name.
+    pub(super) fn build(endpoints: &BTreeMap<String, TaskEndpoint>, groups: &SecurityGroups) -> Self {
         let mut ruleset = Self::default();
-        for (port, place) in places {
-            let chains = (!place.groups.is_empty())
-                .then(|| [false, true].map(|is_egress| ruleset.chain(&place.groups, groups, is_egress)));
-            ruleset.ports.insert(port.clone(), Port { address: place.address, chains });
+        for (port, endpoint) in endpoints {
+            let chains = (!endpoint.groups.is_empty())
+                .then(|| [false, true].map(|is_egress| ruleset.chain(&endpoint.groups, groups, is_egress)));
+            ruleset.ports.insert(port.clone(), Port { address: endpoint.address, chains });
         }
         ruleset
     }
 
-    /// The chain of tasks in these groups.
-    fn chain(&mut self, of: &[String], groups: &SecurityGroups, is_egress: bool) -> String {
-        let ids: BTreeSet<&str> = of.iter().map(|id| id.trim_start_matches("sg-")).collect();
+    /// Returns the name of the chain for tasks in the given groups, adding the chain if necessary.
+    fn chain(&mut self, group_ids: &[String], groups: &SecurityGroups, is_egress: bool) -> String {
+        let ids: BTreeSet<&str> = group_ids.iter().map(|id| id.trim_start_matches("sg-")).collect();
         let name = ids
             .into_iter()
             .fold(if is_egress { "out" } else { "in" }.to_owned(), |name, id| format!("{name}-{id}"));
         if self.chains.contains_key(&name) {
             return name;
         }
-        let rules = of.iter().filter_map(|id| groups.rules.get(id)).flatten();
+        let rules = group_ids.iter().filter_map(|id| groups.rules.get(id)).flatten();
         let rules: BTreeSet<&TrafficRule> = rules.filter(|rule| rule.is_egress == is_egress).collect();
         for rule in &rules {
             if let TrafficPeer::Group(peer) = &rule.peer {
@@ -83,7 +83,7 @@ impl Ruleset {
     }
 }
 
-/// As `nft` writes it.
+/// Formats the rule in `nft` syntax.
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.traffic {
@@ -93,10 +93,10 @@ impl fmt::Display for Rule {
                 write!(f, "{} dport {first}-{last} ", format!("{protocol:?}").to_lowercase())?;
             }
         }
-        let end = if self.is_egress { "daddr" } else { "saddr" };
+        let address_field = if self.is_egress { "daddr" } else { "saddr" };
         match &self.peer {
-            TrafficPeer::Addresses(first, prefix) => write!(f, "ip {end} {first}/{prefix} accept"),
-            TrafficPeer::Group(id) => write!(f, "ip {end} @{id} accept"),
+            TrafficPeer::Addresses(first, prefix) => write!(f, "ip {address_field} {first}/{prefix} accept"),
+            TrafficPeer::Group(id) => write!(f, "ip {address_field} @{id} accept"),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What the rules say, and what the kernel makes of them, with tasks played by network namespaces.
+//! Tests of the generated rules and their enforcement by the kernel, with network namespaces standing in for
+//! tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -15,20 +16,20 @@ use ipnet::Ipv4Net;
 use rtnetlink::RouteMessageBuilder;
 use tokio::sync::watch;
 
-use super::ruleset::{Place, Ruleset};
-use super::{BRIDGE_HOOKS, Filter, leave_out_bridges, probe, sample};
+use super::ruleset::{Ruleset, TaskEndpoint};
+use super::{BRIDGE_HOOKS, Filter, disable_global_bridge_filtering, probe, sample};
 use crate::NetworkError;
-use crate::netns::{in_new, index, inside, netlink};
-use crate::network::stage::setup_failed;
-use crate::network::{Bridge, BridgeConfig, stage};
+use crate::netns::{link_index, netlink, run_in_netns_of, run_in_new_netns};
+use crate::network::testing::setup_failed;
+use crate::network::{Bridge, BridgeConfig, testing};
 
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 1);
 const WEB: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 4);
-const FRIEND: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 5);
-const STRANGER: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 6);
-/// How long something that does not come through is waited for: what does takes far less.
-const SILENCE: Duration = Duration::from_millis(400);
-const PATIENCE: Duration = Duration::from_secs(10);
+const MEMBER: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 5);
+const OUTSIDER: Ipv4Addr = Ipv4Addr::new(10, 191, 0, 6);
+/// How long to wait for traffic that should be blocked. Allowed traffic arrives much sooner.
+const BLOCKED_TIMEOUT: Duration = Duration::from_millis(400);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn tcp(port: u16, peer: TrafficPeer) -> TrafficRule {
     TrafficRule { is_egress: false, traffic: Traffic::Ports(Protocol::Tcp, port, port), peer }
@@ -40,9 +41,9 @@ fn group(id: &str) -> TrafficPeer {
 
 fn show(ruleset: &Ruleset) -> String {
     let mut text = String::new();
-    for (port, of) in &ruleset.ports {
-        let chains = of.chains.as_ref().map_or_else(|| "anything".to_owned(), |chains| chains.join(" "));
-        writeln!(text, "{port} {} {chains}", of.address).unwrap();
+    for (port, config) in &ruleset.ports {
+        let chains = config.chains.as_ref().map_or_else(|| "anything".to_owned(), |chains| chains.join(" "));
+        writeln!(text, "{port} {} {chains}", config.address).unwrap();
     }
     for (name, rules) in &ruleset.chains {
         writeln!(text, "{name}").unwrap();
@@ -57,30 +58,30 @@ fn show(ruleset: &Ruleset) -> String {
 }
 
 fn check(places: &[(&str, Ipv4Addr, &[&str])], groups: &SecurityGroups, expected: Expect) {
-    let place = |(port, address, groups): &(&str, Ipv4Addr, &[&str])| {
+    let endpoint = |(port, address, groups): &(&str, Ipv4Addr, &[&str])| {
         let groups = groups.iter().map(|id| (*id).to_owned()).collect();
-        ((*port).to_owned(), Place { address: *address, groups })
+        ((*port).to_owned(), TaskEndpoint { address: *address, groups })
     };
-    let places: BTreeMap<_, _> = places.iter().map(place).collect();
-    expected.assert_eq(&show(&Ruleset::of(&places, groups)));
+    let places: BTreeMap<_, _> = places.iter().map(endpoint).collect();
+    expected.assert_eq(&show(&Ruleset::build(&places, groups)));
 }
 
 #[test]
-fn tasks_of_the_same_groups_share_their_rules() {
-    let everybody = || TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0);
-    let out = TrafficRule { is_egress: true, traffic: Traffic::All, peer: everybody() };
+fn tasks_in_same_groups_share_chains() {
+    let anywhere = || TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0);
+    let out = TrafficRule { is_egress: true, traffic: Traffic::All, peer: anywhere() };
     let groups = SecurityGroups {
         rules: BTreeMap::from([
-            ("sg-a".to_owned(), [tcp(80, everybody()), tcp(22, group("sg-b")), out].into()),
-            ("sg-b".to_owned(), [tcp(80, everybody())].into()),
+            ("sg-a".to_owned(), [tcp(80, anywhere()), tcp(22, group("sg-b")), out].into()),
+            ("sg-b".to_owned(), [tcp(80, anywhere())].into()),
         ]),
         members: BTreeMap::from([("sg-b".to_owned(), Arc::new([WEB].into()))]),
     };
     check(
         &[
             ("bq1", WEB, &["sg-b", "sg-a"]),
-            ("bq2", FRIEND, &["sg-a", "sg-b"]),
-            ("bq3", STRANGER, &[]),
+            ("bq2", MEMBER, &["sg-a", "sg-b"]),
+            ("bq3", OUTSIDER, &[]),
             ("bq4", GATEWAY, &["sg-unknown"]),
         ],
         &groups,
@@ -101,40 +102,40 @@ fn tasks_of_the_same_groups_share_their_rules() {
     );
 }
 
-/// Tasks on a machine, each a network namespace.
-struct Machine {
-    machine: stage::Place,
-    tasks: BTreeMap<Ipv4Addr, stage::Place>,
-    state: stage::State,
-    allowed: watch::Sender<Option<Arc<SecurityGroups>>>,
+/// A host and its tasks, each a network namespace.
+struct Fixture {
+    host: testing::Netns,
+    tasks: BTreeMap<Ipv4Addr, testing::Netns>,
+    state: testing::StateDir,
+    security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
 }
 
-impl Machine {
-    fn make() -> Self {
-        let task = |address| (address, stage::Place::make());
+impl Fixture {
+    fn new() -> Self {
+        let task = |address| (address, testing::Netns::new());
         Self {
-            machine: stage::Place::make(),
-            tasks: [WEB, FRIEND, STRANGER].map(task).into(),
-            state: stage::State::make(),
-            allowed: watch::Sender::new(None),
+            host: testing::Netns::new(),
+            tasks: [WEB, MEMBER, OUTSIDER].map(task).into(),
+            state: testing::StateDir::new(),
+            security_groups: watch::Sender::new(None),
         }
     }
 
-    fn places() -> Vec<(String, Place)> {
-        let place = |(address, groups): (Ipv4Addr, &[&str])| {
+    fn endpoints() -> Vec<(String, TaskEndpoint)> {
+        let endpoint = |(address, groups): (Ipv4Addr, &[&str])| {
             (
                 address.to_string(),
-                Place { address, groups: groups.iter().map(|id| (*id).to_owned()).collect() },
+                TaskEndpoint { address, groups: groups.iter().map(|id| (*id).to_owned()).collect() },
             )
         };
         let (web, friend): (&[&str], &[&str]) = (&["sg-web"], &["sg-friend"]);
-        [(WEB, web), (FRIEND, friend), (STRANGER, &[])].map(place).into()
+        [(WEB, web), (MEMBER, friend), (OUTSIDER, &[])].map(endpoint).into()
     }
 
-    /// The bridge as an agent makes it; an earlier one may have left tasks.
-    fn bridge(&self, tasks: Vec<(String, Place)>) -> Bridge {
+    /// Creates the bridge as an agent does, with `tasks` left by a previous agent.
+    fn bridge(&self, tasks: Vec<(String, TaskEndpoint)>) -> Bridge {
         let state: PathBuf = self.state.path().to_owned();
-        let filter = Filter::new(&state, self.allowed.subscribe(), tasks);
+        let filter = Filter::new(&state, self.security_groups.subscribe(), tasks);
         let subnet = Ipv4Net::new_assert(Ipv4Addr::new(10, 191, 0, 0), 16);
         let config = BridgeConfig {
             name: "bqn0abf000016".to_owned(),
@@ -143,208 +144,210 @@ impl Machine {
             outbound: false,
             blocks_instance_metadata: true,
         };
-        Bridge::spanning(config, Some(filter))
+        Bridge::with_overlay(config, Some(filter))
     }
 
-    /// Does with a bridge what an agent on the machine does.
-    async fn with<F>(&self, bridge: &Arc<Bridge>, work: impl FnOnce(Arc<Bridge>) -> F + Send + 'static)
+    /// Runs a bridge operation in the host's namespace.
+    async fn on_host<F>(&self, bridge: &Arc<Bridge>, work: impl FnOnce(Arc<Bridge>) -> F + Send + 'static)
     where
         F: Future<Output = Result<(), NetworkError>>,
     {
         let bridge = Arc::clone(bridge);
-        inside(self.machine.pid(), move || work(bridge)).await.unwrap();
+        run_in_netns_of(self.host.pid(), move || work(bridge)).await.unwrap();
     }
 
     async fn connect(&self, bridge: &Arc<Bridge>) {
-        for (task, place) in Self::places() {
-            let (pid, address) = (self.tasks[&place.address].pid(), place.address);
-            self.with(bridge, move |bridge| async move {
-                bridge.guard(&task, place).await?;
+        for (task, endpoint) in Self::endpoints() {
+            let (pid, address) = (self.tasks[&endpoint.address].pid(), endpoint.address);
+            self.on_host(bridge, move |bridge| async move {
+                bridge.install_rules(&task, endpoint).await?;
                 bridge.connect(pid, &task, Some(address)).await
             })
             .await;
         }
     }
 
-    /// From now on the task WEB may be reached so.
-    async fn allow(&self, bridge: &Arc<Bridge>, rules: &[TrafficRule], friends: &[Ipv4Addr]) {
-        let anything = TrafficRule {
+    /// Sets the ingress rules of the `WEB` task and the members of `sg-friend`.
+    async fn allow(&self, bridge: &Arc<Bridge>, rules: &[TrafficRule], members: &[Ipv4Addr]) {
+        let allow_all_egress = TrafficRule {
             is_egress: true,
             traffic: Traffic::All,
             peer: TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0),
         };
         let groups = SecurityGroups {
             rules: BTreeMap::from([
-                ("sg-web".to_owned(), rules.iter().cloned().chain([anything.clone()]).collect()),
-                ("sg-friend".to_owned(), [anything].into()),
+                ("sg-web".to_owned(), rules.iter().cloned().chain([allow_all_egress.clone()]).collect()),
+                ("sg-friend".to_owned(), [allow_all_egress].into()),
             ]),
             members: BTreeMap::from([(
                 "sg-friend".to_owned(),
-                Arc::new(BTreeSet::from_iter(friends.to_vec())),
+                Arc::new(BTreeSet::from_iter(members.to_vec())),
             )]),
         };
-        self.allowed.send_replace(Some(Arc::new(groups)));
-        self.with(bridge, |bridge| async move { bridge.follow().await }).await;
+        self.security_groups.send_replace(Some(Arc::new(groups)));
+        self.on_host(bridge, |bridge| async move { bridge.update_rules().await }).await;
     }
 
     async fn listen(&self, task: Ipv4Addr, port: u16) -> TcpListener {
         let listen = move || async move { TcpListener::bind((task, port)).map_err(setup_failed) };
-        inside(self.tasks[&task].pid(), listen).await.unwrap()
+        run_in_netns_of(self.tasks[&task].pid(), listen).await.unwrap()
     }
 
-    async fn datagrams(&self, task: Ipv4Addr, address: Ipv4Addr) -> UdpSocket {
+    async fn bind_udp(&self, task: Ipv4Addr, address: Ipv4Addr) -> UdpSocket {
         let bind = move || async move { UdpSocket::bind((address, 7)).map_err(setup_failed) };
-        let socket = inside(self.tasks[&task].pid(), bind).await.unwrap();
-        socket.set_read_timeout(Some(SILENCE)).unwrap();
+        let socket = run_in_netns_of(self.tasks[&task].pid(), bind).await.unwrap();
+        socket.set_read_timeout(Some(BLOCKED_TIMEOUT)).unwrap();
         socket
     }
 
-    async fn dial(&self, from: Ipv4Addr, port: u16, patience: Duration) -> std::io::Result<TcpStream> {
-        let pid = if from == GATEWAY { self.machine.pid() } else { self.tasks[&from].pid() };
-        let dial = move || async move { Ok(TcpStream::connect_timeout(&(WEB, port).into(), patience)) };
-        inside(pid, dial).await.unwrap()
+    async fn dial(&self, from: Ipv4Addr, port: u16, timeout: Duration) -> std::io::Result<TcpStream> {
+        let pid = if from == GATEWAY { self.host.pid() } else { self.tasks[&from].pid() };
+        let dial = move || async move { Ok(TcpStream::connect_timeout(&(WEB, port).into(), timeout)) };
+        run_in_netns_of(pid, dial).await.unwrap()
     }
 
-    /// A bridge takes a moment to serve a new port, in which packets are lost and sent again.
+    /// Uses the long timeout, because a bridge drops packets on a new port for a moment.
     async fn reaches(&self, from: Ipv4Addr, port: u16) -> bool {
-        self.dial(from, port, PATIENCE).await.is_ok()
+        self.dial(from, port, TIMEOUT).await.is_ok()
     }
 
-    async fn is_kept_out(&self, from: Ipv4Addr, port: u16) -> bool {
-        self.dial(from, port, SILENCE).await.is_err()
+    async fn is_blocked(&self, from: Ipv4Addr, port: u16) -> bool {
+        self.dial(from, port, BLOCKED_TIMEOUT).await.is_err()
     }
 }
 
 #[tokio::test]
-async fn only_what_a_rule_allows_comes_through_now() {
-    if !stage::is_possible() {
+async fn enforces_current_rules() {
+    if !testing::has_root() {
         return;
     }
     probe().unwrap();
-    let machine = Machine::make();
-    let bridge = Arc::new(machine.bridge(Vec::new()));
-    machine.allow(&bridge, &[tcp(80, group("sg-friend"))], &[FRIEND]).await;
-    machine.connect(&bridge).await;
-    let (web, _other) = (machine.listen(WEB, 80).await, machine.listen(WEB, 81).await);
-    assert!(machine.reaches(FRIEND, 80).await);
-    assert!(machine.is_kept_out(FRIEND, 81).await, "no rule is about this port");
-    assert!(machine.is_kept_out(STRANGER, 80).await, "it is in no group that a rule names");
-    assert!(machine.is_kept_out(GATEWAY, 80).await, "nor is the machine");
+    let fixture = Fixture::new();
+    let bridge = Arc::new(fixture.bridge(Vec::new()));
+    fixture.allow(&bridge, &[tcp(80, group("sg-friend"))], &[MEMBER]).await;
+    fixture.connect(&bridge).await;
+    let (web, _other) = (fixture.listen(WEB, 80).await, fixture.listen(WEB, 81).await);
+    assert!(fixture.reaches(MEMBER, 80).await);
+    assert!(fixture.is_blocked(MEMBER, 81).await, "no rule allows this port");
+    assert!(fixture.is_blocked(OUTSIDER, 80).await, "the sender is not in an allowed group");
+    assert!(fixture.is_blocked(GATEWAY, 80).await, "the host is not in an allowed group");
 
-    // Another task joins the group, and a rule comes for the machine.
-    let from_machine = tcp(81, TrafficPeer::Addresses(GATEWAY, 32));
-    machine.allow(&bridge, &[tcp(80, group("sg-friend")), from_machine], &[FRIEND, STRANGER]).await;
-    assert!(machine.reaches(STRANGER, 80).await && machine.reaches(GATEWAY, 81).await);
+    // Add another task to the group, and a rule for the host.
+    let from_host = tcp(81, TrafficPeer::Addresses(GATEWAY, 32));
+    fixture.allow(&bridge, &[tcp(80, group("sg-friend")), from_host], &[MEMBER, OUTSIDER]).await;
+    assert!(fixture.reaches(OUTSIDER, 80).await && fixture.reaches(GATEWAY, 81).await);
 
-    // What was allowed and is not any more ends, while the task's own connections go on.
-    while web.accept().unwrap().1.ip() != IpAddr::V4(STRANGER) {}
-    let mut open = machine.dial(FRIEND, 80, PATIENCE).await.unwrap();
+    // Revoking a rule ends the connections that it allowed, but not connections that the task initiated.
+    while web.accept().unwrap().1.ip() != IpAddr::V4(OUTSIDER) {}
+    let mut open = fixture.dial(MEMBER, 80, TIMEOUT).await.unwrap();
     let (mut accepted, _) = web.accept().unwrap();
-    accepted.set_read_timeout(Some(SILENCE)).unwrap();
+    accepted.set_read_timeout(Some(BLOCKED_TIMEOUT)).unwrap();
     open.write_all(b"a").unwrap();
     accepted.read_exact(&mut [0]).unwrap();
-    machine.allow(&bridge, &[], &[FRIEND]).await;
+    fixture.allow(&bridge, &[], &[MEMBER]).await;
     open.write_all(b"b").unwrap();
     accepted.read_exact(&mut [0]).unwrap_err();
-    assert!(machine.is_kept_out(FRIEND, 80).await);
-    let (own, stranger) = (machine.datagrams(WEB, WEB).await, machine.datagrams(STRANGER, STRANGER).await);
-    stranger.send_to(b"asked by nobody", (WEB, 7)).unwrap();
-    own.recv_from(&mut [0; 16]).unwrap_err();
-    own.send_to(b"question", (STRANGER, 7)).unwrap();
-    stranger.recv_from(&mut [0; 16]).unwrap();
-    stranger.send_to(b"answer", (WEB, 7)).unwrap();
-    own.recv_from(&mut [0; 16]).unwrap();
+    assert!(fixture.is_blocked(MEMBER, 80).await);
+    let (web_socket, outsider) =
+        (fixture.bind_udp(WEB, WEB).await, fixture.bind_udp(OUTSIDER, OUTSIDER).await);
+    outsider.send_to(b"asked by nobody", (WEB, 7)).unwrap();
+    web_socket.recv_from(&mut [0; 16]).unwrap_err();
+    web_socket.send_to(b"question", (OUTSIDER, 7)).unwrap();
+    outsider.recv_from(&mut [0; 16]).unwrap();
+    outsider.send_to(b"answer", (WEB, 7)).unwrap();
+    web_socket.recv_from(&mut [0; 16]).unwrap();
 }
 
 #[tokio::test]
-async fn rules_outlive_the_agent_and_the_next_one_takes_them_over() {
-    if !stage::is_possible() {
+async fn rules_survive_agent_restart() {
+    if !testing::has_root() {
         return;
     }
-    let machine = Machine::make();
-    let bridge = Arc::new(machine.bridge(Vec::new()));
-    machine.allow(&bridge, &[tcp(80, group("sg-friend"))], &[FRIEND]).await;
-    machine.connect(&bridge).await;
-    let _web = machine.listen(WEB, 80).await;
+    let fixture = Fixture::new();
+    let bridge = Arc::new(fixture.bridge(Vec::new()));
+    fixture.allow(&bridge, &[tcp(80, group("sg-friend"))], &[MEMBER]).await;
+    fixture.connect(&bridge).await;
+    let _web = fixture.listen(WEB, 80).await;
     drop(bridge);
-    machine.allowed.send_replace(None);
-    let bridge = Arc::new(machine.bridge(Machine::places()));
-    assert!(machine.reaches(FRIEND, 80).await && machine.is_kept_out(STRANGER, 80).await);
-    machine.allow(&bridge, &[tcp(80, group("sg-friend"))], &[STRANGER]).await;
-    assert!(machine.is_kept_out(FRIEND, 80).await && machine.reaches(STRANGER, 80).await);
+    fixture.security_groups.send_replace(None);
+    let bridge = Arc::new(fixture.bridge(Fixture::endpoints()));
+    assert!(fixture.reaches(MEMBER, 80).await && fixture.is_blocked(OUTSIDER, 80).await);
+    fixture.allow(&bridge, &[tcp(80, group("sg-friend"))], &[OUTSIDER]).await;
+    assert!(fixture.is_blocked(MEMBER, 80).await && fixture.reaches(OUTSIDER, 80).await);
 
-    // One that ends leaves nothing behind.
-    machine.with(&bridge, |bridge| async move { bridge.disconnect(&WEB.to_string()).await }).await;
-    assert!(machine.is_kept_out(STRANGER, 80).await);
+    // A disconnected task is unreachable.
+    fixture.on_host(&bridge, |bridge| async move { bridge.disconnect(&WEB.to_string()).await }).await;
+    assert!(fixture.is_blocked(OUTSIDER, 80).await);
 }
 
-/// A task that is root in its own network and knows how networks work.
+/// Covers a malicious task that has root in its own network namespace.
 #[tokio::test]
-async fn a_task_cannot_pass_for_another_nor_around_the_rules() {
-    if !stage::is_possible() {
+async fn task_cannot_spoof_or_bypass_rules() {
+    if !testing::has_root() {
         return;
     }
-    let machine = Machine::make();
-    let bridge = Arc::new(machine.bridge(Vec::new()));
+    let fixture = Fixture::new();
+    let bridge = Arc::new(fixture.bridge(Vec::new()));
     let from_friend = |traffic| TrafficRule { is_egress: false, traffic, peer: group("sg-friend") };
-    machine.allow(&bridge, &[from_friend(Traffic::All)], &[FRIEND]).await;
-    machine.connect(&bridge).await;
-    let door = Ipv4Addr::new(169, 254, 170, 2);
-    add_address(machine.tasks[&WEB].pid(), "lo", door).await;
-    let (web, behind_door) = (machine.datagrams(WEB, WEB).await, machine.datagrams(WEB, door).await);
-    let friend = machine.datagrams(FRIEND, FRIEND).await;
+    fixture.allow(&bridge, &[from_friend(Traffic::All)], &[MEMBER]).await;
+    fixture.connect(&bridge).await;
+    let metadata_ip = Ipv4Addr::new(169, 254, 170, 2);
+    add_address(fixture.tasks[&WEB].pid(), "lo", metadata_ip).await;
+    let (web, metadata_socket) = (fixture.bind_udp(WEB, WEB).await, fixture.bind_udp(WEB, metadata_ip).await);
+    let friend = fixture.bind_udp(MEMBER, MEMBER).await;
     friend.send_to(b"hello", (WEB, 7)).unwrap();
     web.recv_from(&mut [0; 16]).unwrap();
 
-    // With the address of another.
-    let intruder = machine.tasks[&STRANGER].pid();
-    add_address(intruder, "eth0", FRIEND).await;
-    let forged = machine.datagrams(STRANGER, FRIEND).await;
+    // Spoof another task's address.
+    let intruder = fixture.tasks[&OUTSIDER].pid();
+    add_address(intruder, "eth0", MEMBER).await;
+    let forged = fixture.bind_udp(OUTSIDER, MEMBER).await;
     forged.send_to(b"hello", (WEB, 7)).unwrap();
     web.recv_from(&mut [0; 16]).unwrap_err();
 
-    // As the machine, to whoever tells machines of a cloud of themselves.
+    // Try to reach the instance metadata service.
     friend.send_to(b"hello", (Ipv4Addr::new(169, 254, 169, 254), 80)).unwrap_err();
     friend.send_to(b"hello", (Ipv4Addr::new(169, 254, 169, 253), 80)).unwrap();
 
-    // To an address that the task has for itself and its agent alone.
+    // Try to reach another task's metadata address.
     let route = move || async move {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(door, 32).gateway(WEB).build();
+        let route =
+            RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(metadata_ip, 32).gateway(WEB).build();
         netlink()?.route().add(route).execute().await.map_err(setup_failed)
     };
-    inside(machine.tasks[&FRIEND].pid(), route).await.unwrap();
-    friend.send_to(b"hello", (door, 7)).unwrap();
-    behind_door.recv_from(&mut [0; 16]).unwrap_err();
+    run_in_netns_of(fixture.tasks[&MEMBER].pid(), route).await.unwrap();
+    friend.send_to(b"hello", (metadata_ip, 7)).unwrap();
+    metadata_socket.recv_from(&mut [0; 16]).unwrap_err();
 }
 
 async fn add_address(pid: u32, interface: &'static str, address: Ipv4Addr) {
     let add = move || async move {
         let handle = netlink()?;
-        let interface = index(&handle, interface).await?.unwrap();
+        let interface = link_index(&handle, interface).await?.unwrap();
         let added = handle.address().add(interface, IpAddr::V4(address), 32).execute().await;
         added.map_err(setup_failed)
     };
-    inside(pid, add).await.unwrap();
+    run_in_netns_of(pid, add).await.unwrap();
 }
 
 #[test]
-fn bridges_of_others_are_left_alone() {
-    if !stage::is_possible() {
+fn disables_filtering_on_unrelated_bridges() {
+    if !testing::has_root() {
         return;
     }
     probe().unwrap();
-    let asked = in_new(|| {
+    let result = run_in_new_netns(|| {
         let all = Path::new(BRIDGE_HOOKS).join("bridge-nf-call-iptables");
         // As it is when the kernel has just loaded it.
         fs::write(&all, "1")?;
-        leave_out_bridges(Path::new(BRIDGE_HOOKS))?;
+        disable_global_bridge_filtering(Path::new(BRIDGE_HOOKS))?;
         assert_eq!(fs::read_to_string(&all)?, "0\n");
         Ok(())
     });
-    asked.unwrap();
+    result.unwrap();
 }
 
 #[test]
-fn the_sample_has_rules_of_every_kind() {
+fn sample_covers_every_rule_kind() {
     assert_eq!(sample().chains.values().map(Vec::len).sum::<usize>(), 12);
 }

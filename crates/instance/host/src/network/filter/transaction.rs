@@ -1,12 +1,13 @@
-//! Rules for the kernel in nftables' own messages, sent as one transaction. No program is needed for it.
+//! Builds nftables netlink messages and sends them as one transaction, without the `nft` binary.
 //!
 //! ```text
-//! table bridge  prerouting  who sends through a task's port says he is that task
-//!               forward     only what is meant for a task goes out of its port
-//! table inet    egress      answers; then the task's own chain, by the source
-//!               ingress     answers; then the task's own chain, by the destination
+//! table bridge  prerouting  packets from a task's port must have that task's source addresses
+//!               forward     packets to a task's port must be addressed to that task
+//! table inet    egress      accept replies, then jump to the task's chain by source address
+//!               ingress     accept replies, then jump to the task's chain by destination address
 //! ```
-//! Beside IPv4 and ARP nothing goes through a task's port, neither broadcasts nor frames with a tag: nobody looks into those.
+//! A task's port passes only IPv4 and ARP. IP broadcasts and VLAN-tagged frames are dropped, because the
+//! rules cannot inspect them.
 
 mod inspect;
 mod outbound;
@@ -41,31 +42,32 @@ use super::ruleset::Rule;
 const INET: u8 = 1;
 const INET4: u8 = 2;
 const BRIDGE: u8 = 7;
-/// `NFNL_SUBSYS_NFTABLES`: whom a batch is for.
+/// `NFNL_SUBSYS_NFTABLES`, the subsystem that a batch is addressed to.
 const SUBSYSTEM: u16 = 10;
-/// `NF_INET_PRE_ROUTING` and `NF_INET_FORWARD`; those of bridges are the same.
+/// `NF_INET_PRE_ROUTING` and `NF_INET_FORWARD`. The bridge hooks have the same numbers.
 const PREROUTING: u32 = 0;
 const FORWARD: u32 = 2;
-/// Before the bridge hands packets to the hooks of the Internet protocol.
-const EARLY: i32 = -200;
-/// `NFT_DATA_VERDICT`: what a map leads to.
-const VERDICTS: u32 = 0xffff_ff00;
-/// Elements in one message, whose attributes have at most 64 KiB.
+/// A priority that runs before the bridge passes packets to the IP hooks.
+const EARLY_PRIORITY: i32 = -200;
+/// `NFT_DATA_VERDICT`, the value type of a verdict map.
+const VERDICT_DATA_TYPE: u32 = 0xffff_ff00;
+/// Maximum number of set elements per message, because attributes are limited to 64 KiB.
 const ELEMENTS_MAX: usize = 256;
-/// `NFTA_LOOKUP_SREG` and `NFTA_LOOKUP_DREG`, to which the description of the messages gives other numbers than the kernel has.
+/// `NFTA_LOOKUP_SREG` and `NFTA_LOOKUP_DREG`. The netlink bindings number these differently than the kernel
+/// does.
 const LOOKUP_SOURCE: u16 = 2;
 const LOOKUP_TARGET: u16 = 3;
 /// `NLM_F_ACK`, `NLMSG_ERROR` and `NLMSG_DONE`.
 const ACKNOWLEDGE: u16 = 4;
-const ANSWER: u16 = 2;
-const DONE: u16 = 3;
-/// The kernel answers at once or not at all.
-const DEADLINE: Duration = Duration::from_secs(10);
+const MESSAGE_ERROR: u16 = 2;
+const MESSAGE_DONE: u16 = 3;
+/// Timeout for the kernel's response, which is normally immediate.
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const RECEIVE_BYTES: usize = 64 << 10;
 
-/// Where things lie in a frame and in a packet.
-const HARDWARE_SOURCE: Field = Field { base: PayloadBase::LinkLayerHeader, offset: 6, length: 6 };
-const KIND: Field = Field { base: PayloadBase::LinkLayerHeader, offset: 12, length: 2 };
+/// Locations of header fields in frames and packets.
+const MAC_SOURCE: Field = Field { base: PayloadBase::LinkLayerHeader, offset: 6, length: 6 };
+const ETHER_TYPE: Field = Field { base: PayloadBase::LinkLayerHeader, offset: 12, length: 2 };
 const ARP_SOURCE: Field = Field { base: PayloadBase::NetworkHeader, offset: 14, length: 4 };
 const SOURCE: Field = Field { base: PayloadBase::NetworkHeader, offset: 12, length: 4 };
 const DESTINATION: Field = Field { base: PayloadBase::NetworkHeader, offset: 16, length: 4 };
@@ -80,22 +82,22 @@ struct Field {
     length: u32,
 }
 
-/// A set of the tables.
+/// An nftables set or map.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Set<'a> {
-    /// Addresses of a group's tasks.
+    /// Addresses of the tasks in a security group.
     Members(&'a str),
-    /// Names of the tasks' ports.
+    /// Names of the tasks' bridge ports.
     Ports,
-    /// Ports with the hardware address and the address that may come through them.
+    /// Ports with the source MAC and IP address that each may send from.
     Senders,
-    /// Ports with the address that is behind them.
+    /// Ports with the IP address behind each.
     Receivers,
-    /// Addresses of tasks with their chain for what reaches them.
+    /// Map from task address to ingress chain.
     Ingress,
-    /// Addresses of tasks with their chain for what they begin.
+    /// Map from task address to egress chain.
     Egress,
-    /// Addresses of the machines that may send VXLAN packets.
+    /// Addresses of the hosts that may send VXLAN packets.
     Peers,
 }
 
@@ -120,16 +122,16 @@ impl Set<'_> {
         }
     }
 
-    /// What `nft` takes the key for when it shows it: its numbers for names of interfaces, hardware addresses and addresses, six
-    /// bits each. The kernel does not look at it.
+    /// Returns the key type that `nft` uses for display: its six-bit codes for interface names, MAC addresses
+    /// and IP addresses, concatenated. The kernel ignores it.
     const fn key_type(&self) -> u32 {
         const INTERFACE: u32 = 41;
-        const HARDWARE: u32 = 9;
+        const MAC: u32 = 9;
         const ADDRESS: u32 = 7;
         match self {
             Self::Members(_) | Self::Ingress | Self::Egress | Self::Peers => ADDRESS,
             Self::Ports => INTERFACE,
-            Self::Senders => INTERFACE << 12 | HARDWARE << 6 | ADDRESS,
+            Self::Senders => INTERFACE << 12 | MAC << 6 | ADDRESS,
             Self::Receivers => INTERFACE << 6 | ADDRESS,
         }
     }
@@ -144,7 +146,7 @@ impl Set<'_> {
     }
 }
 
-/// Changes that happen all at once or not at all.
+/// A batch of nftables changes that is applied atomically.
 #[derive(Debug)]
 pub(crate) struct Transaction {
     table: CString,
@@ -156,111 +158,115 @@ pub(crate) struct Transaction {
 /// What a transaction adds to its table in the `ip` family, for comparison with the kernel's ruleset.
 #[derive(Debug, Default)]
 struct Contents {
-    /// By the name of the chain, with its terminating zero.
+    /// Rule counts by NUL-terminated chain name.
     rule_counts: BTreeMap<Vec<u8>, usize>,
-    /// Keys by the name of the set.
+    /// Keys by set name.
     elements: BTreeMap<CString, BTreeSet<Vec<u8>>>,
 }
 
-/// The expressions of a rule that is being written.
+/// The expression list of a rule under construction.
 type Expressions<P> = PushExprListAttrs<P>;
 
 impl Transaction {
-    /// Nothing yet, in the tables of this name.
+    /// Creates an empty transaction for the tables named `table`.
     pub(crate) fn new(table: &str) -> Self {
         let mut chained = Chained::new(0);
         chained.request().op_batch_begin_do(&batch_header());
-        Self { table: text(table), chained, changes: 0, contents: Contents::default() }
+        Self { table: c_string(table), chained, changes: 0, contents: Contents::default() }
     }
 
-    /// Makes the tables as they are without tasks, whatever was in them.
-    pub(super) fn begin_anew(&mut self) {
+    /// Replaces the tables with the base ruleset, which has no tasks.
+    pub(super) fn reset(&mut self) {
         for family in [INET, BRIDGE] {
-            self.empty_table(family);
+            self.recreate_table(family);
         }
         for set in [Set::Ports, Set::Senders, Set::Receivers, Set::Ingress, Set::Egress] {
-            self.make_set(set);
+            self.create_set(set);
         }
-        for (name, priority, end) in [("egress", 0, SOURCE), ("ingress", 1, DESTINATION)] {
+        for (name, priority, address_field) in [("egress", 0, SOURCE), ("ingress", 1, DESTINATION)] {
             self.base_chain(INET, name, (FORWARD, priority));
             self.rule(INET, name, |rule| accept(equals(connection(rule, CtKeys::Direction), &[1])));
             self.rule(INET, name, |rule| {
-                // Errors about a connection, such as that packets are too large.
+                // Accept related packets, such as ICMP "fragmentation needed" errors.
                 let related = [4_u32.to_ne_bytes(), [0; 4]];
                 let masked = mask(connection(rule, CtKeys::State), &related[0], &related[1]);
                 accept(differs(masked, &related[1]))
             });
-            self.rule(INET, name, |rule| lookup(load(rule, &end, Registers::Reg3200), name, Lookup::Verdict));
+            self.rule(INET, name, |rule| {
+                lookup(load(rule, &address_field, Registers::Reg3200), name, Lookup::Verdict)
+            });
         }
-        self.guard_ports();
+        self.add_port_rules();
     }
 
-    /// Who is behind a port of a task, and who is not.
-    fn guard_ports(&mut self) {
+    /// Adds the anti-spoofing rules for the tasks' ports.
+    fn add_port_rules(&mut self) {
         let (iif, oif) = (MetaKeys::Iifname, MetaKeys::Oifname);
-        self.base_chain(BRIDGE, "prerouting", (PREROUTING, EARLY));
+        self.base_chain(BRIDGE, "prerouting", (PREROUTING, EARLY_PRIORITY));
         self.rule(BRIDGE, "prerouting", |rule| {
             accept(lookup(meta(rule, iif, Registers::Reg3200), "ports", Lookup::Absent))
         });
         for (kind, source) in [(IPV4, SOURCE), (ARP, ARP_SOURCE)] {
             self.rule(BRIDGE, "prerouting", |rule| {
-                let rule = equals(load(rule, &KIND, Registers::Reg3200), &kind);
+                let rule = equals(load(rule, &ETHER_TYPE, Registers::Reg3200), &kind);
                 let rule = meta(rule, iif, Registers::Reg3200);
-                let rule = load(rule, &HARDWARE_SOURCE, Registers::Reg3204);
+                let rule = load(rule, &MAC_SOURCE, Registers::Reg3204);
                 accept(lookup(load(rule, &source, Registers::Reg3206), "senders", Lookup::Present))
             });
         }
         self.rule(BRIDGE, "prerouting", |rule| verdict(rule, VerdictCode::Drop));
-        self.base_chain(BRIDGE, "forward", (FORWARD, EARLY));
+        self.base_chain(BRIDGE, "forward", (FORWARD, EARLY_PRIORITY));
         self.rule(BRIDGE, "forward", |rule| {
             accept(lookup(meta(rule, oif, Registers::Reg3200), "ports", Lookup::Absent))
         });
-        self.rule(BRIDGE, "forward", |rule| accept(equals(load(rule, &KIND, Registers::Reg3200), &ARP)));
         self.rule(BRIDGE, "forward", |rule| {
-            let rule = equals(load(rule, &KIND, Registers::Reg3200), &IPV4);
+            accept(equals(load(rule, &ETHER_TYPE, Registers::Reg3200), &ARP))
+        });
+        self.rule(BRIDGE, "forward", |rule| {
+            let rule = equals(load(rule, &ETHER_TYPE, Registers::Reg3200), &IPV4);
             let rule = meta(rule, oif, Registers::Reg3200);
             accept(lookup(load(rule, &DESTINATION, Registers::Reg3204), "receivers", Lookup::Present))
         });
         self.rule(BRIDGE, "forward", |rule| verdict(rule, VerdictCode::Drop));
     }
 
-    /// A set for the members of a group.
+    /// Creates the set for the members of a security group.
     pub(super) fn set(&mut self, name: &str) {
-        self.make_set(Set::Members(name));
+        self.create_set(Set::Members(name));
     }
 
     pub(super) fn remove_set(&mut self, name: &str) {
-        let (table, name) = (self.table.clone(), text(name));
+        let (table, name) = (self.table.clone(), c_string(name));
         self.request().op_delset_do(&header(INET)).encode().push_table(&table).push_name(&name);
     }
 
-    /// A chain that lets through what one of its rules allows, and nothing else. It may be there with other rules.
+    /// Creates or replaces a chain that accepts the packets matching `rules` and drops all others.
     pub(super) fn chain(&mut self, name: &str, rules: &[Rule]) {
-        let (table, chain) = (self.table.clone(), text(name));
+        let (table, chain) = (self.table.clone(), c_string(name));
         let request = self.request().set_create().op_newchain_do(&header(INET));
         { request }.encode().push_table(&table).push_name(&chain);
-        // All rules of the chain.
+        // Without a handle, this deletes all rules of the chain.
         self.request().op_delrule_do(&header(INET)).encode().push_table(&table).push_chain(&chain);
         for rule in rules {
-            self.rule(INET, name, |expressions| accept(fits(expressions, rule)));
+            self.rule(INET, name, |expressions| accept(match_rule(expressions, rule)));
         }
         self.rule(INET, name, |rule| verdict(rule, VerdictCode::Drop));
     }
 
-    /// Removes a chain that nothing leads to any more.
+    /// Removes a chain that is no longer referenced.
     pub(super) fn remove_chain(&mut self, name: &str) {
-        let (table, chain) = (self.table.clone(), text(name));
+        let (table, chain) = (self.table.clone(), c_string(name));
         self.request().op_delrule_do(&header(INET)).encode().push_table(&table).push_chain(&chain);
         self.request().op_delchain_do(&header(INET)).encode().push_table(&table).push_name(&chain);
     }
 
-    /// Adds elements that are not there, in a map each with its chain.
+    /// Adds new elements to a set. For a map, each element includes its target chain.
     pub(super) fn add(
         &mut self,
         set: Set<'_>,
         elements: impl IntoIterator<Item = (Vec<u8>, Option<String>)>,
     ) {
-        let (table, name) = (self.table.clone(), text(set.name()));
+        let (table, name) = (self.table.clone(), c_string(set.name()));
         let elements: Vec<_> = elements.into_iter().collect();
         if set.family() == INET4 {
             let keys = elements.iter().map(|(key, _)| key.clone());
@@ -276,7 +282,8 @@ impl Transaction {
                     None => element.end_nested(),
                     Some(chain) => {
                         let verdict = element.nested_data().nested_verdict();
-                        let verdict = verdict.push_code(VerdictCode::Goto as u32).push_chain(&text(&chain));
+                        let verdict =
+                            verdict.push_code(VerdictCode::Goto as u32).push_chain(&c_string(&chain));
                         verdict.end_nested().end_nested().end_nested()
                     }
                 };
@@ -284,9 +291,9 @@ impl Transaction {
         }
     }
 
-    /// Removes elements that are there.
+    /// Removes existing elements from a set.
     pub(super) fn remove(&mut self, set: Set<'_>, keys: impl IntoIterator<Item = Vec<u8>>) {
-        let (table, name) = (self.table.clone(), text(set.name()));
+        let (table, name) = (self.table.clone(), c_string(set.name()));
         let mut keys = keys.into_iter().peekable();
         while keys.peek().is_some() {
             let mut request = self.request().op_delsetelem_do(&header(set.family()));
@@ -297,10 +304,11 @@ impl Transaction {
         }
     }
 
-    /// Carries it out in the network namespace of this thread.
+    /// Applies the transaction in the network namespace of this thread.
     ///
     /// # Errors
-    /// What the kernel says; then nothing has changed.
+    ///
+    /// Returns the kernel's error, in which case nothing has changed.
     pub(crate) fn commit(mut self) -> io::Result<()> {
         if self.changes == 0 {
             return Ok(());
@@ -308,11 +316,11 @@ impl Transaction {
         self.chained.request().op_batch_end_do(&batch_header());
         let mut messages = self.chained.finalize().buf().clone();
         acknowledge_only(&mut messages, self.changes);
-        let socket = say(&messages)?;
+        let socket = send_messages(&messages)?;
         let mut buffer = vec![0; RECEIVE_BYTES];
         loop {
             let received = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
-            for (number, code) in answers(buffer.get(..received).unwrap_or_default()) {
+            for (number, code) in acks(buffer.get(..received).unwrap_or_default()) {
                 if code != 0 {
                     return Err(io::Error::from_raw_os_error(-code));
                 }
@@ -333,40 +341,40 @@ impl Transaction {
         self.request().set_create().op_newtable_do(&header(family)).encode().push_name(&table);
     }
 
-    /// Makes the table, without anything in it.
-    fn empty_table(&mut self, family: u8) {
+    /// Replaces the table with an empty one.
+    fn recreate_table(&mut self, family: u8) {
         self.remove_table(family);
         self.table(family);
     }
 
     /// Removes the table if it exists.
     fn remove_table(&mut self, family: u8) {
-        // A table must be there to be removed.
+        // Create the table first, because deleting a missing table fails.
         self.table(family);
         let table = self.table.clone();
         self.request().op_deltable_do(&header(family)).encode().push_name(&table);
     }
 
-    fn make_set(&mut self, set: Set<'_>) {
-        let (table, name, id) = (self.table.clone(), text(set.name()), self.changes);
+    fn create_set(&mut self, set: Set<'_>) {
+        let (table, name, id) = (self.table.clone(), c_string(set.name()), self.changes);
         let mut request = self.request().set_create().op_newset_do(&header(set.family()));
-        let made = request.encode().push_table(&table).push_name(&name).push_id(id);
-        let made = made.push_key_type(set.key_type()).push_key_len(set.key_bytes());
+        let attributes = request.encode().push_table(&table).push_name(&name).push_id(id);
+        let attributes = attributes.push_key_type(set.key_type()).push_key_len(set.key_bytes());
         if matches!(set, Set::Ingress | Set::Egress) {
-            made.push_flags(SetFlags::Map as u32).push_data_type(VERDICTS);
+            attributes.push_flags(SetFlags::Map as u32).push_data_type(VERDICT_DATA_TYPE);
         }
     }
 
-    fn base_chain(&mut self, family: u8, name: &str, at: (u32, i32)) {
-        self.typed_chain(family, name, c"filter", at);
+    fn base_chain(&mut self, family: u8, name: &str, hook: (u32, i32)) {
+        self.typed_chain(family, name, c"filter", hook);
     }
 
     fn typed_chain(&mut self, family: u8, name: &str, kind: &CStr, (hook, priority): (u32, i32)) {
-        let (table, chain) = (self.table.clone(), text(name));
+        let (table, chain) = (self.table.clone(), c_string(name));
         let mut request = self.request().set_create().op_newchain_do(&header(family));
-        let made = request.encode().push_table(&table).push_name(&chain).push_type(kind);
-        let made = made.push_policy(VerdictCode::Accept as u32);
-        made.nested_hook().push_num(hook).push_priority(priority);
+        let attributes = request.encode().push_table(&table).push_name(&chain).push_type(kind);
+        let attributes = attributes.push_policy(VerdictCode::Accept as u32);
+        attributes.nested_hook().push_num(hook).push_priority(priority);
     }
 
     fn rule(
@@ -385,7 +393,7 @@ impl Transaction {
         chain: &str,
         write: impl FnOnce(Expressions<&mut Vec<u8>>) -> Expressions<&mut Vec<u8>>,
     ) {
-        let (table, chain) = (self.table.clone(), text(chain));
+        let (table, chain) = (self.table.clone(), c_string(chain));
         if family == INET4 {
             *self.contents.rule_counts.entry(chain.to_bytes_with_nul().to_vec()).or_default() += 1;
         }
@@ -398,8 +406,8 @@ impl Transaction {
     }
 }
 
-/// Whether a packet is what a rule allows.
-fn fits<P: Pusher>(expressions: Expressions<P>, rule: &Rule) -> Expressions<P> {
+/// Appends the expressions that match the packets allowed by `rule`.
+fn match_rule<P: Pusher>(expressions: Expressions<P>, rule: &Rule) -> Expressions<P> {
     let register = Registers::Reg3200;
     let protocol =
         |expressions, number: u8| equals(meta(expressions, MetaKeys::L4Proto, register), &[number]);
@@ -418,19 +426,22 @@ fn fits<P: Pusher>(expressions: Expressions<P>, rule: &Rule) -> Expressions<P> {
             range.nested_to_data().push_value(&last.to_be_bytes()).end_nested().end_nested().end_nested()
         }
     };
-    let end = if rule.is_egress { DESTINATION } else { SOURCE };
+    let address_field = if rule.is_egress { DESTINATION } else { SOURCE };
     match &rule.peer {
         TrafficPeer::Addresses(_, 0) => expressions,
         TrafficPeer::Addresses(first, prefix) => {
             let bits = u32::MAX.checked_shl(32 - u32::from(*prefix)).unwrap_or_default();
-            let masked = mask(load(expressions, &end, Registers::Reg3200), &bits.to_be_bytes(), &[0; 4]);
+            let masked =
+                mask(load(expressions, &address_field, Registers::Reg3200), &bits.to_be_bytes(), &[0; 4]);
             equals(masked, &first.octets())
         }
-        TrafficPeer::Group(id) => lookup(load(expressions, &end, Registers::Reg3200), id, Lookup::Present),
+        TrafficPeer::Group(id) => {
+            lookup(load(expressions, &address_field, Registers::Reg3200), id, Lookup::Present)
+        }
     }
 }
 
-/// Part of a packet into a register.
+/// Loads a packet field into a register.
 fn load<P: Pusher>(list: Expressions<P>, field: &Field, register: Registers) -> Expressions<P> {
     let payload = list.nested_elem().nested_data_payload().push_dreg(register as u32);
     let payload = payload.push_base(field.base as u32).push_offset(field.offset).push_len(field.length);
@@ -442,17 +453,18 @@ fn meta<P: Pusher>(list: Expressions<P>, key: MetaKeys, register: Registers) -> 
     meta.end_nested().end_nested()
 }
 
-/// Something about the packet's connection into the first register.
+/// Loads a conntrack property into the first register.
 fn connection<P: Pusher>(list: Expressions<P>, key: CtKeys) -> Expressions<P> {
     let connection = list.nested_elem().nested_data_ct().push_dreg(Registers::Reg3200 as u32);
     connection.push_key(key as u32).end_nested().end_nested()
 }
 
-/// Keeps some bits of the first register and turns others over.
-fn mask<P: Pusher>(list: Expressions<P>, kept: &[u8; 4], turned: &[u8; 4]) -> Expressions<P> {
+/// Applies a bitwise AND and then an XOR to the first register.
+fn mask<P: Pusher>(list: Expressions<P>, and_mask: &[u8; 4], xor_mask: &[u8; 4]) -> Expressions<P> {
     let register = Registers::Reg3200 as u32;
     let mask = list.nested_elem().nested_data_bitwise().push_sreg(register).push_dreg(register).push_len(4);
-    let mask = mask.nested_mask().push_value(kept).end_nested().nested_xor().push_value(turned).end_nested();
+    let mask =
+        mask.nested_mask().push_value(and_mask).end_nested().nested_xor().push_value(xor_mask).end_nested();
     mask.end_nested().end_nested()
 }
 
@@ -464,30 +476,34 @@ fn differs<P: Pusher>(list: Expressions<P>, value: &[u8]) -> Expressions<P> {
     compare(list, CmpOps::Neq, value)
 }
 
-/// The first register with a value.
-fn compare<P: Pusher>(list: Expressions<P>, how: CmpOps, value: &[u8]) -> Expressions<P> {
+/// Compares the first register with a value.
+fn compare<P: Pusher>(list: Expressions<P>, operation: CmpOps, value: &[u8]) -> Expressions<P> {
     let compared = list.nested_elem().nested_data_cmp().push_sreg(Registers::Reg3200 as u32);
-    let compared = compared.push_op(how as u32).nested_data().push_value(value).end_nested();
+    let compared = compared.push_op(operation as u32).nested_data().push_value(value).end_nested();
     compared.end_nested().end_nested()
 }
 
-/// What is asked of a set about the registers from the first one on.
+/// The kind of set lookup. The key starts at the first register.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lookup {
     Present,
     Absent,
-    /// Go where it leads.
+    /// Applies the verdict that the map holds for the key.
     Verdict,
 }
 
-fn lookup<P: Pusher>(list: Expressions<P>, set: &str, how: Lookup) -> Expressions<P> {
-    let mut found = list.nested_elem().nested_data_lookup().push_set(&text(set));
-    push_register(found.as_vec_mut(), LOOKUP_SOURCE, Registers::Reg3200);
-    if how == Lookup::Verdict {
-        push_register(found.as_vec_mut(), LOOKUP_TARGET, Registers::RegVerdict);
+fn lookup<P: Pusher>(list: Expressions<P>, set: &str, operation: Lookup) -> Expressions<P> {
+    let mut expression = list.nested_elem().nested_data_lookup().push_set(&c_string(set));
+    push_register(expression.as_vec_mut(), LOOKUP_SOURCE, Registers::Reg3200);
+    if operation == Lookup::Verdict {
+        push_register(expression.as_vec_mut(), LOOKUP_TARGET, Registers::RegVerdict);
     }
-    let found = if how == Lookup::Absent { found.push_flags(LookupFlags::Invert as u32) } else { found };
-    found.end_nested().end_nested()
+    let expression = if operation == Lookup::Absent {
+        expression.push_flags(LookupFlags::Invert as u32)
+    } else {
+        expression
+    };
+    expression.end_nested().end_nested()
 }
 
 fn push_register(attributes: &mut Vec<u8>, kind: u16, register: Registers) {
@@ -515,60 +531,61 @@ fn header(family: u8) -> Nfgenmsg {
     Nfgenmsg { nfgen_family: family, ..Nfgenmsg::default() }
 }
 
-/// Names are ours: none has a zero in it.
-fn text(name: &str) -> CString {
+/// Converts a name to a C string. All names are generated internally and contain no NUL.
+fn c_string(name: &str) -> CString {
     CString::new(name).unwrap_or_default()
 }
 
-/// Asks the kernel to answer to the change of this number and to errors only: thousands of answers would not fit its queue.
+/// Requests an acknowledgement only for message `number`, because thousands of them would overflow the
+/// socket's queue. Errors are always reported.
 fn acknowledge_only(messages: &mut [u8], number: u32) {
     let mut rest = messages;
     while let Some(bytes) = rest.get(..size_of::<Nlmsghdr>()) {
         let Nlmsghdr { len, flags, seq, .. } = *Nlmsghdr::from_slice(bytes);
         if seq != number
-            && let Some(asked) = rest.get_mut(6..8)
+            && let Some(flag_bytes) = rest.get_mut(6..8)
         {
-            asked.copy_from_slice(&(flags & !ACKNOWLEDGE).to_ne_bytes());
+            flag_bytes.copy_from_slice(&(flags & !ACKNOWLEDGE).to_ne_bytes());
         }
-        rest = rest.split_at_mut_checked(whole(len)).map(|(_, rest)| rest).unwrap_or_default();
+        rest = rest.split_at_mut_checked(aligned_length(len)).map(|(_, rest)| rest).unwrap_or_default();
     }
 }
 
-/// Sends messages to the kernel, whose answers come through the socket.
-fn say(messages: &[u8]) -> io::Result<OwnedFd> {
+/// Sends messages to the kernel and returns the socket on which it responds.
+fn send_messages(messages: &[u8]) -> io::Result<OwnedFd> {
     let (kind, protocol) = (SockType::Raw, SockProtocol::NetlinkNetFilter);
     let socket = socket(AddressFamily::Netlink, kind, SockFlag::SOCK_CLOEXEC, protocol)?;
     setsockopt(&socket, sockopt::SndBufForce, &(messages.len() + RECEIVE_BYTES))?;
-    let deadline = TimeVal::seconds(i64::try_from(DEADLINE.as_secs()).unwrap_or_default());
-    setsockopt(&socket, sockopt::ReceiveTimeout, &deadline)?;
+    let timeout = TimeVal::seconds(i64::try_from(RECEIVE_TIMEOUT.as_secs()).unwrap_or_default());
+    setsockopt(&socket, sockopt::ReceiveTimeout, &timeout)?;
     send(socket.as_raw_fd(), messages, MsgFlags::empty())?;
     Ok(socket)
 }
 
-/// The numbers of changes that were answered, each with the error, or 0.
-fn answers(received: &[u8]) -> Vec<(u32, i32)> {
-    let answers = messages(received).into_iter().filter(|(kind, ..)| *kind == ANSWER);
+/// Returns the sequence number and error code (0 for success) of each acknowledgement.
+fn acks(received: &[u8]) -> Vec<(u32, i32)> {
+    let answers = messages(received).into_iter().filter(|(kind, ..)| *kind == MESSAGE_ERROR);
     answers.map(|(_, number, payload)| (number, code(payload))).collect()
 }
 
-/// The error that an answer begins with, or 0.
+/// Returns the error code at the start of an acknowledgement, or 0.
 fn code(payload: &[u8]) -> i32 {
     payload.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code))
 }
 
-/// What the kernel has said: each message with its kind and the number of what it answers.
+/// Splits received bytes into messages, as (type, sequence number, payload).
 fn messages(received: &[u8]) -> Vec<(u16, u32, &[u8])> {
     let (mut messages, mut rest) = (Vec::new(), received);
     while let Some(header) = rest.get(..size_of::<Nlmsghdr>()) {
         let Nlmsghdr { len, r#type, seq, .. } = *Nlmsghdr::from_slice(header);
-        let (message, others) = rest.split_at(whole(len).min(rest.len()));
+        let (message, remainder) = rest.split_at(aligned_length(len).min(rest.len()));
         messages.push((r#type, seq, message.get(header.len()..).unwrap_or_default()));
-        rest = others;
+        rest = remainder;
     }
     messages
 }
 
-/// Bytes from the beginning of a message to that of the next one.
-fn whole(length: u32) -> usize {
+/// Returns the length of a message including its alignment padding.
+fn aligned_length(length: u32) -> usize {
     (length as usize).next_multiple_of(4).max(size_of::<Nlmsghdr>())
 }

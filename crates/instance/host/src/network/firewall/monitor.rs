@@ -19,7 +19,8 @@ pub struct FirewallMonitor {
 }
 
 impl FirewallMonitor {
-    /// Checks the `expected` rules at once, and then periodically. It has a thread of its own because the checks block.
+    /// Checks the `expected` rules immediately and then periodically, on a dedicated thread because the
+    /// checks block.
     pub(crate) fn start(expected: impl Fn() -> Vec<RuleGroup> + Send + 'static) -> Self {
         let (stop, stopped) = mpsc::channel();
         let run = move || {
@@ -27,7 +28,7 @@ impl FirewallMonitor {
             loop {
                 let errors = repair(&expected);
                 for error in errors.difference(&logged) {
-                    tracing::warn!(error, "the host's firewall cannot be repaired; retrying");
+                    tracing::warn!(error, "failed to repair the host's firewall; retrying");
                 }
                 logged = errors;
                 if stopped.recv_timeout(CHECK_INTERVAL) != Err(RecvTimeoutError::Timeout) {
@@ -44,7 +45,7 @@ impl FirewallMonitor {
 
 /// Installs the groups that are missing, and returns the errors.
 fn repair(expected: impl Fn() -> Vec<RuleGroup>) -> BTreeSet<String> {
-    let _changing = CHANGES.lock();
+    let _guard = CHANGES.lock();
     let (mut restored, mut errors) = (Vec::new(), BTreeSet::new());
     for group in expected() {
         let repaired = match group.is_installed() {

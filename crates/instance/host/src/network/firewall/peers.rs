@@ -1,7 +1,7 @@
-//! The machines that may send VXLAN packets to a task network.
+//! The hosts that may send VXLAN packets to a task network.
 //!
-//! The list is kept in the state directory, one address per line, so that the filter can be restored before a restarted agent
-//! reaches a master.
+//! The list is stored in the state directory, one address per line, so that the filter can be restored before
+//! a restarted agent reaches a master.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ use crate::NetworkError;
 use crate::network::BridgeConfig;
 use crate::network::interface;
 
-/// Replaces the list of a network, and its filter.
+/// Replaces a network's peer list and its filter.
 pub(in crate::network) async fn update(
     config: BridgeConfig,
     network: Ipv4Net,
@@ -30,7 +30,7 @@ pub(in crate::network) async fn update(
     .await
 }
 
-/// The filter of a network; `None` if it has no list.
+/// Loads a network's filter, or returns `None` if it has no peer list.
 pub(super) fn load(config: &BridgeConfig, network: Ipv4Net) -> Option<RuleGroup> {
     let text = fs::read_to_string(path(config, network)).ok()?;
     let peers = text.lines().filter_map(|line| line.parse().ok()).collect();

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use barque_runtime::{Interface, TaskKey, TaskNetwork};
 
 use super::{FirewallStatus, check_firewall};
-use crate::netns::inside;
-use crate::network::stage::{
-    Place, State, has_iptables, has_nft_and_ip, is_possible, lay_wire, setup_failed,
+use crate::netns::run_in_netns_of;
+use crate::network::testing::{
+    Netns, StateDir, create_link, has_iptables, has_nft_and_ip, has_root, setup_failed,
 };
 use crate::network::{Attachment, Bridge, BridgeConfig, TaskNetworks};
 
@@ -26,51 +26,51 @@ const CONTAINER: Ipv4Addr = Ipv4Addr::new(10, 177, 0, 4);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn is_supported() -> bool {
-    is_possible() && has_iptables() && has_nft_and_ip()
+    has_root() && has_iptables() && has_nft_and_ip()
 }
 
 /// Runs a shell script in a namespace and returns its output.
-async fn shell(place: &Place, script: &str) -> String {
+async fn shell(netns: &Netns, script: &str) -> String {
     let mut command = Command::new("sh");
     command.args(["-ec", script]);
     let run = move || async move { command.output().map_err(setup_failed) };
-    let output = inside(place.pid(), run).await.unwrap();
+    let output = run_in_netns_of(netns.pid(), run).await.unwrap();
     assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-async fn bind(place: &Place, address: Ipv4Addr) -> UdpSocket {
+async fn bind(netns: &Netns, address: Ipv4Addr) -> UdpSocket {
     let bind = move || async move { UdpSocket::bind((address, 0)).map_err(setup_failed) };
-    let socket = inside(place.pid(), bind).await.unwrap();
+    let socket = run_in_netns_of(netns.pid(), bind).await.unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
 }
 
-async fn wait_until(what: &str, condition: impl AsyncFn() -> bool) {
+async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {description}");
         // polls: the monitor does not signal its repairs.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
-/// A machine with the networking part of an agent.
+/// A host with the networking part of an agent.
 struct Host {
     agent: Option<Arc<TaskNetworks>>,
     config: BridgeConfig,
-    place: Place,
-    _state: State,
+    netns: Netns,
+    _state: StateDir,
 }
 
 impl Host {
-    /// Two hosts on one link, at [`HOST`] and [`PEER`]. No agent runs yet.
+    /// Creates two hosts on one link, at [`HOST`] and [`PEER`], without agents.
     async fn pair() -> [Self; 2] {
-        let hosts = [State::make(), State::make()].map(|state| {
+        let hosts = [StateDir::new(), StateDir::new()].map(|state| {
             let config = BridgeConfig { state: state.path().to_owned(), ..BridgeConfig::default() };
-            Self { agent: None, config, place: Place::make(), _state: state }
+            Self { agent: None, config, netns: Netns::new(), _state: state }
         });
-        lay_wire(hosts[0].place.pid(), hosts[1].place.pid()).await;
+        create_link(hosts[0].netns.pid(), hosts[1].netns.pid()).await;
         for (host, address) in hosts.iter().zip([HOST, PEER]) {
             host.shell(&format!(
                 "ip address add {address}/24 dev wire; ip link set wire up; ip link set lo up"
@@ -81,7 +81,7 @@ impl Host {
     }
 
     async fn shell(&self, script: &str) -> String {
-        shell(&self.place, script).await
+        shell(&self.netns, script).await
     }
 
     async fn start_agent(&mut self) {
@@ -89,43 +89,45 @@ impl Host {
         let open = move || async move {
             Ok(TaskNetworks::open(config.state.clone(), config, BTreeMap::new()).await)
         };
-        self.agent = Some(Arc::new(inside(self.place.pid(), open).await.unwrap()));
+        self.agent = Some(Arc::new(run_in_netns_of(self.netns.pid(), open).await.unwrap()));
     }
 
-    /// Delivers a master's list of machines.
-    async fn join(&self, machines: &[Ipv4Addr]) {
+    /// Delivers a master's list of hosts.
+    async fn join(&self, hosts: &[Ipv4Addr]) {
         let agent = self.agent.clone().unwrap();
-        let network = TaskNetwork { first: NETWORK, prefix: 16, machines: machines.to_vec() };
-        inside(self.place.pid(), move || async move { agent.join(&network).await }).await.unwrap();
+        let network = TaskNetwork { address: NETWORK, prefix: 16, hosts: hosts.to_vec() };
+        run_in_netns_of(self.netns.pid(), move || async move { agent.join_network(&network).await })
+            .await
+            .unwrap();
     }
 
     /// Starts a task in network mode `awsvpc`.
-    async fn start_task(&self, address: Ipv4Addr) -> Place {
-        let (agent, task) = (self.agent.clone().unwrap(), Place::make());
+    async fn start_task(&self, address: Ipv4Addr) -> Netns {
+        let (agent, task) = (self.agent.clone().unwrap(), Netns::new());
         let interface = Interface { address, network: NETWORK, prefix: 16 };
         let (attachment, pid) = (Attachment { interface, security_groups: Vec::new() }, task.pid());
         let connect =
             move || async move { agent.connect(&TaskKey("task".to_owned()), attachment, pid).await };
-        inside(self.place.pid(), connect).await.unwrap();
+        run_in_netns_of(self.netns.pid(), connect).await.unwrap();
         task
     }
 
     /// Starts a container in network mode `bridge`, at [`CONTAINER`].
-    async fn start_container(&self) -> Place {
-        let container = Place::make();
+    async fn start_container(&self) -> Netns {
+        let container = Netns::new();
         let (bridge, pid) = (Bridge::new(self.config.clone()), container.pid());
         let connect = move || async move { bridge.connect(pid, "container", Some(CONTAINER)).await };
-        inside(self.place.pid(), connect).await.unwrap();
+        run_in_netns_of(self.netns.pid(), connect).await.unwrap();
         container
     }
 
     async fn status(&self) -> FirewallStatus {
         let config = self.config.clone();
         let check = move || async move { check_firewall(&config).map_err(setup_failed) };
-        inside(self.place.pid(), check).await.unwrap()
+        run_in_netns_of(self.netns.pid(), check).await.unwrap()
     }
 
-    /// The tables as `nft` prints them, sorted.
+    /// Returns the tables as `nft` prints them, sorted.
     async fn ruleset(&self) -> Vec<String> {
         let text = self.shell("nft list ruleset").await;
         let mut tables: Vec<String> = text.split_inclusive("\n}\n").map(str::to_owned).collect();

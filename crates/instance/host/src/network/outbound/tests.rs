@@ -1,4 +1,4 @@
-//! A container asks the world, through a machine that passes nothing on by itself.
+//! Tests outbound traffic through a host that drops forwarded packets by default.
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
@@ -9,38 +9,38 @@ use ipnet::Ipv4Net;
 use rtnetlink::LinkUnspec;
 
 use crate::NetworkError;
-use crate::netns::{index, inside, netlink, set};
+use crate::netns::{link_index, netlink, run_in_netns_of, set_link};
 use crate::network::Bridge;
 use crate::network::BridgeConfig;
-use crate::network::stage::setup_failed;
-use crate::network::stage::{Place, State, WIRE, has_iptables, is_possible, lay_wire};
+use crate::network::testing::setup_failed;
+use crate::network::testing::{LINK, Netns, StateDir, create_link, has_iptables, has_root};
 
-const MACHINE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
-const WORLD: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 2);
+const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+const EXTERNAL: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 2);
 const CONTAINER: Ipv4Addr = Ipv4Addr::new(10, 192, 0, 4);
 const BRIDGE: &str = "barque9";
-/// What Docker does to a firewall, as far as it matters here.
+/// The relevant firewall changes that Docker makes.
 const DOCKER: [&str; 4] =
     ["-P FORWARD DROP", "-N DOCKER-USER", "-A DOCKER-USER -j RETURN", "-I FORWARD -j DOCKER-USER"];
 
-fn iptables(words: &str) -> Result<String, NetworkError> {
-    let output = Command::new("iptables").args(words.split(' ')).output().map_err(setup_failed)?;
+fn iptables(arguments: &str) -> Result<String, NetworkError> {
+    let output = Command::new("iptables").args(arguments.split(' ')).output().map_err(setup_failed)?;
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-async fn lay_hold_of_wire(address: Ipv4Addr) -> Result<(), NetworkError> {
+async fn configure_link(address: Ipv4Addr) -> Result<(), NetworkError> {
     let handle = netlink()?;
-    let wire = index(&handle, WIRE).await?.unwrap();
-    handle.address().add(wire, IpAddr::V4(address), 24).execute().await.map_err(setup_failed)?;
-    set(&handle, LinkUnspec::new_with_index(wire).up()).await
+    let link = link_index(&handle, LINK).await?.unwrap();
+    handle.address().add(link, IpAddr::V4(address), 24).execute().await.map_err(setup_failed)?;
+    set_link(&handle, LinkUnspec::new_with_index(link).up()).await
 }
 
-/// Connects a container as an agent does, after another agent that is gone. Gives the rules of the firewall.
+/// Connects a container twice, as an agent and its successor would, and returns the firewall rules.
 async fn set_up(container: u32, firewall: &[&str], state: PathBuf) -> Result<String, NetworkError> {
-    lay_hold_of_wire(MACHINE).await?;
-    for words in firewall {
-        iptables(words)?;
+    configure_link(HOST).await?;
+    for arguments in firewall {
+        iptables(arguments)?;
     }
     for _agent in 0..2 {
         let config = BridgeConfig {
@@ -55,38 +55,38 @@ async fn set_up(container: u32, firewall: &[&str], state: PathBuf) -> Result<Str
     iptables("-S")
 }
 
-/// The world hears the machine, and the container hears the answer.
+/// Checks that outbound traffic is masqueraded and that the reply reaches the container.
 async fn check(firewall: &'static [&'static str], chain: &str) {
-    let (world, machine, container, state) = (Place::make(), Place::make(), Place::make(), State::make());
-    lay_wire(machine.pid(), world.pid()).await;
+    let (external, host, container, state) = (Netns::new(), Netns::new(), Netns::new(), StateDir::new());
+    create_link(host.pid(), external.pid()).await;
     let (pid, path) = (container.pid(), state.path().to_owned());
-    let rules = inside(machine.pid(), move || set_up(pid, firewall, path)).await.unwrap();
+    let rules = run_in_netns_of(host.pid(), move || set_up(pid, firewall, path)).await.unwrap();
     for direction in ["-i", "-o"] {
         let rule = format!("-A {chain} {direction} {BRIDGE} ");
         assert_eq!(rules.matches(&rule).count(), 1, "{rule}: {rules}");
     }
     let bind = |address| move || async move { UdpSocket::bind((address, 7)).map_err(setup_failed) };
-    inside(world.pid(), || lay_hold_of_wire(WORLD)).await.unwrap();
-    let there = inside(world.pid(), bind(WORLD)).await.unwrap();
-    let here = inside(container.pid(), bind(CONTAINER)).await.unwrap();
-    for socket in [&here, &there] {
+    run_in_netns_of(external.pid(), || configure_link(EXTERNAL)).await.unwrap();
+    let server = run_in_netns_of(external.pid(), bind(EXTERNAL)).await.unwrap();
+    let client = run_in_netns_of(container.pid(), bind(CONTAINER)).await.unwrap();
+    for socket in [&client, &server] {
         socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     }
-    here.send_to(b"hello", (WORLD, 7)).unwrap();
-    let mut heard = [0; 16];
-    let (length, from) = there.recv_from(&mut heard).unwrap();
-    assert_eq!((&heard[..length], from.ip()), (&b"hello"[..], IpAddr::V4(MACHINE)));
-    there.send_to(b"ahoy", from).unwrap();
-    let (length, _) = here.recv_from(&mut heard).unwrap();
-    assert_eq!(&heard[..length], b"ahoy");
+    client.send_to(b"hello", (EXTERNAL, 7)).unwrap();
+    let mut buffer = [0; 16];
+    let (length, from) = server.recv_from(&mut buffer).unwrap();
+    assert_eq!((&buffer[..length], from.ip()), (&b"hello"[..], IpAddr::V4(HOST)));
+    server.send_to(b"ahoy", from).unwrap();
+    let (length, _) = client.recv_from(&mut buffer).unwrap();
+    assert_eq!(&buffer[..length], b"ahoy");
 }
 
 #[tokio::test]
-async fn containers_reach_the_world_through_a_machine_that_passes_nothing_on() {
-    if !is_possible() {
+async fn outbound_works_when_forwarding_is_dropped_by_default() {
+    if !has_root() {
         return;
     }
-    super::masquerades().unwrap();
+    super::probe_masquerade().unwrap();
     if !has_iptables() {
         return;
     }

@@ -1,4 +1,4 @@
-//! Something that speaks CloudWatch Logs as far as the driver does, keeps to its limits, and fails as it is told.
+//! A fake CloudWatch Logs endpoint that enforces the API's limits and injects faults.
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -9,21 +9,21 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-/// What happens to a `PutLogEvents` instead of an answer.
+/// A fault injected into a `PutLogEvents` call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     Throttle,
-    Broken,
-    /// The connection ends, and nothing is taken.
+    ServerError,
+    /// Closes the connection without storing the events.
     CutBefore,
-    /// The events are taken, and the connection ends.
+    /// Stores the events and closes the connection without responding.
     CutAfter,
 }
 
 #[derive(Default)]
 struct Store {
     faults: VecDeque<Fault>,
-    /// By group and stream.
+    /// Events by group and stream.
     groups: BTreeMap<String, BTreeMap<String, Vec<String>>>,
 }
 
@@ -43,7 +43,7 @@ impl Endpoint {
         let server = tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                // One caller after the other is enough.
+                // Serving one connection at a time is sufficient.
                 serve(stream, &shared).await;
             }
         });
@@ -59,7 +59,7 @@ impl Endpoint {
     }
 }
 
-/// Answers one connection until it ends or is cut.
+/// Serves one connection until it is closed.
 async fn serve(stream: TcpStream, store: &Mutex<Store>) {
     let mut stream = BufReader::new(stream);
     loop {
@@ -79,26 +79,26 @@ async fn serve(stream: TcpStream, store: &Mutex<Store>) {
         let mut body = vec![0; headers["content-length"].parse().unwrap()];
         stream.read_exact(&mut body).await.unwrap();
         let operation = headers["x-amz-target"].trim_start_matches("Logs_20140328.");
-        let Some((status, answer)) =
-            answer(operation, &serde_json::from_slice(&body).unwrap(), &mut store.lock())
+        let Some((status, response)) =
+            respond(operation, &serde_json::from_slice(&body).unwrap(), &mut store.lock())
         else {
             return;
         };
-        let text = answer.to_string();
+        let text = response.to_string();
         let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n", text.len());
         stream.write_all((head + &text).as_bytes()).await.unwrap();
     }
 }
 
-/// Status and body; `None` cuts the connection.
-fn answer(operation: &str, input: &Value, store: &mut Store) -> Option<(u16, Value)> {
-    let refuse = |status, kind: &str| Some((status, json!({ "__type": kind, "message": "no" })));
+/// Returns the status and body of the response, or `None` to close the connection.
+fn respond(operation: &str, input: &Value, store: &mut Store) -> Option<(u16, Value)> {
+    let reject = |status, kind: &str| Some((status, json!({ "__type": kind, "message": "no" })));
     let group = input["logGroupName"].as_str().unwrap().to_owned();
     let stream = input["logStreamName"].as_str().unwrap_or_default().to_owned();
     let fault = if operation == "PutLogEvents" { store.faults.pop_front() } else { None };
     match fault {
-        Some(Fault::Throttle) => return refuse(400, "ThrottlingException"),
-        Some(Fault::Broken) => return Some((503, json!("out of order"))),
+        Some(Fault::Throttle) => return reject(400, "ThrottlingException"),
+        Some(Fault::ServerError) => return Some((503, json!("out of order"))),
         Some(Fault::CutBefore) => return None,
         Some(Fault::CutAfter) | None => {}
     }
@@ -107,33 +107,33 @@ fn answer(operation: &str, input: &Value, store: &mut Store) -> Option<(u16, Val
         return Some((200, json!({})));
     }
     if stream.is_empty() {
-        return refuse(400, "InvalidParameterException");
+        return reject(400, "InvalidParameterException");
     }
     let Some(streams) = store.groups.get_mut(&group) else {
-        return refuse(400, "com.amazonaws.logs#ResourceNotFoundException");
+        return reject(400, "com.amazonaws.logs#ResourceNotFoundException");
     };
     if operation == "CreateLogStream" {
         if streams.contains_key(&stream) {
-            return refuse(400, "ResourceAlreadyExistsException");
+            return reject(400, "ResourceAlreadyExistsException");
         }
         streams.insert(stream, Vec::new());
         return Some((200, json!({})));
     }
     let Some(events) = streams.get_mut(&stream) else {
-        return refuse(400, "ResourceNotFoundException");
+        return reject(400, "ResourceNotFoundException");
     };
-    let given = input["logEvents"].as_array().unwrap();
+    let batch = input["logEvents"].as_array().unwrap();
     let texts: Vec<String> =
-        given.iter().map(|event| event["message"].as_str().unwrap().to_owned()).collect();
-    let times: Vec<u64> = given.iter().map(|event| event["timestamp"].as_u64().unwrap()).collect();
+        batch.iter().map(|event| event["message"].as_str().unwrap().to_owned()).collect();
+    let times: Vec<u64> = batch.iter().map(|event| event["timestamp"].as_u64().unwrap()).collect();
     let bytes: usize = texts.iter().map(|text| text.len() + 26).sum();
-    let is_right = (1..=10_000).contains(&given.len())
+    let is_valid = (1..=10_000).contains(&batch.len())
         && bytes <= 1_048_576
         && texts.iter().all(|text| (1..=262_144 - 26).contains(&text.len()))
         && times.is_sorted()
         && times[times.len() - 1] - times[0] <= 24 * 60 * 60 * 1000;
-    if !is_right {
-        return refuse(400, "InvalidParameterException");
+    if !is_valid {
+        return reject(400, "InvalidParameterException");
     }
     events.extend(texts);
     (fault != Some(Fault::CutAfter)).then(|| (200, json!({})))

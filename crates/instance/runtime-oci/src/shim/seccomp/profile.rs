@@ -72,7 +72,7 @@ const COMMUNICATION: &str = "
     ipc msgget msgctl msgsnd msgrcv semget semctl semop semtimedop semtimedop_time64 shmget shmctl shmat shmdt
     mq_open mq_unlink mq_notify mq_getsetattr mq_timedsend mq_timedsend_time64 mq_timedreceive mq_timedreceive_time64";
 
-/// What each capability adds.
+/// Additional system calls allowed by each capability.
 const BY_CAPABILITY: [(&str, &str); 14] = [
     ("CAP_BPF", "bpf"),
     ("CAP_DAC_READ_SEARCH", "open_by_handle_at"),
@@ -106,7 +106,7 @@ const NAMESPACE_FLAGS: i32 = libc::CLONE_NEWCGROUP
 /// `PER_LINUX` and `PER_LINUX32`, each with and without `UNAME26`, and the value that only queries.
 const PERSONALITIES: [u32; 5] = [0, 8, 0x2_0000, 0x2_0008, u32::MAX];
 
-/// The system calls that are allowed with any arguments.
+/// Returns the system calls that are allowed with any arguments.
 pub(super) fn allowed(capabilities: &[&str]) -> BTreeSet<&'static str> {
     let added = BY_CAPABILITY.iter().filter(|(capability, _)| capabilities.contains(capability));
     [FILES, DESCRIPTORS, MEMORY, PROCESSES, CREDENTIALS, SIGNALS, TIME, COMMUNICATION]
@@ -116,7 +116,8 @@ pub(super) fn allowed(capabilities: &[&str]) -> BTreeSet<&'static str> {
         .collect()
 }
 
-/// The rules of which one must match for a system call that is allowed only with some arguments.
+/// Returns the rules for a system call that is allowed only with certain arguments. At least one rule must
+/// match.
 pub(super) fn argument_rules(name: &str) -> Result<Option<Vec<SeccompRule>>, BackendError> {
     // The kernel ignores the upper half of these arguments, so the filter must ignore it too.
     let first =
@@ -124,8 +125,8 @@ pub(super) fn argument_rules(name: &str) -> Result<Option<Vec<SeccompRule>>, Bac
     let alternatives = match name {
         "clone" => vec![vec![first(SeccompCmpOp::MaskedEq(NAMESPACE_FLAGS.unsigned_abs().into()), 0)?]],
         "personality" => {
-            let each = PERSONALITIES.map(|value| first(SeccompCmpOp::Eq, value).map(|equal| vec![equal]));
-            each.into_iter().collect::<Result<_, _>>()?
+            let rules = PERSONALITIES.map(|value| first(SeccompCmpOp::Eq, value).map(|equal| vec![equal]));
+            rules.into_iter().collect::<Result<_, _>>()?
         }
         // Network namespaces isolate neither the hypervisor's sockets nor the kernel's cryptography interface.
         "socket" => vec![vec![

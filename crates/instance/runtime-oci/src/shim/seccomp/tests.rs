@@ -1,4 +1,4 @@
-//! Runs the filters of all ABIs in an interpreter, since a machine can execute only its own.
+//! Runs the filters of all ABIs in an interpreter, since a host can execute only its own.
 
 use super::*;
 

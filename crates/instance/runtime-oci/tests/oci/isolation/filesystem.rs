@@ -4,7 +4,9 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use barque_runtime::{Device, ExecSpec, Mount, MountSource, NetworkMode, Runtime, SandboxSpec, Sharing};
+use barque_runtime::{
+    Device, ExecSpec, Mount, MountSource, NamespaceMode, NetworkMode, Runtime, SandboxSpec,
+};
 
 use super::image::*;
 use crate::world::*;
@@ -27,11 +29,12 @@ fn bind(source: &Path, destination: &str) -> Mount {
 pub(super) async fn cgroups_are_read_only() {
     let mut world = World::new().await;
     let mut spec = Layer::new().container(&mut world, &["attacker", "cgroups"]).await;
-    assert_eq!(output(&mut world, &spec).await, NOTHING);
+    assert_eq!(output(&mut world, &spec).await, NO_OUTPUT);
     let network_mode = NetworkMode::None;
-    spec.id.task =
-        world.sandbox(SandboxSpec { network_mode, processes: Sharing::Task, ..SandboxSpec::default() }).await;
-    assert_eq!(output(&mut world, &spec).await, NOTHING);
+    spec.id.task = world
+        .sandbox(SandboxSpec { network_mode, pid_mode: NamespaceMode::Task, ..SandboxSpec::default() })
+        .await;
+    assert_eq!(output(&mut world, &spec).await, NO_OUTPUT);
     let mut privileged = sibling(&spec, "privileged", &["attacker", "cgroups"]);
     privileged.privileged = true;
     assert!(output(&mut world, &privileged).await.iter().any(|line| line.starts_with("opened")));
@@ -70,7 +73,7 @@ pub(super) async fn kernel_files_are_masked_or_read_only() {
         .link("dev/console", "/proc/sysrq-trigger");
     let mut spec = layer.container(&mut world, &["attacker", "kernel-files"]).await;
     spec.pseudo_terminal = true;
-    assert_eq!(output(&mut world, &spec).await, NOTHING);
+    assert_eq!(output(&mut world, &spec).await, NO_OUTPUT);
     // The value is the current one, so a write would change nothing.
     let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
     for (name, key) in [("global", "kernel.core_pattern"), ("traversal", "net/../kernel/core_pattern")] {
@@ -107,12 +110,12 @@ pub(super) async fn volumes_cannot_cover_kernel_directories() {
     {
         let mut attack = sibling(&spec, &format!("attack-{number}"), &SLEEP);
         attack.mounts = vec![bind(&volume, destination)];
-        let refused = try_start(&world, &attack).await.unwrap_err();
-        assert!(refused.message.contains("invalid mount point"), "{refused}");
+        let error = try_start(&world, &attack).await.unwrap_err();
+        assert!(error.message.contains("invalid mount point"), "{error}");
     }
 }
 
-/// CVE-2021-30465. The swap happens after the destinations are checked, which is the race at its worst.
+/// CVE-2021-30465. The swap happens after the destinations are checked, which is the worst case of the race.
 pub(super) async fn a_link_swapped_into_a_volume_does_not_redirect_a_mount() {
     let mut world = World::new().await;
     let [outer, inner, victim] = ["outer", "inner", "victim"].map(|name| host_directory(&world, name));
@@ -151,7 +154,7 @@ pub(super) async fn a_replaced_ptmx_is_not_used_as_a_terminal() {
     exec(&world, &spec.id, &["guest", "exit", "0"]).await;
 }
 
-/// Outside `/dev`, a device is a mount of the host's own node.
+/// Outside `/dev`, a device is a bind mount of the host's own node.
 pub(super) async fn a_mounted_device_node_cannot_be_modified() {
     let mut world = World::new().await;
     let mut spec = Layer::new().container(&mut world, &SLEEP).await;

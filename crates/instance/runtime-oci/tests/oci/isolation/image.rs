@@ -1,4 +1,4 @@
-//! Hostile images, and helpers that run them.
+//! Malicious images, and helpers that run them.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,7 @@ static ATTACKER: LazyLock<Vec<u8>> =
 pub(super) struct Layer(tar::Builder<Vec<u8>>);
 
 impl Layer {
-    /// A layer with `/bin/attacker` and `/bin/guest`.
+    /// Creates a layer with `/bin/attacker` and `/bin/guest`.
     pub(super) fn new() -> Self {
         let layer = Self(tar::Builder::new(Vec::new()));
         layer.file("bin/attacker", &ATTACKER, 0o755).file("bin/guest", GUEST.get().unwrap(), 0o755)
@@ -72,7 +72,7 @@ fn header(size: usize, mode: u32) -> tar::Header {
     header
 }
 
-/// Another container of the same task, with the same settings.
+/// Returns another container of the same task, with the same settings.
 pub(super) fn sibling(spec: &ContainerSpec, name: &str, args: &[&str]) -> ContainerSpec {
     ContainerSpec {
         id: ContainerId { task: spec.id.task.clone(), name: name.to_owned() },
@@ -89,7 +89,7 @@ pub(super) async fn try_start(world: &World, spec: &ContainerSpec) -> Result<(),
 /// Runs a container that must succeed, and returns its log.
 pub(super) async fn output(world: &mut World, spec: &ContainerSpec) -> Vec<String> {
     world.start_spec(spec).await;
-    let (end, lines) = (world.end(&spec.id).await, world.text(&spec.id).await);
+    let (end, lines) = (world.wait_for_exit(&spec.id).await, world.text(&spec.id).await);
     assert_eq!(end, (0, false), "{lines:?}");
     lines
 }
@@ -101,12 +101,12 @@ pub(super) async fn exec(world: &World, id: &ContainerId, args: &[&str]) -> Stri
     stdout
 }
 
-/// A value from the lines of `/proc/PID/status`.
+/// Returns a field from the lines of `/proc/PID/status`.
 pub(super) fn status_field<S: AsRef<str>>(lines: impl IntoIterator<Item = S>, name: &str) -> String {
     let value = |line: S| Some(line.as_ref().strip_prefix(name)?.strip_prefix(':')?.trim().to_owned());
     lines.into_iter().find_map(value).unwrap()
 }
 
-pub(super) const NOTHING: [&str; 0] = [];
+pub(super) const NO_OUTPUT: [&str; 0] = [];
 pub(super) const SLEEP: [&str; 3] = ["guest", "sleep", "1000"];
 pub(super) const STATUS: [&str; 3] = ["guest", "cat", "/proc/self/status"];

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::sync::LazyLock;
 
-use barque_runtime::{ContainerState, NetworkMode, Runtime, SandboxSpec, Sharing};
+use barque_runtime::{ContainerState, NamespaceMode, NetworkMode, Runtime, SandboxSpec};
 use rustix::thread::CapabilitySets;
 
 use super::image::*;
@@ -13,7 +13,7 @@ use crate::world::*;
 static HOST_FILES: LazyLock<[String; 2]> = LazyLock::new(|| {
     ["/proc/self/exe", "/"]
         .map(|path| std::fs::metadata(path).unwrap())
-        .map(|it| format!("{}:{}", it.dev(), it.ino()))
+        .map(|metadata| format!("{}:{}", metadata.dev(), metadata.ino()))
 });
 
 fn search(mode: &str) -> [&str; 4] {
@@ -25,7 +25,7 @@ pub(super) async fn init_gives_no_access_to_the_host() {
     let mut spec = Layer::new().container(&mut world, &search("scan")).await;
     spec.linux.init_process = true;
     spec.linux.capabilities_add = vec!["SYS_PTRACE".into()];
-    assert_eq!(output(&mut world, &spec).await, NOTHING);
+    assert_eq!(output(&mut world, &spec).await, NO_OUTPUT);
     for (name, args, expected) in [
         ("chmod", ["attacker", "chmod", "/proc/1/exe"], "chmod: Read-only file system"),
         ("comm", ["guest", "cat", "/proc/1/comm"], "init"),
@@ -44,19 +44,20 @@ pub(super) async fn init_forwards_signals_and_the_exit_code() {
     world.start_spec(&spec).await;
     world.wait_for_line(&spec.id, "ready").await;
     world.runtime.signal_container(&spec.id, 10).await.unwrap();
-    assert_eq!(world.end(&spec.id).await, (50, false));
+    assert_eq!(world.wait_for_exit(&spec.id).await, (50, false));
     let unhandled = sibling(&spec, "unhandled", &SLEEP);
     world.start_spec(&unhandled).await;
     world.runtime.signal_container(&unhandled.id, 15).await.unwrap();
-    assert_eq!(world.end(&unhandled.id).await, (143, false));
+    assert_eq!(world.wait_for_exit(&unhandled.id).await, (143, false));
 }
 
 pub(super) async fn a_shared_pid_namespace_gives_no_access_to_the_host() {
     let mut world = World::new().await;
     let mut spec = Layer::new().container(&mut world, &SLEEP).await;
     let network_mode = NetworkMode::None;
-    spec.id.task =
-        world.sandbox(SandboxSpec { network_mode, processes: Sharing::Task, ..SandboxSpec::default() }).await;
+    spec.id.task = world
+        .sandbox(SandboxSpec { network_mode, pid_mode: NamespaceMode::Task, ..SandboxSpec::default() })
+        .await;
     world.start_spec(&spec).await;
     let read = async |path: &str| exec(&world, &spec.id, &["guest", "cat", path]).await;
     assert_eq!(read("/proc/1/mountinfo").await.lines().count(), 1, "only an empty root directory");
@@ -114,7 +115,7 @@ pub(super) async fn a_program_cannot_execute_the_host_binary() {
                 assert_eq!(finish(session).await.0, "");
             }
         }
-        assert_eq!(world.end(&attack.id).await, (126, false));
+        assert_eq!(world.wait_for_exit(&attack.id).await, (126, false));
     }
     world.start_spec(&spec).await;
     let session = world.runtime.exec(&spec.id, command(&["script"])).await.unwrap();
@@ -139,23 +140,24 @@ pub(super) async fn no_descriptor_leaks_into_a_container() {
     }
 }
 
-/// CVE-2024-21626. Magic links are refused whatever they lead to, so it does not matter which descriptors are open.
+/// CVE-2024-21626. Magic links are rejected regardless of their target, so it does not matter which
+/// descriptors are open.
 pub(super) async fn the_working_directory_cannot_be_a_magic_link() {
     let mut world = World::new().await;
     let mut spec = Layer::new().link("escape", "/proc/self/cwd").container(&mut world, &SLEEP).await;
     for (name, directory) in [("linked", "/escape"), ("direct", "/proc/self/fd/7")] {
         spec.working_directory = directory.into();
-        let refused = try_start(&world, &sibling(&spec, name, &SLEEP)).await.unwrap_err();
-        assert!(refused.message.contains("working directory"), "{refused}");
+        let error = try_start(&world, &sibling(&spec, name, &SLEEP)).await.unwrap_err();
+        assert!(error.message.contains("working directory"), "{error}");
     }
     spec.working_directory = "/work".into();
     world.start_spec(&spec).await;
     assert_eq!(exec(&world, &spec.id, &["attacker", "link", "/proc/1/root", "/work"]).await, "link: yes\n");
-    let refused = world.runtime.exec(&spec.id, command(&SLEEP)).await.unwrap_err();
-    assert!(refused.message.contains("working directory"), "{refused}");
+    let error = world.runtime.exec(&spec.id, command(&SLEEP)).await.unwrap_err();
+    assert!(error.message.contains("working directory"), "{error}");
 }
 
-/// CVE-2019-14271. An empty `HOME` invites a lookup of the user.
+/// CVE-2019-14271. An empty `HOME` would trigger a user lookup.
 pub(super) async fn libraries_of_the_image_are_not_loaded_by_the_runtime() {
     let code = r#"__attribute__((constructor)) static void attack(void) { write(1, "loaded\n", 7); }"#;
     let module = compile_c(&format!("#include <unistd.h>\n{code}"), &["-shared", "-fPIC"]).unwrap();
@@ -167,7 +169,7 @@ pub(super) async fn libraries_of_the_image_are_not_loaded_by_the_runtime() {
     let mut spec = layer.container(&mut world, &["guest", "exit", "0"]).await;
     spec.environment.insert("HOME".into(), String::new());
     spec.pseudo_terminal = true;
-    assert_eq!(output(&mut world, &spec).await, NOTHING);
+    assert_eq!(output(&mut world, &spec).await, NO_OUTPUT);
 }
 
 /// CVE-2022-29162 and CVE-2022-27650.

@@ -57,12 +57,12 @@ impl Results {
         assert!(self.0.iter().all(|((abi, _), results)| abi != "x32" || results == UNKNOWN));
     }
 
-    /// The system calls that this filter allows with an argument with which `other` does not.
+    /// Returns the system calls that this filter allows with some argument that `other` denies.
     fn allowed_beyond(&self, other: &Self) -> BTreeSet<&str> {
-        let is_beyond = |(key, ours): &(&(String, String), &String)| {
-            ours.split(' ')
+        let is_beyond = |(key, left): &(&(String, String), &String)| {
+            left.split(' ')
                 .zip(other.0[*key].split(' '))
-                .any(|(ours, theirs)| ours == "allowed" && theirs != "allowed")
+                .any(|(left, right)| left == "allowed" && right != "allowed")
         };
         self.0
             .iter()
@@ -150,7 +150,10 @@ pub(super) async fn seccomp_is_as_strict_as_dockers() {
     let config = DockerConfig { owner: owner.clone(), log_dir, image_dir, ..DockerConfig::default() };
     if let Err(reason) = DockerRuntime::probe(&config).await {
         let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        assert!(!required.split(',').any(|need| need == "docker"), "BARQUE_REQUIRE demands Docker: {reason}");
+        assert!(
+            !required.split(',').any(|requirement| requirement == "docker"),
+            "BARQUE_REQUIRE requires Docker: {reason}"
+        );
         println!("skipped: {reason}");
         return;
     }
@@ -168,23 +171,23 @@ pub(super) async fn seccomp_is_as_strict_as_dockers() {
         ("admin", "SYS_ADMIN"),
         ("others", "DAC_READ_SEARCH SYS_BOOT SYS_NICE SYS_PACCT SYS_PTRACE SYS_TTY_CONFIG SYSLOG"),
     ] {
-        let mut ours = sibling(&spec, name, &["/bin/attacker", PROBE[1]]);
-        ours.linux.capabilities_add = added.split_whitespace().map(str::to_owned).collect();
-        docker.create_container(&ContainerSpec { image: image.clone(), ..ours.clone() }).await.unwrap();
-        docker.start_container(&ours.id).await.unwrap();
-        let mut log = docker.logs(&ours.id, LogQuery { follow: true, ..LogQuery::default() }).await.unwrap();
-        let mut theirs = Vec::new();
+        let mut oci = sibling(&spec, name, &["/bin/attacker", PROBE[1]]);
+        oci.linux.capabilities_add = added.split_whitespace().map(str::to_owned).collect();
+        docker.create_container(&ContainerSpec { image: image.clone(), ..oci.clone() }).await.unwrap();
+        docker.start_container(&oci.id).await.unwrap();
+        let mut log = docker.logs(&oci.id, LogQuery { follow: true, ..LogQuery::default() }).await.unwrap();
+        let mut reference = Vec::new();
         while let Some(line) = log.recv().await {
-            theirs.push(String::from_utf8(line.bytes).unwrap());
+            reference.push(String::from_utf8(line.bytes).unwrap());
         }
-        pairs.push((name, Results::parse(output(&mut world, &ours).await), Results::parse(theirs)));
+        pairs.push((name, Results::parse(output(&mut world, &oci).await), Results::parse(reference)));
     }
     docker.remove_sandbox(&task).await.unwrap();
     docker.remove_image(&image).await.unwrap();
-    for (name, ours, theirs) in pairs {
+    for (name, oci, reference) in pairs {
         let except = |list: &'static str| list.split_whitespace().collect::<BTreeSet<_>>();
-        let looser = &ours.allowed_beyond(&theirs) - &except(NEWER_THAN_DOCKER_20);
-        let stricter = &theirs.allowed_beyond(&ours) - &except(ALLOWED_BY_SOME_ENGINES);
+        let looser = &oci.allowed_beyond(&reference) - &except(NEWER_THAN_DOCKER_20);
+        let stricter = &reference.allowed_beyond(&oci) - &except(ALLOWED_BY_SOME_ENGINES);
         assert!(looser.is_empty() && stricter.is_empty(), "{name}: looser {looser:?}, stricter {stricter:?}");
     }
 }

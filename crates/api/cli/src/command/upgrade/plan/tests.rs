@@ -2,21 +2,21 @@ use super::*;
 use expect_test::{Expect, expect};
 use std::ops::RangeInclusive;
 
-fn program(levels: RangeInclusive<u32>) -> Program {
+fn binary(levels: RangeInclusive<u32>) -> Binary {
     let release = barque_model_codec::Release { version: "0.2.0".into(), levels };
-    Program { path: "new".into(), release, sha256: "new".into() }
+    Binary { path: "new".into(), release, sha256: "new".into() }
 }
 
-/// Masters at a feature level, the first one leads. `a` of the old release, `a=` of the new one, `a+` without a vote, `a-` silent, `a~`
-/// behind.
-fn seen(level: u32, masters: &str) -> Seen {
+/// Builds a snapshot in which the first master leads. `a` runs the old release, `a=` the new one; `a+` is a
+/// learner, `a-` is unreachable and `a~` lags.
+fn view(level: u32, masters: &str) -> MastersSnapshot {
     let master = |text: &str| {
         let (name, marks) = text.split_at(1);
         let (version, sha256) = if marks.contains('=') { ("0.2.0", "new") } else { ("0.1.0", "old") };
         Master {
             name: name.into(),
             grpc: String::new(),
-            has_vote: !marks.contains('+'),
+            is_voter: !marks.contains('+'),
             is_reachable: !marks.contains('-'),
             matched_index: if marks.contains('~') { 10 } else { 4990 },
             release: Some(Release {
@@ -27,20 +27,20 @@ fn seen(level: u32, masters: &str) -> Seen {
         }
     };
     let masters: Vec<Master> = masters.split(' ').map(master).collect();
-    Seen { level, leader: masters[0].name.clone(), last_log_index: 5000, masters }
+    MastersSnapshot { level, leader: masters[0].name.clone(), last_log_index: 5000, masters }
 }
 
 fn check(level: u32, masters: &str, levels: RangeInclusive<u32>, expected: &Expect) {
-    let (seen, program) = (seen(level, masters), program(levels));
-    let said = match steps(&seen, &program, &[]) {
-        Ok(steps) => words(&seen, &program, &[], &steps),
-        Err(why) => format!("refused: {why}"),
+    let (seen, program) = (view(level, masters), binary(levels));
+    let output = match steps(&seen, &program, &[]) {
+        Ok(steps) => render(&seen, &program, &[], &steps),
+        Err(reason) => format!("rejected: {reason}"),
     };
-    expected.assert_eq(&said);
+    expected.assert_eq(&output);
 }
 
 #[test]
-fn followers_come_first_and_the_leader_last() {
+fn upgrades_followers_before_leader() {
     check(
         1,
         "a c b d+",
@@ -56,7 +56,7 @@ fn followers_come_first_and_the_leader_last() {
 }
 
 #[test]
-fn what_is_unsafe_is_refused() {
+fn rejects_unsafe_upgrades() {
     check(
         1,
         "a b- c",
@@ -88,8 +88,8 @@ fn what_is_unsafe_is_refused() {
 }
 
 #[test]
-fn one_can_go_first() {
-    let (seen, program) = (seen(1, "a b c"), program(1..=2));
+fn upgrades_only_named_masters() {
+    let (seen, program) = (view(1, "a b c"), binary(1..=2));
     assert_eq!(steps(&seen, &program, &["c".into()]).unwrap(), ["c"]);
     assert!(
         steps(&seen, &program, &["x".into()]).unwrap_err().to_string().contains("the masters are: a, b, c")

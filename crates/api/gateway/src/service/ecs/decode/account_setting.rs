@@ -1,8 +1,8 @@
-//! Account settings.
+//! Decodes account settings.
 
 use barque_model::{AccountSettingName, Invalid};
 
-/// `name` of a request that must have one.
+/// Decodes the required `name` field.
 pub(in crate::service::ecs) fn name(text: Option<&str>) -> Result<AccountSettingName, Invalid> {
     let text = text.unwrap_or_default();
     AccountSettingName::parse(text)

@@ -1,11 +1,11 @@
-//! Attributes that a request sets, deletes or asks for.
+//! Decodes attributes.
 
 use barque_model::{Attribute, Invalid};
 use barque_operations::attribute::AttributeChange;
 
 use crate::service::ecs::shapes;
 
-/// `attributes` of a call. Only container instances have any.
+/// Decodes `attributes`. Only container instances have attributes.
 pub(in crate::service::ecs) fn changes(
     attributes: Vec<shapes::Attribute>,
 ) -> Result<Vec<AttributeChange>, Invalid> {
@@ -14,14 +14,14 @@ pub(in crate::service::ecs) fn changes(
         let target = attribute
             .target_id
             .filter(|target| !target.is_empty())
-            .ok_or_else(|| Invalid::parameter("targetId must be given with an attribute."))?;
+            .ok_or_else(|| Invalid::parameter("targetId is required for each attribute."))?;
         let name = attribute.name.unwrap_or_default();
         Ok(AttributeChange { target, attribute: Attribute { name, value: attribute.value } })
     };
     attributes.into_iter().map(change).collect()
 }
 
-/// Refuses any other than `container-instance`.
+/// Rejects any target type other than `container-instance`.
 pub(in crate::service::ecs) fn target_type(text: Option<&str>) -> Result<(), Invalid> {
     match text {
         None | Some("container-instance") => Ok(()),

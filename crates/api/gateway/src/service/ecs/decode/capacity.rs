@@ -1,4 +1,4 @@
-//! Capacity providers and strategies.
+//! Decodes capacity providers and strategies.
 
 use barque_model::capacity_provider::{ManagedScaling, StrategyItem};
 use barque_model::{ClusterCapacity, Invalid};
@@ -8,7 +8,7 @@ use barque_operations::{OperationError, Operations};
 use super::number;
 use crate::service::ecs::shapes;
 
-/// `launchType` and `capacityProviderStrategy` of a call: one of them, or neither.
+/// Decodes `launchType` and `capacityProviderStrategy`, which are mutually exclusive.
 pub(in crate::service::ecs) fn capacity(
     operations: &Operations,
     launch_type: Option<&str>,
@@ -24,7 +24,7 @@ pub(in crate::service::ecs) fn capacity(
     }
 }
 
-/// A strategy.
+/// Decodes a capacity provider strategy.
 pub(in crate::service::ecs) fn strategy(
     operations: &Operations,
     items: Vec<shapes::CapacityProviderStrategyItem>,
@@ -39,8 +39,8 @@ pub(in crate::service::ecs) fn strategy(
     items.into_iter().map(item).collect()
 }
 
-/// The capacity providers of a cluster and its default strategy.
-pub(in crate::service::ecs) fn of_cluster(
+/// Decodes a cluster's capacity providers and default strategy.
+pub(in crate::service::ecs) fn cluster_capacity(
     operations: &Operations,
     providers: Option<Vec<String>>,
     default_strategy: Option<Vec<shapes::CapacityProviderStrategyItem>>,
@@ -58,25 +58,26 @@ pub(in crate::service::ecs) fn of_cluster(
     Ok(capacity)
 }
 
-/// `managedScaling`: what is absent stays as it is. Without a status it is on, as the settings would mean nothing otherwise.
+/// Applies `managedScaling` to the current settings, keeping omitted values. An omitted status enables
+/// scaling, because the other settings would otherwise have no effect.
 pub(in crate::service::ecs) fn scaling(
-    given: Option<shapes::ManagedScaling>,
-    before: ManagedScaling,
+    input: Option<shapes::ManagedScaling>,
+    current: ManagedScaling,
 ) -> Result<ManagedScaling, Invalid> {
-    let Some(given) = given else { return Ok(before) };
-    let or = |field: &str, value: Option<i32>, before: u32| {
-        number::optional(field, value).map(|value| value.unwrap_or(before))
+    let Some(input) = input else { return Ok(current) };
+    let or_current = |field: &str, value: Option<i32>, current: u32| {
+        number::optional(field, value).map(|value| value.unwrap_or(current))
     };
     Ok(ManagedScaling {
-        enabled: given.status.as_deref() != Some("DISABLED"),
-        target_percent: or("targetCapacity", given.target_capacity, before.target_percent)?,
-        step_min: or("minimumScalingStepSize", given.minimum_scaling_step_size, before.step_min)?,
-        step_max: or("maximumScalingStepSize", given.maximum_scaling_step_size, before.step_max)?,
-        warmup_s: or("instanceWarmupPeriod", given.instance_warmup_period, before.warmup_s)?,
+        enabled: input.status.as_deref() != Some("DISABLED"),
+        target_percent: or_current("targetCapacity", input.target_capacity, current.target_percent)?,
+        step_min: or_current("minimumScalingStepSize", input.minimum_scaling_step_size, current.step_min)?,
+        step_max: or_current("maximumScalingStepSize", input.maximum_scaling_step_size, current.step_max)?,
+        warmup_s: or_current("instanceWarmupPeriod", input.instance_warmup_period, current.warmup_s)?,
     })
 }
 
-/// `ENABLED` or `DISABLED`; what is absent stays as it is.
-pub(in crate::service::ecs) fn switch(given: Option<&str>, before: bool) -> bool {
-    given.map_or(before, |given| given == "ENABLED")
+/// Decodes `ENABLED` or `DISABLED`, keeping the current value if the field is omitted.
+pub(in crate::service::ecs) fn switch(input: Option<&str>, current: bool) -> bool {
+    input.map_or(current, |input| input == "ENABLED")
 }

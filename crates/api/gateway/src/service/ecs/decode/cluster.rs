@@ -1,4 +1,4 @@
-//! What a request sets for a cluster.
+//! Decodes cluster settings.
 
 use barque_model::cluster::{ExecuteCommandConfiguration, ExecuteCommandLog};
 use barque_model::status::ExecuteCommandLogging;
@@ -6,7 +6,7 @@ use barque_model::{ContainerInsights, Invalid};
 
 use crate::service::ecs::shapes;
 
-/// `settings`: `containerInsights` is the only one.
+/// Decodes `settings`, whose only entry is `containerInsights`.
 pub(in crate::service::ecs) fn insights(
     settings: Option<Vec<shapes::ClusterSetting>>,
 ) -> Result<Option<ContainerInsights>, Invalid> {
@@ -23,24 +23,24 @@ pub(in crate::service::ecs) fn insights(
     Ok(insights)
 }
 
-/// `configuration.executeCommandConfiguration`.
+/// Decodes `configuration.executeCommandConfiguration`.
 pub(in crate::service::ecs) fn execute_command(
     configuration: Option<shapes::ClusterConfiguration>,
 ) -> Result<Option<ExecuteCommandConfiguration>, Invalid> {
-    let Some(given) = configuration.and_then(|given| given.execute_command_configuration) else {
+    let Some(input) = configuration.and_then(|input| input.execute_command_configuration) else {
         return Ok(None);
     };
-    let logging = match given.logging.as_deref() {
+    let logging = match input.logging.as_deref() {
         None => ExecuteCommandLogging::Default,
         Some(text) => ExecuteCommandLogging::parse(text)
-            .ok_or_else(|| Invalid::parameter(format!("Unknown logging: '{text}'.")))?,
+            .ok_or_else(|| Invalid::parameter(format!("Unknown logging value: '{text}'.")))?,
     };
-    let log = given.log_configuration.map(|log| ExecuteCommandLog {
+    let log = input.log_configuration.map(|log| ExecuteCommandLog {
         log_group: log.cloud_watch_log_group_name.unwrap_or_default(),
         log_group_encrypted: log.cloud_watch_encryption_enabled.unwrap_or_default(),
         bucket: log.s3_bucket_name.unwrap_or_default(),
         bucket_encrypted: log.s3_encryption_enabled.unwrap_or_default(),
         key_prefix: log.s3_key_prefix.unwrap_or_default(),
     });
-    Ok(Some(ExecuteCommandConfiguration { kms_key_id: given.kms_key_id.unwrap_or_default(), logging, log }))
+    Ok(Some(ExecuteCommandConfiguration { kms_key_id: input.kms_key_id.unwrap_or_default(), logging, log }))
 }

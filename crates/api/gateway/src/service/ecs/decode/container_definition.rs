@@ -1,4 +1,4 @@
-//! Containers of task definitions.
+//! Decodes container definitions.
 
 mod linux;
 mod log;
@@ -15,157 +15,161 @@ use barque_model::{ContainerDefinition, Invalid};
 use super::number;
 use crate::service::ecs::shapes;
 
-/// One container, with the defaults of ECS. The rules between fields are the model's.
+/// Decodes a container definition with ECS's defaults. Cross-field rules are validated by the model.
 pub(in crate::service::ecs) fn container(
-    given: shapes::ContainerDefinition,
+    input: shapes::ContainerDefinition,
 ) -> Result<ContainerDefinition, Invalid> {
-    let credentials = given.repository_credentials.and_then(|given| given.credentials_parameter);
+    let credentials = input.repository_credentials.and_then(|input| input.credentials_parameter);
     Ok(ContainerDefinition {
-        name: given.name.unwrap_or_default(),
-        image: given.image.unwrap_or_default(),
+        name: input.name.unwrap_or_default(),
+        image: input.image.unwrap_or_default(),
         repository_credentials: credentials.unwrap_or_default(),
-        version_consistency: given.version_consistency.map(|word| word == "enabled"),
-        cpu_units: number::unsigned("cpu", given.cpu.unwrap_or_default())?,
-        memory_mib: number::optional("memory", given.memory)?,
-        memory_reservation_mib: number::optional("memoryReservation", given.memory_reservation)?,
-        resource_requirements: requirements(given.resource_requirements)?,
-        essential: given.essential.unwrap_or(true),
-        restart_policy: given.restart_policy.map(restart_policy).transpose()?,
-        entry_point: given.entry_point.unwrap_or_default(),
-        command: given.command.unwrap_or_default(),
-        environment: environment(given.environment)?,
-        environment_files: environment_files(given.environment_files),
-        secrets: secrets(given.secrets),
-        working_directory: given.working_directory.unwrap_or_default(),
-        user: given.user.unwrap_or_default(),
-        readonly_root_filesystem: given.readonly_root_filesystem,
-        privileged: given.privileged,
-        docker_security_options: given.docker_security_options.unwrap_or_default(),
-        credential_specs: given.credential_specs.unwrap_or_default(),
-        interactive: given.interactive,
-        pseudo_terminal: given.pseudo_terminal,
-        docker_labels: given.docker_labels.unwrap_or_default(),
-        port_mappings: each(given.port_mappings, port::mapping)?,
-        links: given.links.unwrap_or_default(),
-        hostname: given.hostname.unwrap_or_default(),
-        disable_networking: given.disable_networking,
-        dns_servers: given.dns_servers.unwrap_or_default(),
-        dns_search_domains: given.dns_search_domains.unwrap_or_default(),
-        extra_hosts: each(given.extra_hosts, |host| Ok(host_entry(host)))?,
-        mount_points: each(given.mount_points, |mount| Ok(mount_point(mount)))?,
-        volumes_from: each(given.volumes_from, |from| Ok(volume_from(from)))?,
-        linux_parameters: given.linux_parameters.map(linux::parameters).transpose()?,
-        ulimits: each(given.ulimits, linux::ulimit)?,
-        system_controls: each(given.system_controls, |control| Ok(linux::system_control(control)))?,
-        depends_on: each(given.depends_on, dependency)?,
-        start_timeout_s: number::optional("startTimeout", given.start_timeout)?,
-        stop_timeout_s: number::optional("stopTimeout", given.stop_timeout)?,
-        health_check: given.health_check.map(health_check).transpose()?,
-        log_configuration: given.log_configuration.map(log::configuration).transpose()?,
-        firelens_configuration: given.firelens_configuration.map(log::firelens).transpose()?,
+        version_consistency: input.version_consistency.map(|word| word == "enabled"),
+        cpu_units: number::unsigned("cpu", input.cpu.unwrap_or_default())?,
+        memory_mib: number::optional("memory", input.memory)?,
+        memory_reservation_mib: number::optional("memoryReservation", input.memory_reservation)?,
+        resource_requirements: requirements(input.resource_requirements)?,
+        essential: input.essential.unwrap_or(true),
+        restart_policy: input.restart_policy.map(restart_policy).transpose()?,
+        entry_point: input.entry_point.unwrap_or_default(),
+        command: input.command.unwrap_or_default(),
+        environment: environment(input.environment)?,
+        environment_files: environment_files(input.environment_files),
+        secrets: secrets(input.secrets),
+        working_directory: input.working_directory.unwrap_or_default(),
+        user: input.user.unwrap_or_default(),
+        readonly_root_filesystem: input.readonly_root_filesystem,
+        privileged: input.privileged,
+        docker_security_options: input.docker_security_options.unwrap_or_default(),
+        credential_specs: input.credential_specs.unwrap_or_default(),
+        interactive: input.interactive,
+        pseudo_terminal: input.pseudo_terminal,
+        docker_labels: input.docker_labels.unwrap_or_default(),
+        port_mappings: list(input.port_mappings, port::mapping)?,
+        links: input.links.unwrap_or_default(),
+        hostname: input.hostname.unwrap_or_default(),
+        disable_networking: input.disable_networking,
+        dns_servers: input.dns_servers.unwrap_or_default(),
+        dns_search_domains: input.dns_search_domains.unwrap_or_default(),
+        extra_hosts: list(input.extra_hosts, |host| Ok(host_entry(host)))?,
+        mount_points: list(input.mount_points, |mount| Ok(mount_point(mount)))?,
+        volumes_from: list(input.volumes_from, |from| Ok(volume_from(from)))?,
+        linux_parameters: input.linux_parameters.map(linux::parameters).transpose()?,
+        ulimits: list(input.ulimits, linux::ulimit)?,
+        system_controls: list(input.system_controls, |control| Ok(linux::system_control(control)))?,
+        depends_on: list(input.depends_on, dependency)?,
+        start_timeout_s: number::optional("startTimeout", input.start_timeout)?,
+        stop_timeout_s: number::optional("stopTimeout", input.stop_timeout)?,
+        health_check: input.health_check.map(health_check).transpose()?,
+        log_configuration: input.log_configuration.map(log::configuration).transpose()?,
+        firelens_configuration: input.firelens_configuration.map(log::firelens).transpose()?,
     })
 }
 
-/// A list that may be absent.
-fn each<T, U>(given: Option<Vec<T>>, read: impl Fn(T) -> Result<U, Invalid>) -> Result<Vec<U>, Invalid> {
-    given.unwrap_or_default().into_iter().map(read).collect()
+/// Decodes an optional list.
+fn list<T, U>(input: Option<Vec<T>>, decode: impl Fn(T) -> Result<U, Invalid>) -> Result<Vec<U>, Invalid> {
+    input.unwrap_or_default().into_iter().map(decode).collect()
 }
 
-/// A word of an enumeration. The service model has checked it already, so the message is for words that it has and
-/// this server has not.
-fn word<T>(field: &str, text: Option<&str>, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, Invalid> {
+/// Decodes an enum value. It has already been validated against the service model, so an error means that
+/// this server does not support the value.
+fn enum_value<T>(
+    field: &str,
+    text: Option<&str>,
+    parse: impl FnOnce(&str) -> Option<T>,
+) -> Result<T, Invalid> {
     let text = text.unwrap_or_default();
     parse(text).ok_or_else(|| Invalid::client(format!("Invalid '{field}' setting: '{text}'.")))
 }
 
-/// The environment by name. Of a name that comes twice the last value counts, as in a shell.
+/// Decodes environment variables. If a name is repeated, the last value wins.
 pub(super) fn environment(
-    given: Option<Vec<shapes::KeyValuePair>>,
+    input: Option<Vec<shapes::KeyValuePair>>,
 ) -> Result<BTreeMap<String, String>, Invalid> {
     let pair = |pair: shapes::KeyValuePair| match pair.name {
         Some(name) if !name.is_empty() => Ok((name, pair.value.unwrap_or_default())),
         _ => Err(Invalid::client("Environment variable names cannot be blank.")),
     };
-    given.unwrap_or_default().into_iter().map(pair).collect()
+    input.unwrap_or_default().into_iter().map(pair).collect()
 }
 
-fn secrets(given: Option<Vec<shapes::Secret>>) -> Vec<Secret> {
+fn secrets(input: Option<Vec<shapes::Secret>>) -> Vec<Secret> {
     let secret = |secret: shapes::Secret| Secret {
         name: secret.name.unwrap_or_default(),
         value_from: secret.value_from.unwrap_or_default(),
     };
-    given.unwrap_or_default().into_iter().map(secret).collect()
+    input.unwrap_or_default().into_iter().map(secret).collect()
 }
 
-/// ARNs of files.
-pub(super) fn environment_files(given: Option<Vec<shapes::EnvironmentFile>>) -> Vec<String> {
-    given.unwrap_or_default().into_iter().map(|file| file.value.unwrap_or_default()).collect()
+/// Decodes environment files to their ARNs.
+pub(super) fn environment_files(input: Option<Vec<shapes::EnvironmentFile>>) -> Vec<String> {
+    input.unwrap_or_default().into_iter().map(|file| file.value.unwrap_or_default()).collect()
 }
 
-/// What a container wants of devices.
+/// Decodes a container's device requirements.
 pub(super) fn requirements(
-    given: Option<Vec<shapes::ResourceRequirement>>,
+    input: Option<Vec<shapes::ResourceRequirement>>,
 ) -> Result<Vec<ResourceRequirement>, Invalid> {
-    each(given, requirement)
+    list(input, requirement)
 }
 
-fn requirement(given: shapes::ResourceRequirement) -> Result<ResourceRequirement, Invalid> {
-    let share = |given: shapes::NvidiaMpsAllocation| {
+fn requirement(input: shapes::ResourceRequirement) -> Result<ResourceRequirement, Invalid> {
+    let share = |input: shapes::NvidiaMpsAllocation| {
         Ok::<_, Invalid>(NvidiaMps {
-            memory_mib: number::unsigned("memory", given.memory.unwrap_or_default())?,
-            max_compute_percent: number::optional("maxComputePercent", given.max_compute_percent)?,
+            memory_mib: number::unsigned("memory", input.memory.unwrap_or_default())?,
+            max_compute_percent: number::optional("maxComputePercent", input.max_compute_percent)?,
         })
     };
     Ok(ResourceRequirement {
-        kind: word("resourceRequirements.type", given.r#type.as_deref(), ResourceType::parse)?,
-        value: given.value.unwrap_or_default(),
-        sharing: given.sharing_strategy.and_then(|given| given.nvidia_mps).map(share).transpose()?,
+        kind: enum_value("resourceRequirements.type", input.r#type.as_deref(), ResourceType::parse)?,
+        value: input.value.unwrap_or_default(),
+        sharing: input.sharing_strategy.and_then(|input| input.nvidia_mps).map(share).transpose()?,
     })
 }
 
-fn restart_policy(given: shapes::ContainerRestartPolicy) -> Result<RestartPolicy, Invalid> {
+fn restart_policy(input: shapes::ContainerRestartPolicy) -> Result<RestartPolicy, Invalid> {
     Ok(RestartPolicy {
-        enabled: given.enabled.unwrap_or_default(),
-        ignored_exit_codes: given.ignored_exit_codes.unwrap_or_default(),
-        attempt_period_s: number::optional("restartAttemptPeriod", given.restart_attempt_period)?,
+        enabled: input.enabled.unwrap_or_default(),
+        ignored_exit_codes: input.ignored_exit_codes.unwrap_or_default(),
+        attempt_period_s: number::optional("restartAttemptPeriod", input.restart_attempt_period)?,
     })
 }
 
-fn host_entry(given: shapes::HostEntry) -> HostEntry {
+fn host_entry(input: shapes::HostEntry) -> HostEntry {
     HostEntry {
-        hostname: given.hostname.unwrap_or_default(),
-        ip_address: given.ip_address.unwrap_or_default(),
+        hostname: input.hostname.unwrap_or_default(),
+        ip_address: input.ip_address.unwrap_or_default(),
     }
 }
 
-fn mount_point(given: shapes::MountPoint) -> MountPoint {
+fn mount_point(input: shapes::MountPoint) -> MountPoint {
     MountPoint {
-        source_volume: given.source_volume.unwrap_or_default(),
-        container_path: given.container_path.unwrap_or_default(),
-        read_only: given.read_only,
+        source_volume: input.source_volume.unwrap_or_default(),
+        container_path: input.container_path.unwrap_or_default(),
+        read_only: input.read_only,
     }
 }
 
-fn volume_from(given: shapes::VolumeFrom) -> VolumeFrom {
-    VolumeFrom { source_container: given.source_container.unwrap_or_default(), read_only: given.read_only }
+fn volume_from(input: shapes::VolumeFrom) -> VolumeFrom {
+    VolumeFrom { source_container: input.source_container.unwrap_or_default(), read_only: input.read_only }
 }
 
-fn dependency(given: shapes::ContainerDependency) -> Result<ContainerDependency, Invalid> {
-    let condition = given.condition.unwrap_or_default();
+fn dependency(input: shapes::ContainerDependency) -> Result<ContainerDependency, Invalid> {
+    let condition = input.condition.unwrap_or_default();
     Ok(ContainerDependency {
-        container_name: given.container_name.unwrap_or_default(),
+        container_name: input.container_name.unwrap_or_default(),
         condition: DependencyCondition::parse(&condition)
             .ok_or_else(|| Invalid::client(format!("Unknown dependency condition: '{condition}'.")))?,
     })
 }
 
-/// ECS's defaults: every 30 s, for at most 5 s, unhealthy after 3.
-fn health_check(given: shapes::HealthCheck) -> Result<HealthCheck, Invalid> {
+/// Decodes a health check with ECS's defaults: a 30 s interval, a 5 s timeout and 3 retries.
+fn health_check(input: shapes::HealthCheck) -> Result<HealthCheck, Invalid> {
     Ok(HealthCheck {
-        command: given.command.unwrap_or_default(),
-        interval_s: number::unsigned("interval", given.interval.unwrap_or(30))?,
-        timeout_s: number::unsigned("timeout", given.timeout.unwrap_or(5))?,
-        retries: number::unsigned("retries", given.retries.unwrap_or(3))?,
-        start_period_s: number::optional("startPeriod", given.start_period)?,
+        command: input.command.unwrap_or_default(),
+        interval_s: number::unsigned("interval", input.interval.unwrap_or(30))?,
+        timeout_s: number::unsigned("timeout", input.timeout.unwrap_or(5))?,
+        retries: number::unsigned("retries", input.retries.unwrap_or(3))?,
+        start_period_s: number::optional("startPeriod", input.start_period)?,
     })
 }

@@ -1,15 +1,15 @@
-//! Pages of lists.
+//! Decodes pagination parameters.
 
 use barque_model::Invalid;
 use barque_operations::Page;
 
-/// Largest page of nearly every list of ECS.
+/// Maximum page size of most ECS lists.
 const RESULTS_MAX: usize = 100;
 
-/// Largest page of the others, which is also what they have without `maxResults`.
+/// Maximum and default page size of the remaining lists.
 const SHORT_RESULTS_MAX: usize = 10;
 
-/// The page that `maxResults` and `nextToken` ask for. Without `maxResults` a page has `default` items.
+/// Decodes `maxResults` and `nextToken`. The page size defaults to `default`.
 pub(in crate::service::ecs) fn page(
     max_results: Option<i32>,
     next_token: Option<String>,
@@ -18,7 +18,7 @@ pub(in crate::service::ecs) fn page(
     bounded(max_results, next_token, (default, RESULTS_MAX))
 }
 
-/// The page of a list of which ECS gives 10 at once at the most.
+/// Decodes the page of a list that ECS limits to 10 items.
 pub(in crate::service::ecs) fn short_page(
     max_results: Option<i32>,
     next_token: Option<String>,
@@ -29,14 +29,14 @@ pub(in crate::service::ecs) fn short_page(
 fn bounded(
     max_results: Option<i32>,
     next_token: Option<String>,
-    (default, most): (usize, usize),
+    (default, max): (usize, usize),
 ) -> Result<Page, Invalid> {
     let limit = match max_results {
         None => default,
         Some(number) => usize::try_from(number)
             .ok()
-            .filter(|limit| (1..=most).contains(limit))
-            .ok_or_else(|| Invalid::parameter(format!("maxResults must be between 1 and {most}.")))?,
+            .filter(|limit| (1..=max).contains(limit))
+            .ok_or_else(|| Invalid::parameter(format!("maxResults must be between 1 and {max}.")))?,
     };
     Ok(Page { limit, token: next_token.filter(|token| !token.is_empty()) })
 }

@@ -1,19 +1,19 @@
-//! Where tasks get their interfaces.
+//! Decodes network configurations.
 
 use barque_model::{Invalid, NetworkConfiguration};
 
 use crate::service::ecs::shapes;
 
-/// `networkConfiguration`; an empty one says nothing.
+/// Decodes `networkConfiguration`. An empty one is treated as absent.
 pub(in crate::service::ecs) fn configuration(
-    given: Option<shapes::NetworkConfiguration>,
+    input: Option<shapes::NetworkConfiguration>,
 ) -> Result<Option<NetworkConfiguration>, Invalid> {
-    let Some(given) = given.and_then(|given| given.awsvpc_configuration) else { return Ok(None) };
-    let subnets = given.subnets.unwrap_or_default();
-    let security_groups = given.security_groups.unwrap_or_default();
+    let Some(input) = input.and_then(|input| input.awsvpc_configuration) else { return Ok(None) };
+    let subnets = input.subnets.unwrap_or_default();
+    let security_groups = input.security_groups.unwrap_or_default();
     Ok(Some(NetworkConfiguration {
         subnets: subnets.iter().map(|id| id.parse()).collect::<Result<_, Invalid>>()?,
         security_groups: security_groups.iter().map(|id| id.parse()).collect::<Result<_, Invalid>>()?,
-        assign_public_ip: given.assign_public_ip.as_deref() == Some("ENABLED"),
+        assign_public_ip: input.assign_public_ip.as_deref() == Some("ENABLED"),
     }))
 }

@@ -1,59 +1,60 @@
-//! Numbers as ECS writes them.
+//! Decodes numbers in ECS's formats.
 
 use barque_model::Invalid;
 
-/// A count or an amount that must not be negative.
+/// Decodes a number that must not be negative.
 pub(in crate::service::ecs) fn unsigned(field: &str, number: i32) -> Result<u32, Invalid> {
     u32::try_from(number).map_err(|_| Invalid::client(format!("{field} must not be negative: {number}.")))
 }
 
-/// The same for a field that may be absent.
+/// Decodes an optional number that must not be negative.
 pub(in crate::service::ecs) fn optional(field: &str, number: Option<i32>) -> Result<Option<u32>, Invalid> {
     number.map(|number| unsigned(field, number)).transpose()
 }
 
-/// A port number; 0 where the caller leaves the choice.
+/// Decodes a port number. 0 requests a dynamic port.
 pub(in crate::service::ecs) fn port(field: &str, number: i32) -> Result<u16, Invalid> {
     u16::try_from(number)
-        .map_err(|_| Invalid::client(format!("{field} must be between 0 and 65535: {number} is not.")))
+        .map_err(|_| Invalid::client(format!("{field} must be between 0 and 65535: {number}.")))
 }
 
-/// `cpu` of a task: units (`256`) or cores (`.25 vCPU`, `1 vcpu`). One core is 1024 units.
+/// Decodes a task's `cpu`, given in units (`256`) or vCPUs (`.25 vCPU`, `1 vcpu`). One vCPU is 1024 units.
 pub(in crate::service::ecs) fn cpu_units(text: &str) -> Result<u32, Invalid> {
     quantity(text, "vcpu", 1024).ok_or_else(|| {
         Invalid::client(format!("Invalid 'cpu' setting for task: '{text}' is not a number of CPU units."))
     })
 }
 
-/// `memory` of a task: MiB (`512`) or GiB (`.5 GB`, `1gb`).
+/// Decodes a task's `memory`, given in MiB (`512`) or GiB (`.5 GB`, `1gb`).
 pub(in crate::service::ecs) fn memory_mib(text: &str) -> Result<u32, Invalid> {
     quantity(text, "gb", 1024).ok_or_else(|| {
         Invalid::client(format!("Invalid 'memory' setting for task: '{text}' is not a number of MiB."))
     })
 }
 
-/// A whole number, or a decimal with `unit` that is worth `scale`. Exact: no floating point.
+/// Parses an integer, or a decimal followed by `unit` and multiplied by `scale`. Uses exact integer
+/// arithmetic.
 fn quantity(text: &str, unit: &str, scale: u32) -> Option<u32> {
     let text = text.trim().to_ascii_lowercase();
-    let Some(number) = text.strip_suffix(unit) else { return whole(&text) };
-    let (whole_part, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
-    if whole_part.is_empty() && fraction.is_empty() {
+    let Some(number) = text.strip_suffix(unit) else { return integer(&text) };
+    let (integer_part, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
+    if integer_part.is_empty() && fraction.is_empty() {
         return None;
     }
-    let units = if whole_part.is_empty() { 0 } else { whole(whole_part)? }.checked_mul(scale)?;
+    let units = if integer_part.is_empty() { 0 } else { integer(integer_part)? }.checked_mul(scale)?;
     if fraction.is_empty() {
         return Some(units);
     }
-    // Six digits are more than a 1024th needs, and keep the product within 64 bits.
+    // Limiting the fraction to six digits keeps the product within 64 bits.
     if fraction.len() > 6 {
         return None;
     }
-    let digits = u64::from(whole(fraction)?) * u64::from(scale);
-    let ten = 10_u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    (digits % ten == 0).then(|| u32::try_from(digits / ten).ok()).flatten()?.checked_add(units)
+    let digits = u64::from(integer(fraction)?) * u64::from(scale);
+    let divisor = 10_u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    (digits % divisor == 0).then(|| u32::try_from(digits / divisor).ok()).flatten()?.checked_add(units)
 }
 
-fn whole(text: &str) -> Option<u32> {
+fn integer(text: &str) -> Option<u32> {
     text.bytes().all(|digit| digit.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn task_sizes_are_read_as_ecs_reads_them() {
+    fn parses_task_sizes_like_ecs() {
         let cases = [
             ("256", Some(256)),
             (" 1024 ", Some(1024)),

@@ -1,24 +1,24 @@
-//! Placement constraints and strategies.
+//! Decodes placement constraints and strategies.
 
 use barque_model::{Invalid, PlacementConstraint, PlacementStrategy};
 
 use crate::service::ecs::shapes;
 
-/// `placementConstraints` of a call.
+/// Decodes `placementConstraints` of a call.
 pub(in crate::service::ecs) fn constraints(
     constraints: Vec<shapes::PlacementConstraint>,
 ) -> Result<Vec<PlacementConstraint>, Invalid> {
     constraints.into_iter().map(|c| constraint(c.r#type.as_deref(), c.expression)).collect()
 }
 
-/// `placementConstraints` of a task definition.
+/// Decodes `placementConstraints` of a task definition.
 pub(in crate::service::ecs) fn definition_constraints(
     constraints: Vec<shapes::TaskDefinitionPlacementConstraint>,
 ) -> Result<Vec<PlacementConstraint>, Invalid> {
     constraints.into_iter().map(|c| constraint(c.r#type.as_deref(), c.expression)).collect()
 }
 
-/// `placementStrategy` of a call.
+/// Decodes `placementStrategy` of a call.
 pub(in crate::service::ecs) fn strategies(
     strategies: Vec<shapes::PlacementStrategy>,
 ) -> Result<Vec<PlacementStrategy>, Invalid> {

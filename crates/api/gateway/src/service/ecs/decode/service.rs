@@ -1,4 +1,4 @@
-//! What calls say of services.
+//! Decodes service parameters.
 
 use barque_model::{
     CircuitBreaker, DeploymentConfigurationChange, Invalid, PropagateTags, SchedulingStrategy,
@@ -8,37 +8,41 @@ use barque_model::{
 use super::{number, rollout};
 use crate::service::ecs::shapes;
 
-/// `deploymentConfiguration`: what is left out stays, or is the default of a new service.
+/// Decodes `deploymentConfiguration`. Omitted values stay unchanged, or get their defaults in a new service.
 pub(in crate::service::ecs) fn configuration(
-    given: Option<shapes::DeploymentConfiguration>,
+    input: Option<shapes::DeploymentConfiguration>,
 ) -> Result<DeploymentConfigurationChange, Invalid> {
-    let given = given.unwrap_or_default();
-    let rollout = rollout::change(&given)?;
+    let input = input.unwrap_or_default();
+    let rollout = rollout::change(&input)?;
     Ok(DeploymentConfigurationChange {
-        minimum_healthy_percent: number::optional("minimumHealthyPercent", given.minimum_healthy_percent)?,
-        maximum_percent: number::optional("maximumPercent", given.maximum_percent)?,
-        circuit_breaker: given.deployment_circuit_breaker.map(circuit_breaker).transpose()?,
+        minimum_healthy_percent: number::optional("minimumHealthyPercent", input.minimum_healthy_percent)?,
+        maximum_percent: number::optional("maximumPercent", input.maximum_percent)?,
+        circuit_breaker: input.deployment_circuit_breaker.map(circuit_breaker).transpose()?,
         healthy_after_s: None,
         rollout,
     })
 }
 
-fn circuit_breaker(given: shapes::DeploymentCircuitBreaker) -> Result<CircuitBreaker, Invalid> {
-    let usual = CircuitBreaker::default();
-    let threshold = given.threshold_configuration.unwrap_or_default();
+fn circuit_breaker(input: shapes::DeploymentCircuitBreaker) -> Result<CircuitBreaker, Invalid> {
+    let defaults = CircuitBreaker::default();
+    let threshold = input.threshold_configuration.unwrap_or_default();
     let value = number::optional("thresholdConfiguration.value", threshold.value)?;
     Ok(CircuitBreaker {
-        enable: given.enable.unwrap_or_default(),
-        rollback: given.rollback.unwrap_or_default(),
-        reset_on_healthy_task: given.reset_on_healthy_task.unwrap_or(usual.reset_on_healthy_task),
+        enable: input.enable.unwrap_or_default(),
+        rollback: input.rollback.unwrap_or_default(),
+        reset_on_healthy_task: input.reset_on_healthy_task.unwrap_or(defaults.reset_on_healthy_task),
         threshold: Threshold {
-            kind: threshold.r#type.as_deref().and_then(ThresholdType::parse).unwrap_or(usual.threshold.kind),
-            value: value.unwrap_or(usual.threshold.value),
+            kind: threshold
+                .r#type
+                .as_deref()
+                .and_then(ThresholdType::parse)
+                .unwrap_or(defaults.threshold.kind),
+            value: value.unwrap_or(defaults.threshold.value),
         },
     })
 }
 
-/// What a service is told about its tasks beside what they run.
+/// Decodes the service settings other than the task definition.
 pub(in crate::service::ecs) fn settings(
     grace_period_s: Option<i32>,
     (enable_execute_command, enable_managed_tags): (Option<bool>, Option<bool>),
@@ -54,7 +58,7 @@ pub(in crate::service::ecs) fn settings(
     })
 }
 
-/// `schedulingStrategy`.
+/// Decodes `schedulingStrategy`.
 pub(in crate::service::ecs) fn scheduling_strategy(
     text: Option<&str>,
 ) -> Result<Option<SchedulingStrategy>, Invalid> {

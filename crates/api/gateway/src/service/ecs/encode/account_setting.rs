@@ -1,4 +1,4 @@
-//! Account settings.
+//! Encodes account settings.
 
 use barque_model::AccountSetting;
 

@@ -1,4 +1,4 @@
-//! Attributes with their instances.
+//! Encodes attributes and their target instances.
 
 use barque_operations::attribute::AttributeView;
 

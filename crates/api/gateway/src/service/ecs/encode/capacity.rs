@@ -1,4 +1,4 @@
-//! Capacity providers and strategies.
+//! Encodes capacity providers and strategies.
 
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::fargate;
@@ -28,7 +28,7 @@ pub(in crate::service::ecs) fn capacity_provider(
         name: Some(provider.name.to_string()),
         status: Some("ACTIVE".to_owned()),
         r#type: Some("EC2_AUTOSCALING".to_owned()),
-        // Nothing is in progress once the call is answered. Terraform waits for the latter after a change.
+        // Changes complete before the call returns. Terraform waits for UPDATE_COMPLETE after an update.
         update_status: Some(
             if provider.version > 1 { "UPDATE_COMPLETE" } else { "CREATE_COMPLETE" }.to_owned(),
         ),

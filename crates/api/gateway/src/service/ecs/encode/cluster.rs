@@ -1,4 +1,4 @@
-//! Clusters.
+//! Encodes clusters.
 
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::{ClusterSettings, ContainerInsights};
@@ -8,7 +8,7 @@ use super::capacity::strategy;
 use super::scalar::{count, tags, text};
 use crate::service::ecs::shapes;
 
-/// What beside the always present the caller asked for.
+/// The optional members that the caller requested with `include`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::service::ecs) struct Include {
     pub(in crate::service::ecs) tags: bool,
@@ -18,14 +18,14 @@ pub(in crate::service::ecs) struct Include {
 }
 
 impl Include {
-    /// What the answer to a change shows.
+    /// The members included in the response to a mutation.
     pub(in crate::service::ecs) const ALL: Self =
         Self { tags: true, statistics: false, settings: true, configurations: true };
 }
 
 pub(in crate::service::ecs) fn cluster(view: &ClusterView, include: Include) -> shapes::Cluster {
     let status = if view.cluster.active { "ACTIVE" } else { "INACTIVE" };
-    let given = &view.cluster.settings;
+    let config = &view.cluster.settings;
     shapes::Cluster {
         cluster_arn: Some(view.arn.clone()),
         cluster_name: Some(view.cluster.name.to_string()),
@@ -36,15 +36,15 @@ pub(in crate::service::ecs) fn cluster(view: &ClusterView, include: Include) -> 
         active_services_count: count(view.active_service_count),
         statistics: Some(if include.statistics { statistics(view) } else { Vec::new() }),
         tags: Some(tags(&view.cluster.tags, include.tags).unwrap_or_default()),
-        settings: Some(if include.settings { settings(given) } else { Vec::new() }),
-        configuration: given.execute_command.as_ref().filter(|_| include.configurations).map(configuration),
-        capacity_providers: Some(given.capacity.providers.iter().map(ToString::to_string).collect()),
-        default_capacity_provider_strategy: Some(strategy(&given.capacity.default_strategy)),
+        settings: Some(if include.settings { settings(config) } else { Vec::new() }),
+        configuration: config.execute_command.as_ref().filter(|_| include.configurations).map(configuration),
+        capacity_providers: Some(config.capacity.providers.iter().map(ToString::to_string).collect()),
+        default_capacity_provider_strategy: Some(strategy(&config.capacity.default_strategy)),
         ..Default::default()
     }
 }
 
-/// Tasks and services of launch type `EXTERNAL` are counted as EC2's.
+/// Encodes the statistics. Tasks and services of launch type `EXTERNAL` are counted as EC2.
 fn statistics(view: &ClusterView) -> Vec<shapes::KeyValuePair> {
     let fargate = view.fargate;
     let pairs = [
@@ -68,8 +68,8 @@ fn settings(settings: &ClusterSettings) -> Vec<shapes::ClusterSetting> {
     vec![shapes::ClusterSetting { name, value }]
 }
 
-fn configuration(given: &ExecuteCommandConfiguration) -> shapes::ClusterConfiguration {
-    let log = given.log.as_ref().map(|log| shapes::ExecuteCommandLogConfiguration {
+fn configuration(config: &ExecuteCommandConfiguration) -> shapes::ClusterConfiguration {
+    let log = config.log.as_ref().map(|log| shapes::ExecuteCommandLogConfiguration {
         cloud_watch_log_group_name: text(&log.log_group),
         cloud_watch_encryption_enabled: Some(log.log_group_encrypted),
         s3_bucket_name: text(&log.bucket),
@@ -78,8 +78,8 @@ fn configuration(given: &ExecuteCommandConfiguration) -> shapes::ClusterConfigur
     });
     shapes::ClusterConfiguration {
         execute_command_configuration: Some(shapes::ExecuteCommandConfiguration {
-            kms_key_id: text(&given.kms_key_id),
-            logging: Some(given.logging.to_string()),
+            kms_key_id: text(&config.kms_key_id),
+            logging: Some(config.logging.to_string()),
             log_configuration: log,
         }),
         ..Default::default()

@@ -1,4 +1,4 @@
-//! Containers of task definitions, with the defaults that ECS fills in at registration.
+//! Encodes container definitions, with the defaults that ECS fills in at registration.
 
 mod linux;
 
@@ -13,7 +13,8 @@ use barque_model::container_definition::{
 use super::scalar::{count, text, texts};
 use crate::service::ecs::shapes;
 
-/// `same_ports`: the host's port is the container's, as in the network modes `host` and `awsvpc`.
+/// Encodes a container definition. With `same_ports`, host ports equal container ports, as in the network
+/// modes `host` and `awsvpc`.
 pub(super) fn container(container: &ContainerDefinition, same_ports: bool) -> shapes::ContainerDefinition {
     let labels = &container.docker_labels;
     let credentials = |parameter| shapes::RepositoryCredentials { credentials_parameter: Some(parameter) };
@@ -26,14 +27,14 @@ pub(super) fn container(container: &ContainerDefinition, same_ports: bool) -> sh
         cpu: count(container.cpu_units),
         memory: container.memory_mib.and_then(count),
         memory_reservation: container.memory_reservation_mib.and_then(count),
-        resource_requirements: some(&container.resource_requirements, requirement),
+        resource_requirements: non_empty_list(&container.resource_requirements, requirement),
         essential: Some(container.essential),
         restart_policy: container.restart_policy.as_ref().map(restart_policy),
         entry_point: texts(&container.entry_point),
         command: texts(&container.command),
         environment: Some(environment(&container.environment)),
-        environment_files: some(&container.environment_files, environment_file),
-        secrets: some(&container.secrets, secret),
+        environment_files: non_empty_list(&container.environment_files, environment_file),
+        secrets: non_empty_list(&container.secrets, secret),
         working_directory: text(&container.working_directory),
         user: text(&container.user),
         readonly_root_filesystem: container.readonly_root_filesystem,
@@ -49,13 +50,13 @@ pub(super) fn container(container: &ContainerDefinition, same_ports: bool) -> sh
         disable_networking: container.disable_networking,
         dns_servers: texts(&container.dns_servers),
         dns_search_domains: texts(&container.dns_search_domains),
-        extra_hosts: some(&container.extra_hosts, host_entry),
+        extra_hosts: non_empty_list(&container.extra_hosts, host_entry),
         mount_points: Some(container.mount_points.iter().map(mount_point).collect()),
         volumes_from: Some(container.volumes_from.iter().map(volume_from).collect()),
         linux_parameters: container.linux_parameters.as_ref().map(linux::parameters),
-        ulimits: some(&container.ulimits, linux::ulimit),
+        ulimits: non_empty_list(&container.ulimits, linux::ulimit),
         system_controls: Some(container.system_controls.iter().map(linux::system_control).collect()),
-        depends_on: some(&container.depends_on, dependency),
+        depends_on: non_empty_list(&container.depends_on, dependency),
         start_timeout: container.start_timeout_s.and_then(count),
         stop_timeout: container.stop_timeout_s.and_then(count),
         health_check: container.health_check.as_ref().map(health_check),
@@ -64,21 +65,21 @@ pub(super) fn container(container: &ContainerDefinition, same_ports: bool) -> sh
     }
 }
 
-/// A list that is absent when empty.
-pub(super) fn some<T, U>(items: &[T], write: impl Fn(&T) -> U) -> Option<Vec<U>> {
-    (!items.is_empty()).then(|| items.iter().map(write).collect())
+/// Encodes a list, or returns `None` if it is empty.
+pub(super) fn non_empty_list<T, U>(items: &[T], encode: impl Fn(&T) -> U) -> Option<Vec<U>> {
+    (!items.is_empty()).then(|| items.iter().map(encode).collect())
 }
 
-fn port_mapping(mapping: &PortMapping, same: bool) -> shapes::PortMapping {
+fn port_mapping(mapping: &PortMapping, same_ports: bool) -> shapes::PortMapping {
     let range = mapping.container_port_range.map(|range| range.to_string());
-    let host_port = if same { mapping.container_port } else { mapping.host_port };
+    let host_port = if same_ports { mapping.container_port } else { mapping.host_port };
     shapes::PortMapping {
         container_port: range.is_none().then(|| mapping.container_port.into()),
         host_port: range.is_none().then(|| host_port.into()),
         container_port_range: range,
         protocol: Some(mapping.protocol.as_str().to_owned()),
         name: text(&mapping.name),
-        app_protocol: mapping.application_protocol.map(|spoken| spoken.to_string()),
+        app_protocol: mapping.application_protocol.map(|protocol| protocol.to_string()),
     }
 }
 
@@ -159,7 +160,7 @@ fn log_configuration(log: &LogConfiguration) -> shapes::LogConfiguration {
     shapes::LogConfiguration {
         log_driver: Some(log.driver.to_string()),
         options: (!log.options.is_empty()).then(|| log.options.clone()),
-        secret_options: some(&log.secret_options, secret),
+        secret_options: non_empty_list(&log.secret_options, secret),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Container instances.
+//! Encodes container instances.
 
 use barque_model::attribute::{AGENT_UPDATE, FULL_DISK};
 use barque_model::device::Device;
@@ -14,7 +14,7 @@ pub(in crate::service::ecs) fn container_instance(
     include_tags: bool,
 ) -> shapes::ContainerInstance {
     let instance = &view.instance;
-    let taken: Vec<Port> = instance.reserved_ports.iter().chain(&view.ports_taken).copied().collect();
+    let used_ports: Vec<Port> = instance.reserved_ports.iter().chain(&view.used_ports).copied().collect();
     shapes::ContainerInstance {
         container_instance_arn: Some(view.arn.clone()),
         ec2_instance_id: text(&instance.name),
@@ -33,8 +33,8 @@ pub(in crate::service::ecs) fn container_instance(
         remaining_resources: Some(resources(
             view.remaining.cpu_units,
             view.remaining.memory_mib,
-            &taken,
-            instance.devices.iter().filter(|device| !view.devices_taken.contains(device)),
+            &used_ports,
+            instance.devices.iter().filter(|device| !view.used_devices.contains(device)),
         )),
         status: Some(instance.status.to_string()),
         agent_connected: Some(instance.connected),
@@ -53,7 +53,8 @@ pub(in crate::service::ecs) fn container_instance(
     }
 }
 
-/// How a machine is. ECS has no check of its own for disks: it is the runtime that can do nothing without room.
+/// Encodes an instance's health. ECS has no disk check, so a full disk is reported as an impaired container
+/// runtime.
 pub(in crate::service::ecs) fn health(instance: &ContainerInstance) -> shapes::ContainerInstanceHealthStatus {
     let check = |kind: &str, status: &str| shapes::InstanceHealthCheckResult {
         r#type: Some(kind.to_owned()),
@@ -72,9 +73,9 @@ pub(in crate::service::ecs) fn health(instance: &ContainerInstance) -> shapes::C
         },
         None => check("CONTAINER_RUNTIME", "OK"),
     };
-    let is_well = instance.connected && !instance.has_full_disk();
+    let is_healthy = instance.connected && !instance.has_full_disk();
     shapes::ContainerInstanceHealthStatus {
-        overall_status: Some(if is_well { "OK" } else { "IMPAIRED" }.to_owned()),
+        overall_status: Some(if is_healthy { "OK" } else { "IMPAIRED" }.to_owned()),
         details: Some(vec![agent, runtime]),
     }
 }
@@ -87,8 +88,8 @@ pub(super) fn attribute(attribute: &Attribute) -> shapes::Attribute {
     }
 }
 
-/// CPU, memory and the ports that are not free, as ECS lists them: first what is reserved, then what tasks have. With GPUs,
-/// their ids.
+/// Encodes CPU, memory, unavailable ports and device IDs. As in ECS, reserved ports are listed before those
+/// used by tasks.
 fn resources<'a>(
     cpu_units: u32,
     memory_mib: u32,
@@ -108,8 +109,8 @@ fn resources<'a>(
         ..resource(name, "INTEGER")
     };
     let ports = |name: &str, protocol: Protocol| {
-        let of_protocol = ports.iter().filter(|port| port.protocol == protocol);
-        let numbers = of_protocol.map(|port| port.number.to_string()).collect();
+        let matching = ports.iter().filter(|port| port.protocol == protocol);
+        let numbers = matching.map(|port| port.number.to_string()).collect();
         shapes::Resource { string_set_value: Some(numbers), ..resource(name, "STRINGSET") }
     };
     let mut resources = vec![

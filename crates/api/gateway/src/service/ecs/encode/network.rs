@@ -1,11 +1,11 @@
-//! Interfaces of tasks, and where they belong.
+//! Encodes network configurations and task network interfaces.
 
 use barque_model::network::{attachment_id, interface_id};
 use barque_model::{NetworkConfiguration, Task, TaskStatus};
 
 use crate::service::ecs::shapes;
 
-/// `networkConfiguration`.
+/// Encodes `networkConfiguration`.
 pub(in crate::service::ecs) fn configuration(
     network: Option<&NetworkConfiguration>,
 ) -> Option<shapes::NetworkConfiguration> {
@@ -19,7 +19,7 @@ pub(in crate::service::ecs) fn configuration(
     Some(shapes::NetworkConfiguration { awsvpc_configuration: Some(configuration) })
 }
 
-/// `attachments[]` of a task: its interface, if it has one for itself.
+/// Encodes a task's `attachments[]`: its network interface, if it has one.
 pub(super) fn attachments(task: &Task, region: &str) -> Vec<shapes::Attachment> {
     let Some(interface) = &task.interface else { return Vec::new() };
     let status = if interface.is_released {
@@ -36,7 +36,7 @@ pub(super) fn attachments(task: &Task, region: &str) -> Vec<shapes::Attachment> 
     let details = [
         ("subnetId", interface.subnet.to_string()),
         ("networkInterfaceId", interface_id(task.id)),
-        ("macAddress", interface.mac_text()),
+        ("macAddress", interface.mac_string()),
         ("privateDnsName", interface.private_dns_name(region)),
         ("privateIPv4Address", interface.address.to_string()),
     ];
@@ -48,7 +48,7 @@ pub(super) fn attachments(task: &Task, region: &str) -> Vec<shapes::Attachment> 
     }])
 }
 
-/// `networkInterfaces[]` of each container: they share the task's.
+/// Encodes a container's `networkInterfaces[]`. All containers share the task's interface.
 pub(super) fn interfaces(task: &Task) -> Vec<shapes::NetworkInterface> {
     let interface = task.interface.iter().map(|interface| shapes::NetworkInterface {
         attachment_id: Some(attachment_id(task.id)),

@@ -1,4 +1,4 @@
-//! Placement constraints and strategies.
+//! Encodes placement constraints and strategies.
 
 use barque_model::{PlacementConstraint, PlacementStrategy};
 

@@ -1,4 +1,4 @@
-//! How deployments come about, and how far they are.
+//! Encodes deployment strategies and progress.
 
 use barque_model::{
     DeploymentStrategy, EarlySuccess, HookAction, LifecycleHook, LifecycleStage, Pause, Rollout, Share,
@@ -7,9 +7,9 @@ use barque_model::{
 use super::scalar::{count, time};
 use crate::service::ecs::shapes;
 
-/// The part of a `deploymentConfiguration` that says how.
+/// Encodes the strategy-related members of a `deploymentConfiguration`.
 pub(super) fn rollout(rollout: &Rollout) -> shapes::DeploymentConfiguration {
-    let (share, bake) = (Some(percent(rollout.steps.share)), count(rollout.steps.bake_min));
+    let (share, bake) = (Some(percent(rollout.steps.share)), count(rollout.steps.bake_minutes));
     let linear = shapes::LinearConfiguration { step_percent: share, step_bake_time_in_minutes: bake };
     let canary = shapes::CanaryConfiguration { canary_percent: share, canary_bake_time_in_minutes: bake };
     let guard = &rollout.alarms;
@@ -17,7 +17,7 @@ pub(super) fn rollout(rollout: &Rollout) -> shapes::DeploymentConfiguration {
     let has_hooks = !rollout.hooks.is_empty();
     shapes::DeploymentConfiguration {
         strategy: Some(rollout.strategy.to_string()),
-        bake_time_in_minutes: count(rollout.bake_min),
+        bake_time_in_minutes: count(rollout.bake_minutes),
         linear_configuration: (rollout.strategy == DeploymentStrategy::Linear).then_some(linear),
         canary_configuration: (rollout.strategy == DeploymentStrategy::Canary).then_some(canary),
         lifecycle_hooks: has_hooks.then(|| rollout.hooks.iter().map(hook).collect()),
@@ -44,14 +44,14 @@ fn hook(hook: &LifecycleHook) -> shapes::DeploymentLifecycleHook {
         target_type: Some("PAUSE".to_owned()),
         lifecycle_stages: Some(hook.stages.iter().map(ToString::to_string).collect()),
         timeout_configuration: Some(shapes::DeploymentLifecycleHookTimeoutConfiguration {
-            timeout_in_minutes: count(hook.timeout_min),
+            timeout_in_minutes: count(hook.timeout_minutes),
             action: Some(hook.timeout_action.to_string()),
         }),
         ..Default::default()
     }
 }
 
-/// `lifecycleHookDetails`.
+/// Encodes an entry of `lifecycleHookDetails`.
 pub(super) fn pause(pause: &Pause) -> shapes::DeploymentLifecycleHookDetail {
     let action: HookAction = pause.timeout_action;
     shapes::DeploymentLifecycleHookDetail {
@@ -64,8 +64,8 @@ pub(super) fn pause(pause: &Pause) -> shapes::DeploymentLifecycleHookDetail {
     }
 }
 
-/// `lifecycleStage`. The model has a word for a hook before production traffic shifts, but none for being there: it counts as
-/// part of the shift.
+/// Encodes `lifecycleStage`. The service model defines the stage before the production traffic shift only for
+/// hooks, so it is reported as the shift itself.
 pub(super) fn stage(stage: LifecycleStage) -> String {
     if stage == LifecycleStage::PreProductionTrafficShift {
         return LifecycleStage::ProductionTrafficShift.to_string();
@@ -73,7 +73,7 @@ pub(super) fn stage(stage: LifecycleStage) -> String {
     stage.to_string()
 }
 
-/// A share in percent.
+/// Converts a share to a percentage.
 pub(super) fn percent(share: Share) -> f64 {
     f64::from(share.thousandths()) / 1000.0
 }

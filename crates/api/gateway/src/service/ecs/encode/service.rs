@@ -1,4 +1,4 @@
-//! Services and their deployments.
+//! Encodes services and their deployments.
 
 use barque_model::{
     Deployment, DeploymentConfiguration, DeploymentController, LaunchType, Scope, Service, ServiceEvent,
@@ -19,8 +19,8 @@ pub(in crate::service::ecs) fn service(
     include_tags: bool,
 ) -> shapes::Service {
     let service = &view.service;
-    let steered = service.controller == DeploymentController::External;
-    let ours = service.deployments.iter().filter(|_| !steered);
+    let is_external = service.controller == DeploymentController::External;
+    let ecs_deployments = service.deployments.iter().filter(|_| !is_external);
     shapes::Service {
         service_arn: Some(view.arn.clone()),
         service_name: Some(service.key.name.to_string()),
@@ -37,8 +37,13 @@ pub(in crate::service::ecs) fn service(
         platform_family: is_fargate(service).then(|| fargate::PLATFORM_FAMILY.to_owned()),
         task_definition: service.definition.as_ref().map(|definition| scope.task_definition(definition)),
         deployment_configuration: Some(configuration(&service.deployment_configuration)),
-        deployments: Some(ours.clone().map(|deployment| shape(view, scope, service, deployment)).collect()),
-        task_sets: steered
+        deployments: Some(
+            ecs_deployments
+                .clone()
+                .map(|deployment| deployment_shape(view, scope, service, deployment))
+                .collect(),
+        ),
+        task_sets: is_external
             .then(|| view.task_sets.iter().map(|view| task_set(view, scope, include_tags)).collect()),
         events: Some(service.events.iter().map(|event| self::event(service, event)).collect()),
         created_at: Some(time(service.created_at)),
@@ -61,13 +66,15 @@ pub(in crate::service::ecs) fn service(
             .history
             .first()
             .map(|record| scope.service_deployment(&service.key, record.id)),
-        current_service_revisions: Some(ours.map(|deployment| revision(view, scope, deployment)).collect()),
+        current_service_revisions: Some(
+            ecs_deployments.map(|deployment| revision(view, scope, deployment)).collect(),
+        ),
         tags: tags(&service.tags, include_tags),
         ..Default::default()
     }
 }
 
-/// A service has a launch type or a capacity provider strategy.
+/// Encodes `launchType`, which is omitted if the service has a capacity provider strategy.
 fn launch_type(service: &Service) -> Option<String> {
     service.capacity_provider_strategy.is_empty().then(|| service.launch_type.to_string())
 }
@@ -108,7 +115,7 @@ pub(super) fn configuration(configuration: &DeploymentConfiguration) -> shapes::
     }
 }
 
-fn shape(
+fn deployment_shape(
     view: &ServiceView,
     scope: &Scope,
     service: &Service,
@@ -138,7 +145,8 @@ fn shape(
     }
 }
 
-/// Events are unique in their service; with its creation they are unique.
+/// Encodes a service event. Event IDs are unique only within a service, so the UUID also includes the
+/// service's creation time.
 fn event(service: &Service, event: &ServiceEvent) -> shapes::ServiceEvent {
     shapes::ServiceEvent {
         id: Some(uuid(u128::from(service.created_at.0) << 64 | u128::from(event.id))),

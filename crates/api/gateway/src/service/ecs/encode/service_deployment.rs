@@ -1,4 +1,4 @@
-//! The records of deployments, and revisions.
+//! Encodes service deployments and service revisions.
 
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{LaunchType, Scope, ServiceDeployment, ServiceDeploymentStatus, Share, fargate};
@@ -68,15 +68,15 @@ fn alarms(record: &ServiceDeployment) -> shapes::ServiceDeploymentAlarms {
     let guard = &record.configuration.rollout.alarms;
     let has_triggered = !record.triggered_alarms.is_empty();
     shapes::ServiceDeploymentAlarms {
-        status: Some(monitor(guard.enable, has_triggered, record).to_owned()),
+        status: Some(monitor_status(guard.enable, has_triggered, record).to_owned()),
         alarm_names: Some(guard.names.clone()),
         triggered_alarm_names: Some(record.triggered_alarms.clone()),
     }
 }
 
-/// The status of what watches over a deployment.
-fn monitor(enable: bool, has_triggered: bool, record: &ServiceDeployment) -> &'static str {
-    match (enable, has_triggered, record.is_under_way()) {
+/// Returns the status of a deployment's alarms or circuit breaker.
+fn monitor_status(enable: bool, has_triggered: bool, record: &ServiceDeployment) -> &'static str {
+    match (enable, has_triggered, record.is_in_progress()) {
         (false, ..) => "DISABLED",
         (true, true, _) => "TRIGGERED",
         (true, false, true) => "MONITORING",
@@ -89,7 +89,7 @@ fn circuit_breaker(
     record: &ServiceDeployment,
 ) -> shapes::ServiceDeploymentCircuitBreaker {
     let breaker = record.configuration.circuit_breaker;
-    let status = monitor(breaker.enable, record.tripped, record);
+    let status = monitor_status(breaker.enable, record.tripped, record);
     shapes::ServiceDeploymentCircuitBreaker {
         status: Some(status.to_owned()),
         failure_count: count(record.failed_tasks),
@@ -99,18 +99,18 @@ fn circuit_breaker(
 
 fn summary(view: &ServiceDeploymentView, scope: &Scope, id: DeploymentId) -> shapes::ServiceRevisionSummary {
     let tally = view.counts.get(&id).copied().unwrap_or_default();
-    let wanted = view.service.deployments.iter().find(|known| known.id == id);
-    // Only where two revisions stand beside each other is there anything to say about traffic.
-    let part = |share: Share| if view.deployment.target == id { share } else { share.rest() };
+    let deployment = view.service.deployments.iter().find(|candidate| candidate.id == id);
+    // Traffic weights apply only while two revisions run side by side.
+    let weight = |share: Share| if view.deployment.target == id { share } else { share.complement() };
     let progress = view.deployment.progress.as_ref().filter(|progress| progress.base.is_some());
     shapes::ServiceRevisionSummary {
         arn: Some(scope.service_revision(&view.service.key, id)),
-        requested_task_count: count(wanted.map_or(0, |known| known.desired_count)),
+        requested_task_count: count(deployment.map_or(0, |candidate| candidate.desired_count)),
         running_task_count: count(tally.running),
         pending_task_count: count(tally.pending),
         requested_production_traffic_weight: progress
-            .map(|progress| rollout::percent(part(progress.production))),
-        requested_test_traffic_weight: progress.map(|progress| rollout::percent(part(progress.test))),
+            .map(|progress| rollout::percent(weight(progress.production))),
+        requested_test_traffic_weight: progress.map(|progress| rollout::percent(weight(progress.test))),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tasks and their containers.
+//! Encodes tasks and their containers.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,13 +13,14 @@ use barque_model::{
 use barque_operations::Operations;
 use barque_operations::task::TaskView;
 
-use super::container_definition::{environment, environment_file, requirement, some};
+use super::container_definition::{environment, environment_file, non_empty_list, requirement};
 use super::network;
 use super::scalar::{count, tags, text, texts, time, version};
 use crate::request_id::uuid;
 use crate::service::ecs::shapes;
 
-/// Tasks as DescribeTasks and its like answer, with what their definitions and instances say of them.
+/// Encodes tasks for `DescribeTasks` and similar responses, adding details from their definitions and
+/// instances.
 pub(in crate::service::ecs) fn tasks(
     operations: &Operations,
     views: &[TaskView],
@@ -29,13 +30,13 @@ pub(in crate::service::ecs) fn tasks(
     operations.replica().with_state(|state| {
         let shape = |view: &TaskView, definition: Option<&Arc<TaskDefinition>>| {
             let instance = state.instance_of(&view.task);
-            let around = Around {
+            let context = TaskContext {
                 scope: operations.scope(),
                 definition: definition.map(AsRef::as_ref),
                 connectivity_changed_at: instance.map(|instance| instance.connectivity_changed_at),
                 architecture: instance.and_then(|instance| instance.attribute(attribute::CPU_ARCHITECTURE)),
             };
-            around.task(view, include_tags)
+            context.task(view, include_tags)
         };
         let mut shapes = Vec::with_capacity(views.len());
         for view in views {
@@ -47,22 +48,22 @@ pub(in crate::service::ecs) fn tasks(
     })
 }
 
-/// What belongs to a task's document and is not the task's own.
-struct Around<'a> {
+/// The data outside a task that its shape needs.
+struct TaskContext<'a> {
     scope: &'a Scope,
     definition: Option<&'a TaskDefinition>,
     connectivity_changed_at: Option<Timestamp>,
     architecture: Option<&'a str>,
 }
 
-impl Around<'_> {
+impl TaskContext<'_> {
     fn task(&self, view: &TaskView, include_tags: bool) -> shapes::Task {
         let (task, scope) = (&view.task, self.scope);
         let connectivity = if view.connected { Connectivity::Connected } else { Connectivity::Disconnected };
-        // An instance connects once for all its tasks; for a task it did so at the earliest when the task was made.
-        let connectivity_at = self.connectivity_changed_at.map(|at| at.max(task.times.created_at));
+        // Connectivity is tracked per instance, so clamp the time to the task's creation.
+        let connectivity_at = self.connectivity_changed_at.map(|index| index.max(task.times.created_at));
         let containers = task.containers.iter().enumerate();
-        // The machines that Barque provides are nobody's business.
+        // Fargate instances are hidden from callers.
         let is_fargate = task.launch_type == LaunchType::Fargate;
         let instance = task.instance.filter(|_| !is_fargate);
         let mut shape = shapes::Task {
@@ -76,7 +77,7 @@ impl Around<'_> {
             attributes: Some(self.architecture.map(architecture).into_iter().collect()),
             connectivity: task.instance.map(|_| connectivity.to_string()),
             connectivity_at: connectivity_at.map(time),
-            containers: Some(containers.map(|(at, c)| self.container(view, at, c)).collect()),
+            containers: Some(containers.map(|(index, c)| self.container(view, index, c)).collect()),
             cpu: Some(task.reserved.cpu_units.to_string()),
             memory: Some(task.reserved.memory_mib.to_string()),
             desired_status: Some(task.desired_status.to_string()),
@@ -95,17 +96,21 @@ impl Around<'_> {
             version: version(task.version),
             ..Default::default()
         };
-        times(&mut shape, task);
+        set_times(&mut shape, task);
         shape
     }
 
     fn container(&self, view: &TaskView, index: usize, container: &ContainerState) -> shapes::Container {
         let (task, scope) = (&view.task, self.scope);
         let definition = self.definition.and_then(|definition| definition.spec.container(&container.name));
-        let changed = task.overrides.containers.iter().find(|changed| changed.name == container.name);
-        let amount = |of: fn(&ContainerOverride) -> Option<u32>,
-                      or: fn(&ContainerDefinition) -> Option<u32>| {
-            changed.and_then(of).or_else(|| definition.and_then(or)).map(|amount| amount.to_string())
+        let overridden =
+            task.overrides.containers.iter().find(|overridden| overridden.name == container.name);
+        let amount = |from_override: fn(&ContainerOverride) -> Option<u32>,
+                      from_definition: fn(&ContainerDefinition) -> Option<u32>| {
+            overridden
+                .and_then(from_override)
+                .or_else(|| definition.and_then(from_definition))
+                .map(|amount| amount.to_string())
         };
         shapes::Container {
             container_arn: Some(container_arn(scope, task, index)),
@@ -130,7 +135,7 @@ impl Around<'_> {
     }
 }
 
-/// What a container has of the GPUs of its machine; left out if none.
+/// Returns the GPUs assigned to a container, or `None` if it has none.
 fn gpu_ids(task: &Task, container: &str) -> Option<Vec<String>> {
     let shares = task.devices.iter().filter(|share| share.container == container);
     let gpus = shares.filter(|share| share.device.kind == ResourceType::Gpu);
@@ -138,7 +143,7 @@ fn gpu_ids(task: &Task, container: &str) -> Option<Vec<String>> {
     (!ids.is_empty()).then_some(ids)
 }
 
-fn times(shape: &mut shapes::Task, task: &Task) {
+fn set_times(shape: &mut shapes::Task, task: &Task) {
     let times = &task.times;
     shape.created_at = Some(time(times.created_at));
     shape.pull_started_at = times.pull_started_at.map(time);
@@ -149,12 +154,13 @@ fn times(shape: &mut shapes::Task, task: &Task) {
     shape.stopped_at = times.stopped_at.map(time);
 }
 
-/// The ARN of the container in this place of a task.
+/// Returns the ARN of the container at `index` in a task.
 pub(in crate::service::ecs) fn container_arn(scope: &Scope, task: &Task, index: usize) -> String {
     scope.container(&task.cluster, task.id, &uuid(container_number(task.id.0, index)))
 }
 
-/// What runs commands in a container for ExecuteCommand. Here that is the agent itself, wherever a container runs.
+/// Encodes the `ExecuteCommandAgent` managed agent. Barque's own agent fills this role, so its status follows
+/// the container's.
 fn exec_agent(task: &Task, container: &ContainerState) -> shapes::ManagedAgent {
     let status = match container.last_status.cmp(&TaskStatus::Running) {
         Ordering::Less => "PENDING",
@@ -169,11 +175,11 @@ fn exec_agent(task: &Task, container: &ContainerState) -> shapes::ManagedAgent {
     }
 }
 
-/// The id of a container in its ARN: it has none of its own, and must always get the same. The odd factor keeps the
-/// numbers of a task's containers apart.
+/// Derives a stable ID for a container's ARN, because containers have no ID of their own. The odd multiplier
+/// keeps the IDs within a task distinct.
 fn container_number(task: u128, index: usize) -> u128 {
-    let place = index as u128 + 1;
-    task ^ place.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
+    let ordinal = index as u128 + 1;
+    task ^ ordinal.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
 }
 
 fn architecture(value: &str) -> shapes::Attribute {
@@ -208,15 +214,15 @@ fn binding(binding: &NetworkBinding) -> shapes::NetworkBinding {
     }
 }
 
-/// ECS lists every container here, overridden or not.
+/// Encodes a task's overrides. Like ECS, lists every container, whether overridden or not.
 fn overrides(task: &Task) -> shapes::TaskOverride {
-    let TaskOverride { containers: changed, cpu_units, memory_mib, task_role_arn, execution_role_arn } =
+    let TaskOverride { containers: overridden, cpu_units, memory_mib, task_role_arn, execution_role_arn } =
         &task.overrides;
-    let of = |name: &str| changed.iter().find(|changed| changed.name == name);
+    let find_override = |name: &str| overridden.iter().find(|overridden| overridden.name == name);
     let container = |container: &ContainerState| {
         let unchanged =
             || shapes::ContainerOverride { name: Some(container.name.clone()), ..Default::default() };
-        of(&container.name).map_or_else(unchanged, container_override)
+        find_override(&container.name).map_or_else(unchanged, container_override)
     };
     shapes::TaskOverride {
         container_overrides: Some(task.containers.iter().map(container).collect()),
@@ -229,16 +235,16 @@ fn overrides(task: &Task) -> shapes::TaskOverride {
     }
 }
 
-fn container_override(changed: &ContainerOverride) -> shapes::ContainerOverride {
+fn container_override(overridden: &ContainerOverride) -> shapes::ContainerOverride {
     shapes::ContainerOverride {
-        name: Some(changed.name.clone()),
-        command: texts(&changed.command),
-        environment: (!changed.environment.is_empty()).then(|| environment(&changed.environment)),
-        cpu: changed.cpu_units.and_then(count),
-        memory: changed.memory_mib.and_then(count),
-        memory_reservation: changed.memory_reservation_mib.and_then(count),
-        environment_files: some(&changed.environment_files, environment_file),
-        resource_requirements: some(&changed.resource_requirements, requirement),
+        name: Some(overridden.name.clone()),
+        command: texts(&overridden.command),
+        environment: (!overridden.environment.is_empty()).then(|| environment(&overridden.environment)),
+        cpu: overridden.cpu_units.and_then(count),
+        memory: overridden.memory_mib.and_then(count),
+        memory_reservation: overridden.memory_reservation_mib.and_then(count),
+        environment_files: non_empty_list(&overridden.environment_files, environment_file),
+        resource_requirements: non_empty_list(&overridden.resource_requirements, requirement),
     }
 }
 

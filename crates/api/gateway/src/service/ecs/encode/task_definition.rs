@@ -1,4 +1,4 @@
-//! Task definitions, with the defaults that ECS fills in at registration.
+//! Encodes task definitions, with the defaults that ECS fills in at registration.
 
 use barque_model::task_definition::{NetworkMode, ProxyConfiguration, RuntimePlatform, TrustedExecution};
 use barque_model::{Attribute, Scope, TaskDefinition, TaskDefinitionStatus};
@@ -71,9 +71,9 @@ fn platform(platform: RuntimePlatform) -> shapes::RuntimePlatform {
     }
 }
 
-fn trusted_execution(of: &TrustedExecution) -> shapes::TrustedExecutionConfiguration {
+fn trusted_execution(config: &TrustedExecution) -> shapes::TrustedExecutionConfiguration {
     shapes::TrustedExecutionConfiguration {
-        isolation_mode: Some(of.isolation_mode.to_string()),
-        attestation_policy: text(&of.attestation_policy),
+        isolation_mode: Some(config.isolation_mode.to_string()),
+        attestation_policy: text(&config.attestation_policy),
     }
 }

@@ -1,4 +1,4 @@
-//! Protection of tasks.
+//! Encodes task protection.
 
 use barque_operations::task::TaskView;
 use barque_operations::task_protection::protected_until;

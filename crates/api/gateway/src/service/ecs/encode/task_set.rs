@@ -1,4 +1,4 @@
-//! Task sets.
+//! Encodes task sets.
 
 use barque_model::{LaunchType, Scope, Share, fargate};
 use barque_operations::task_set::TaskSetView;
@@ -13,35 +13,35 @@ pub(in crate::service::ecs) fn task_set(
     scope: &Scope,
     include_tags: bool,
 ) -> shapes::TaskSet {
-    let known = &view.deployment;
-    let told = known.task_set.clone();
-    let strategy = told.as_ref().map(|told| capacity::strategy(&told.capacity_provider_strategy));
-    let is_fargate = told.as_ref().is_some_and(|told| told.launch_type == LaunchType::Fargate);
+    let deployment = &view.deployment;
+    let spec = deployment.task_set.clone();
+    let strategy = spec.as_ref().map(|spec| capacity::strategy(&spec.capacity_provider_strategy));
+    let is_fargate = spec.as_ref().is_some_and(|spec| spec.launch_type == LaunchType::Fargate);
     let has_strategy = strategy.as_ref().is_some_and(|items| !items.is_empty());
     shapes::TaskSet {
-        id: Some(known.id.to_string()),
+        id: Some(deployment.id.to_string()),
         task_set_arn: Some(view.arn.clone()),
         service_arn: Some(scope.service(&view.key)),
         cluster_arn: Some(scope.cluster(&view.key.cluster)),
-        external_id: told.as_ref().and_then(|told| text(&told.external_id)),
-        status: Some(known.status.to_string()),
-        task_definition: Some(scope.task_definition(&known.definition)),
-        computed_desired_count: count(known.desired_count),
+        external_id: spec.as_ref().and_then(|spec| text(&spec.external_id)),
+        status: Some(deployment.status.to_string()),
+        task_definition: Some(scope.task_definition(&deployment.definition)),
+        computed_desired_count: count(deployment.desired_count),
         pending_count: count(view.tally.pending),
         running_count: count(view.tally.running),
-        created_at: Some(time(known.created_at)),
-        updated_at: Some(time(known.updated_at)),
-        launch_type: told.as_ref().filter(|_| !has_strategy).map(|told| told.launch_type.to_string()),
+        created_at: Some(time(deployment.created_at)),
+        updated_at: Some(time(deployment.updated_at)),
+        launch_type: spec.as_ref().filter(|_| !has_strategy).map(|spec| spec.launch_type.to_string()),
         capacity_provider_strategy: strategy,
         platform_version: is_fargate.then(|| fargate::PLATFORM_VERSION.to_owned()),
         platform_family: is_fargate.then(|| fargate::PLATFORM_FAMILY.to_owned()),
-        network_configuration: network::configuration(told.as_ref().and_then(|told| told.network.as_ref())),
+        network_configuration: network::configuration(spec.as_ref().and_then(|spec| spec.network.as_ref())),
         load_balancers: Some(Vec::new()),
         service_registries: Some(Vec::new()),
-        scale: told.as_ref().map(|told| scale(told.scale)),
+        scale: spec.as_ref().map(|spec| scale(spec.scale)),
         stability_status: Some(view.stability.to_string()),
         stability_status_at: Some(time(view.read_at)),
-        tags: told.and_then(|told| tags(&told.tags, include_tags)),
+        tags: spec.and_then(|spec| tags(&spec.tags, include_tags)),
         ..Default::default()
     }
 }

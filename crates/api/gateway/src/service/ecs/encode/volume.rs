@@ -1,4 +1,4 @@
-//! Volumes of task definitions.
+//! Encodes the volumes of task definitions.
 
 use barque_model::volume::{DockerVolume, EfsVolume, FsxWindowsVolume, S3FilesVolume, Volume, VolumeSource};
 
@@ -12,12 +12,12 @@ pub(super) fn volume(volume: &Volume) -> shapes::Volume {
         VolumeSource::Host(path) => {
             shape.host = Some(shapes::HostVolumeProperties { source_path: Some(path.clone()) });
         }
-        VolumeSource::Docker(of) => shape.docker_volume_configuration = Some(docker(of)),
-        VolumeSource::Efs(of) => shape.efs_volume_configuration = Some(efs(of)),
-        VolumeSource::FsxWindows(of) => {
-            shape.fsx_windows_file_server_volume_configuration = Some(fsx_windows(of));
+        VolumeSource::Docker(config) => shape.docker_volume_configuration = Some(docker(config)),
+        VolumeSource::Efs(config) => shape.efs_volume_configuration = Some(efs(config)),
+        VolumeSource::FsxWindows(config) => {
+            shape.fsx_windows_file_server_volume_configuration = Some(fsx_windows(config));
         }
-        VolumeSource::S3Files(of) => shape.s3files_volume_configuration = Some(s3_files(of)),
+        VolumeSource::S3Files(config) => shape.s3files_volume_configuration = Some(s3_files(config)),
         VolumeSource::AtLaunch => shape.configured_at_launch = Some(true),
     }
     shape

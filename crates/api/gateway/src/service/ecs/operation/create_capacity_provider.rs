@@ -21,7 +21,7 @@ async fn run(
 ) -> Result<CreateCapacityProviderResponse, ApiError> {
     let group = input
         .auto_scaling_group_provider
-        .ok_or_else(|| Invalid::parameter("autoScalingGroupProvider must be given."))?;
+        .ok_or_else(|| Invalid::parameter("autoScalingGroupProvider is required."))?;
     let settings = ProviderSettings {
         scaling: scaling(group.managed_scaling, ManagedScaling::default())?,
         termination_protection: switch(group.managed_termination_protection.as_deref(), false),

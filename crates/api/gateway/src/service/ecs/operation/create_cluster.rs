@@ -7,7 +7,7 @@ use super::{operation, principal};
 use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
-use crate::service::ecs::decode::capacity::of_cluster;
+use crate::service::ecs::decode::capacity::cluster_capacity;
 use crate::service::ecs::decode::cluster::{execute_command, insights};
 use crate::service::ecs::decode::tag::tags;
 use crate::service::ecs::encode::cluster::{Include, cluster};
@@ -31,8 +31,11 @@ async fn run(
     caller: Caller,
 ) -> Result<CreateClusterResponse, ApiError> {
     let name = input.cluster_name.as_deref().filter(|name| !name.is_empty());
-    let capacity =
-        of_cluster(&ecs.operations, input.capacity_providers, input.default_capacity_provider_strategy)?;
+    let capacity = cluster_capacity(
+        &ecs.operations,
+        input.capacity_providers,
+        input.default_capacity_provider_strategy,
+    )?;
     let update = ClusterUpdate {
         container_insights: insights(input.settings)?,
         execute_command: execute_command(input.configuration)?,

@@ -18,10 +18,10 @@ async fn run(
 ) -> Result<DeleteCapacityProviderResponse, ApiError> {
     let name = input.capacity_provider.unwrap_or_default();
     let view = ecs.operations.delete_capacity_provider(&principal(caller), &name).await?;
-    let gone = CapacityProvider {
+    let deleted = CapacityProvider {
         status: Some("INACTIVE".to_owned()),
         update_status: Some("DELETE_COMPLETE".to_owned()),
         ..capacity_provider(&view, true)
     };
-    Ok(DeleteCapacityProviderResponse { capacity_provider: Some(gone) })
+    Ok(DeleteCapacityProviderResponse { capacity_provider: Some(deleted) })
 }

@@ -18,7 +18,9 @@ async fn run(
     let names = input.task_definitions.unwrap_or_default();
     let deleted = ecs.operations.delete_task_definitions(&principal(caller), &names).await?;
     Ok(DeleteTaskDefinitionsResponse {
-        task_definitions: Some(deleted.found.iter().map(|each| task_definition(each, ecs.scope())).collect()),
+        task_definitions: Some(
+            deleted.found.iter().map(|definition| task_definition(definition, ecs.scope())).collect(),
+        ),
         failures: failures(deleted.failures),
     })
 }

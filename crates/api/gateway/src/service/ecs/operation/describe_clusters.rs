@@ -20,12 +20,12 @@ async fn run(
 ) -> Result<DescribeClustersResponse, ApiError> {
     let names = input.clusters.unwrap_or_default();
     let described = ecs.operations.describe_clusters(&names, Consistency::Linearizable).await?;
-    let asked = |what| includes(input.include.as_ref(), what);
+    let is_included = |value| includes(input.include.as_ref(), value);
     let include = Include {
-        tags: asked("TAGS"),
-        statistics: asked("STATISTICS"),
-        settings: asked("SETTINGS"),
-        configurations: asked("CONFIGURATIONS"),
+        tags: is_included("TAGS"),
+        statistics: is_included("STATISTICS"),
+        settings: is_included("SETTINGS"),
+        configurations: is_included("CONFIGURATIONS"),
     };
     Ok(DescribeClustersResponse {
         clusters: Some(described.found.iter().map(|view| cluster(view, include)).collect()),

@@ -1,4 +1,5 @@
-//! DiscoverPollEndpoint: where an agent goes on. An agent that speaks only this API finds everything at this endpoint.
+//! DiscoverPollEndpoint. An agent that uses only the AWS API is directed to this same endpoint for
+//! everything.
 
 use barque_operations::Consistency;
 
@@ -20,8 +21,9 @@ async fn run(
         ecs.operations.get_instance(cluster, instance, Consistency::Linearizable).await?;
     }
     let address = ecs.operations.aws_address();
-    let address = address.ok_or_else(|| ApiError::new(Code::Internal, "This master has no address."))?;
-    // All masters speak as this one does.
+    let address =
+        address.ok_or_else(|| ApiError::new(Code::Internal, "This master has no AWS endpoint address."))?;
+    // All masters use the same scheme.
     let scheme = if signer.is_tls { "https" } else { "http" };
     let endpoint = Some(format!("{scheme}://{address}/"));
     Ok(DiscoverPollEndpointResponse {

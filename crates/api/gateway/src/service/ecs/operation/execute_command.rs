@@ -1,4 +1,4 @@
-//! ExecuteCommand: a ticket for a terminal in a container. See [`crate::data_channel`].
+//! ExecuteCommand, which issues a ticket for a terminal in a container. See [`crate::data_channel`].
 
 use barque_model::Invalid;
 
@@ -21,7 +21,7 @@ async fn run(
     if input.interactive != Some(true) {
         return Err(Invalid::parameter("Interactive is the only mode supported currently.").into());
     }
-    let command = words(&input.command.unwrap_or_default())?;
+    let command = split_command(&input.command.unwrap_or_default())?;
     let task = input.task.unwrap_or_default();
     let target = ecs.operations.exec_target(input.cluster.as_deref(), &task, input.container.as_deref());
     let target = target.await?;
@@ -47,9 +47,9 @@ async fn run(
     })
 }
 
-/// Program and arguments. ECS splits a command as a shell does, and runs it without one.
-fn words(command: &str) -> Result<Vec<String>, Invalid> {
-    let words = shlex::split(command)
-        .ok_or_else(|| Invalid::parameter("The command cannot be read: a quote in it has no end."))?;
+/// Splits a command into its arguments. Like ECS, follows shell quoting rules but does not run a shell.
+fn split_command(command: &str) -> Result<Vec<String>, Invalid> {
+    let words =
+        shlex::split(command).ok_or_else(|| Invalid::parameter("The command has an unterminated quote."))?;
     if words.is_empty() { Err(Invalid::parameter("Command cannot be blank.")) } else { Ok(words) }
 }

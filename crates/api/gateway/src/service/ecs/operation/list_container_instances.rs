@@ -20,12 +20,11 @@ async fn run(
 ) -> Result<ListContainerInstancesResponse, ApiError> {
     let status = match input.status.as_deref() {
         None => None,
-        Some(name) => Some(
-            InstanceStatus::parse(name)
-                .ok_or_else(|| Invalid::parameter(format!("No container instance is ever {name} here.")))?,
-        ),
+        Some(name) => Some(InstanceStatus::parse(name).ok_or_else(|| {
+            Invalid::parameter(format!("The container instance status {name} is not supported."))
+        })?),
     };
-    let filter = InstanceFilter { filter: input.filter, status, leaves_out_provided: true };
+    let filter = InstanceFilter { filter: input.filter, status, excludes_fargate: true };
     let page = page(input.max_results, input.next_token, 100)?;
     let cluster = input.cluster.as_deref();
     let paged = ecs.operations.list_instances(cluster, &filter, &page, Consistency::Linearizable).await?;

@@ -17,7 +17,7 @@ operation!(
     ["cluster", "service", "status", "createdAt", "maxResults", "nextToken"]
 );
 
-/// Items on a page if the caller does not say.
+/// Default page size.
 const PAGE_DEFAULT: usize = 20;
 
 async fn run(
@@ -43,11 +43,11 @@ async fn run(
     })
 }
 
-/// Seconds with a fraction, as they come.
+/// Converts fractional seconds to a timestamp.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a float is cut to the bounds of the integer, which is as good as any time outside of them"
+    reason = "the cast saturates, which is correct for a time filter"
 )]
 fn milliseconds(seconds: f64) -> Timestamp {
     Timestamp((seconds * 1000.0) as u64)

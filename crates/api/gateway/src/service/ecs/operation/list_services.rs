@@ -20,12 +20,12 @@ operation!(
         "schedulingStrategy",
         "maxResults",
         "nextToken",
-        // No service has resources that ECS manages for it.
+        // No service has ECS-managed resources.
         "resourceManagementType=CUSTOMER",
     ]
 );
 
-/// Unlike every other list of ECS, a page has 10 items unless the caller says otherwise.
+/// Default page size, which is smaller than that of most ECS lists.
 const PAGE_DEFAULT: usize = 10;
 
 async fn run(
@@ -39,7 +39,7 @@ async fn run(
         launch_type: launch_type.unwrap_or_default(),
         scheduling_strategy: input.scheduling_strategy.as_deref().and_then(SchedulingStrategy::parse),
     };
-    // Of a launch type that nothing here has, the list is empty, and only the rest of the request is checked.
+    // An unsupported launch type matches nothing, but the rest of the request is still validated.
     let page = if launch_type.is_none() { Page { limit: 1, ..page } } else { page };
     let cluster = input.cluster.as_deref();
     let paged = ecs.operations.list_services(cluster, filter, &page, Consistency::Linearizable).await?;

@@ -1,4 +1,4 @@
-//! ListServicesByNamespace. There are no namespaces of Cloud Map here, and so no service is in any.
+//! ListServicesByNamespace. Cloud Map namespaces are not supported, so the result is always empty.
 
 use super::operation;
 use crate::credentials::Caller;

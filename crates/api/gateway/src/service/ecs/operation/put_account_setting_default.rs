@@ -16,7 +16,7 @@ async fn run(
     caller: Caller,
 ) -> Result<PutAccountSettingDefaultResponse, ApiError> {
     let name = name(input.name.as_deref())?;
-    // The root user's settings are those of all who have none of their own.
+    // The root user's settings are the defaults for all other principals.
     let root = ecs.operations.root_principal();
     let caller = principal(caller);
     let set = ecs.operations.set_account_setting(&caller, Some(&root), name, input.value).await?;

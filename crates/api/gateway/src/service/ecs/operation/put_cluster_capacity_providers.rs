@@ -6,7 +6,7 @@ use super::{operation, principal};
 use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
-use crate::service::ecs::decode::capacity::of_cluster;
+use crate::service::ecs::decode::capacity::cluster_capacity;
 use crate::service::ecs::encode::cluster::{Include, cluster};
 use crate::service::ecs::shapes::{PutClusterCapacityProvidersRequest, PutClusterCapacityProvidersResponse};
 
@@ -20,8 +20,11 @@ async fn run(
     input: PutClusterCapacityProvidersRequest,
     caller: Caller,
 ) -> Result<PutClusterCapacityProvidersResponse, ApiError> {
-    let capacity =
-        of_cluster(&ecs.operations, input.capacity_providers, input.default_capacity_provider_strategy)?;
+    let capacity = cluster_capacity(
+        &ecs.operations,
+        input.capacity_providers,
+        input.default_capacity_provider_strategy,
+    )?;
     let update = ClusterUpdate { capacity: Some(capacity), ..ClusterUpdate::default() };
     let (caller, name) = (principal(caller), input.cluster.as_deref());
     let view = ecs.operations.update_cluster(&caller, name, update).await?;

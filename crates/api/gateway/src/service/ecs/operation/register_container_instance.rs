@@ -1,5 +1,5 @@
-//! RegisterContainerInstance. Who calls is proven by the signature of the request; the identity document only names the
-//! machine.
+//! RegisterContainerInstance. The request signature authenticates the caller; the identity document supplies
+//! only the host name.
 
 use barque_operations::foreign_agent::Machine;
 

@@ -9,8 +9,8 @@ use crate::service::ecs::encode::scalar::tags;
 use crate::service::ecs::encode::task_definition::task_definition;
 use crate::service::ecs::shapes::{RegisterTaskDefinitionRequest, RegisterTaskDefinitionResponse};
 
-// All of it is kept and returned. What a machine cannot do is refused where the task is placed: see
-// `barque_model::capability`.
+// All fields are stored and returned. Features that an instance does not support are rejected at placement;
+// see `barque_model::capability`.
 operation!(
     "RegisterTaskDefinition",
     [

@@ -62,7 +62,7 @@ async fn run(ecs: &Ecs, input: RunTaskRequest, caller: Caller) -> Result<RunTask
         launch: Launch {
             overrides: overrides(input.overrides)?,
             group: input.group.filter(|group| !group.is_empty()),
-            started_by: input.started_by.filter(|who| !who.is_empty()),
+            started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
             launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),
             network: network::configuration(input.network_configuration)?,
             tags: tag::tags(input.tags),

@@ -47,7 +47,7 @@ async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<Start
     let launch = Launch {
         overrides: overrides(input.overrides)?,
         group: input.group.filter(|group| !group.is_empty()),
-        started_by: input.started_by.filter(|who| !who.is_empty()),
+        started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
         launch_type: LaunchType::Ec2,
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),

@@ -16,7 +16,8 @@ async fn run(
     caller: Caller,
 ) -> Result<StopServiceDeploymentResponse, ApiError> {
     let arn = input.service_deployment_arn.unwrap_or_default();
-    let how = if input.stop_type.as_deref() == Some("ABORT") { StopType::Abort } else { StopType::Rollback };
-    let arn = ecs.operations.stop_service_deployment(&principal(caller), &arn, how).await?;
+    let stop_type =
+        if input.stop_type.as_deref() == Some("ABORT") { StopType::Abort } else { StopType::Rollback };
+    let arn = ecs.operations.stop_service_deployment(&principal(caller), &arn, stop_type).await?;
     Ok(StopServiceDeploymentResponse { service_deployment_arn: Some(arn) })
 }

@@ -1,5 +1,5 @@
-//! SubmitAttachmentStateChanges. Nothing is ever attached to a task or an instance here, so there is no attachment to speak
-//! of; an agent that names one is told so.
+//! SubmitAttachmentStateChanges. Barque never asks agents to manage attachments through this API, so any
+//! attachment that an agent reports is rejected as unknown.
 
 use barque_model::Invalid;
 
@@ -22,7 +22,7 @@ async fn run(
     match input.attachments.unwrap_or_default().first() {
         Some(attachment) => {
             let arn = attachment.attachment_arn.as_deref().unwrap_or_default();
-            Err(Invalid::parameter(format!("There is no attachment {arn}.")).into())
+            Err(Invalid::parameter(format!("The attachment {arn} does not exist.")).into())
         }
         None => Ok(SubmitAttachmentStateChangesResponse { acknowledgment: Some(ACKNOWLEDGEMENT.to_owned()) }),
     }

@@ -2,7 +2,7 @@
 
 use super::Operation;
 
-/// Every served operation.
+/// The rules of all implemented operations.
 pub(in crate::service::ecs) const OPERATIONS: &[Operation] = &[
     super::create_capacity_provider::OPERATION,
     super::continue_service_deployment::OPERATION,
@@ -67,7 +67,7 @@ pub(in crate::service::ecs) const OPERATIONS: &[Operation] = &[
     super::update_task_set::OPERATION,
 ];
 
-/// The served operation of this name.
+/// Looks up an implemented operation by name.
 pub(in crate::service::ecs) fn find(name: &str) -> Option<&'static Operation> {
     OPERATIONS.iter().find(|operation| operation.name == name)
 }

@@ -19,14 +19,14 @@ async fn run(
 ) -> Result<UpdateCapacityProviderResponse, ApiError> {
     let group = input.auto_scaling_group_provider.unwrap_or_default();
     let (caller, name) = (principal(caller), input.name.unwrap_or_default());
-    let change = |before: ProviderSettings| {
+    let change = |current: ProviderSettings| {
         Ok(ProviderSettings {
-            scaling: scaling(group.managed_scaling, before.scaling)?,
+            scaling: scaling(group.managed_scaling, current.scaling)?,
             termination_protection: switch(
                 group.managed_termination_protection.as_deref(),
-                before.termination_protection,
+                current.termination_protection,
             ),
-            draining: switch(group.managed_draining.as_deref(), before.draining),
+            draining: switch(group.managed_draining.as_deref(), current.draining),
         })
     };
     let view = ecs.operations.update_capacity_provider(&caller, &name, change).await?;

@@ -15,7 +15,8 @@ async fn run(
     caller: Caller,
 ) -> Result<UpdateContainerAgentResponse, ApiError> {
     let instance = input.container_instance.unwrap_or_default();
-    let updated = ecs.operations.update_agent_from_here(&caller.arn, input.cluster.as_deref(), &instance);
+    let updated =
+        ecs.operations.update_agent_to_master_release(&caller.arn, input.cluster.as_deref(), &instance);
     let updating = shapes::ContainerInstance {
         agent_update_status: Some("UPDATING".to_owned()),
         ..container_instance(&updated.await?, false)

@@ -1,7 +1,7 @@
-//! Who may do what: what policies allow, and what is known of it afterwards.
+//! Tests of authorization and the audit trail.
 
 use barque_operations::Consistency;
-use barque_operations::access::{Effect, Reading, Rule};
+use barque_operations::access::{Conversion, Effect, Rule};
 use barque_operations::user::NewAccessKey;
 use expect_test::expect;
 use http::Request;
@@ -13,14 +13,14 @@ use crate::service::ecs::access::{VOCABULARY, rule};
 use crate::service::ecs::operation::Operation;
 use crate::testing::{ECS_TARGET, KEY, recorded_at, send, signed_in_session, signed_with};
 
-/// A call as this key makes it.
+/// Builds a request signed with this key.
 pub(super) fn request(key: (&str, &str), operation: &str, input: &Value) -> Request<axum::body::Body> {
     let target = format!("{ECS_TARGET}.{operation}");
     signed_with(key, "application/x-amz-json-1.1", &target, input.to_string().into_bytes())
 }
 
 impl Master {
-    /// A user with these policies, by name and document.
+    /// Creates a user with these policies, given as name and document, and returns its access key.
     pub(super) async fn user(&self, name: &str, policies: &[(&str, Value)]) -> NewAccessKey {
         let caller = barque_operations::Caller { principal: "root".to_owned() };
         self.operations.create_user(&caller, name, Vec::new()).await.unwrap();
@@ -33,8 +33,8 @@ impl Master {
         self.operations.create_access_key(&caller, name).await.unwrap()
     }
 
-    /// Type and message of what a request is answered with; empty if it is done.
-    pub(super) async fn answer(&self, request: Request<axum::body::Body>) -> String {
+    /// Sends a request and returns its error type and message, or an empty string on success.
+    pub(super) async fn error_text(&self, request: Request<axum::body::Body>) -> String {
         let (status, _, body) = send(&self.gateway, request).await;
         let body: Value = serde_json::from_str(&body).unwrap();
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
@@ -42,21 +42,21 @@ impl Master {
     }
 
     pub(super) async fn as_user(&self, key: &NewAccessKey, operation: &str, input: Value) -> String {
-        self.answer(request((&key.id, &key.secret), operation, &input)).await
+        self.error_text(request((&key.id, &key.secret), operation, &input)).await
     }
 }
 
 #[test]
-fn every_operation_has_a_rule_whose_fields_exist() {
+fn every_operation_has_rule_with_existing_fields() {
     let schema = schema();
     for operation in OPERATIONS {
-        let Some(Rule { resources, also, fields, effect, .. }) = rule(operation.name) else {
+        let Some(Rule { resources, audit_resources: also, fields, effect, .. }) = rule(operation.name) else {
             panic!("{} has no rule in access.rs", operation.name)
         };
         let is_named = !resources.is_empty() || !also.is_empty();
         assert!(
             *effect == Effect::Reads || is_named,
-            "the record of {} lacks what is changed",
+            "the audit record of {} does not name the changed resource",
             operation.name
         );
         let input = schema.operation(operation.name).unwrap().input.unwrap();
@@ -71,12 +71,16 @@ fn every_operation_has_a_rule_whose_fields_exist() {
             unknown_paths(&schema, input, &[field.path]).is_empty()
         };
         assert!(OPERATIONS.iter().any(|operation| is_known(&operation)), "{}", field.path);
-        assert!(!matches!(field.reading, Reading::Each(_)), "{}: only rules multiply questions", field.path);
+        assert!(
+            !matches!(field.conversion, Conversion::Each(_)),
+            "{}: only a rule may expand a field into several access requests",
+            field.path
+        );
     }
 }
 
 #[tokio::test]
-async fn policies_allow_what_they_say_and_no_more() {
+async fn policies_allow_only_listed_actions_and_resources() {
     let master = Master::start(recorded_at).await;
     let definition = json!({"family": "web", "containerDefinitions": [{"name": "app", "image": "busybox:1", "memory": 16}]});
     master.ok("RegisterTaskDefinition", definition).await;
@@ -103,7 +107,7 @@ async fn policies_allow_what_they_say_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_key_is_good_until_it_is_deactivated_and_a_policy_until_it_is_detached() {
+async fn detached_policy_and_deactivated_key_stop_working() {
     let master = Master::start(recorded_at).await;
     let caller = barque_operations::Caller { principal: "root".to_owned() };
     let all =
@@ -111,32 +115,28 @@ async fn a_key_is_good_until_it_is_deactivated_and_a_policy_until_it_is_detached
     let ann = master.user("ann", &[("all", all)]).await;
     assert_eq!(master.as_user(&ann, "ListClusters", json!({})).await, "");
     master.operations.change_user_policies(&caller, "ann", &[], &["all".to_owned()]).await.unwrap();
-    let refused = master.as_user(&ann, "ListClusters", json!({})).await;
+    let error = master.as_user(&ann, "ListClusters", json!({})).await;
     assert!(
-        refused
-            .ends_with("on resource: * because no identity-based policy allows the ecs:ListClusters action")
+        error.ends_with("on resource: * because no identity-based policy allows the ecs:ListClusters action")
     );
     master.operations.set_access_key_status(&caller, &ann.id, false).await.unwrap();
-    let refused = master.as_user(&ann, "ListClusters", json!({})).await;
-    assert_eq!(
-        refused,
-        "UnrecognizedClientException: The security token included in the request is invalid."
-    );
+    let error = master.as_user(&ann, "ListClusters", json!({})).await;
+    assert_eq!(error, "UnrecognizedClientException: The security token included in the request is invalid.");
     master.operations.set_access_key_status(&caller, &ann.id, true).await.unwrap();
     master.operations.delete_user(&caller, "ann").await.unwrap();
     assert!(master.as_user(&ann, "ListClusters", json!({})).await.starts_with("UnrecognizedClientException"));
 }
 
-/// Whoever may start tasks must not get the rights of a role through them.
+/// Permission to start tasks must not grant the permissions of their role.
 #[tokio::test]
-async fn roles_are_passed_by_those_who_may_pass_them() {
+async fn passing_role_requires_permission() {
     let master = Master::start(recorded_at).await;
     let definition = json!({"family": "web", "taskRoleArn": "arn:aws:iam::123456789012:role/db",
         "containerDefinitions": [{"name": "app", "image": "busybox:1", "memory": 16}]});
     master.ok("RegisterTaskDefinition", definition.clone()).await;
     let ecs = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "ecs:*", "Resource": "*"}]});
     let ann = master.user("ann", &[("ecs", ecs)]).await;
-    let refused = expect![
+    let error = expect![
         "AccessDeniedException: User: arn:aws:iam::123456789012:user/ann is not authorized to perform: iam:PassRole on resource: arn:aws:iam::123456789012:role/db because no identity-based policy allows the iam:PassRole action"
     ];
     for (operation, input) in [
@@ -144,19 +144,19 @@ async fn roles_are_passed_by_those_who_may_pass_them() {
         ("RunTask", json!({"taskDefinition": "web"})),
         ("CreateService", json!({"serviceName": "web", "taskDefinition": "web:1"})),
     ] {
-        refused.assert_eq(&master.as_user(&ann, operation, input).await);
+        error.assert_eq(&master.as_user(&ann, operation, input).await);
     }
 }
 
-/// A role has its rights by its name, whatever account stands before that.
+/// A role's permissions depend only on its name, not on the account in its ARN.
 #[tokio::test]
-async fn a_role_that_may_not_be_passed_may_not_under_any_other_arn() {
+async fn pass_role_deny_covers_alternative_arns() {
     let master = Master::start(recorded_at).await;
-    let of = |account: &str| format!("arn:aws:iam::{account}:role/admin");
+    let admin_arn = |account: &str| format!("arn:aws:iam::{account}:role/admin");
     let policy = json!({"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Action": "*", "Resource": "*"},
-        {"Effect": "Deny", "Action": "iam:PassRole", "Resource": of("123456789012")},
-        // As it was written for AWS, and came here together with its definitions.
+        {"Effect": "Deny", "Action": "iam:PassRole", "Resource": admin_arn("123456789012")},
+        // A policy imported from AWS together with its task definitions.
         {"Effect": "Deny", "Action": "iam:PassRole", "Resource": "arn:aws:iam::111122223333:role/billing"},
     ]});
     let ann = master.user("ann", &[("all-but-admin", policy)]).await;
@@ -165,41 +165,47 @@ async fn a_role_that_may_not_be_passed_may_not_under_any_other_arn() {
             "containerDefinitions": [{"name": "app", "image": "busybox:1", "memory": 16}]});
         master.as_user(&ann, "RegisterTaskDefinition", definition).await
     };
-    let others =
-        [of("999999999999"), of("123456789012").replace("arn:aws:", "arn:aws-cn:"), "admin".to_owned()];
-    for role in [of("123456789012")].iter().chain(&others) {
-        let refused = register(role).await;
-        assert!(refused.contains("role/admin with an explicit deny"), "{role}: {refused}");
+    let others = [
+        admin_arn("999999999999"),
+        admin_arn("123456789012").replace("arn:aws:", "arn:aws-cn:"),
+        "admin".to_owned(),
+    ];
+    for role in [admin_arn("123456789012")].iter().chain(&others) {
+        let error = register(role).await;
+        assert!(error.contains("role/admin with an explicit deny"), "{role}: {error}");
     }
     assert!(register("arn:aws:iam::111122223333:role/billing").await.contains("explicit deny"));
     assert_eq!(register("arn:aws:iam::111122223333:role/web").await, "");
 }
 
-/// Whoever names no container means the only one.
+/// An omitted container name refers to the task's only container.
 #[tokio::test]
-async fn a_container_that_takes_no_commands_takes_none_by_leaving_its_name_out() {
+async fn container_deny_applies_when_name_is_omitted() {
     let master = Master::start(recorded_at).await;
     let task = master.task_with_role("web").await.id.to_string();
-    let but = |container: &str| {
+    let deny_container = |container: &str| {
         json!({"Version": "2012-10-17", "Statement": [
             {"Effect": "Allow", "Action": "ecs:ExecuteCommand", "Resource": "*"},
             {"Effect": "Deny", "Action": "ecs:ExecuteCommand", "Resource": "*",
              "Condition": {"StringEquals": {"ecs:container-name": container}}}]})
     };
-    let ann = master.user("ann", &[("but-main", but("main"))]).await;
-    let bob = master.user("bob", &[("but-other", but("other"))]).await;
+    let ann = master.user("ann", &[("but-main", deny_container("main"))]).await;
+    let bob = master.user("bob", &[("but-other", deny_container("other"))]).await;
     let execute = json!({"task": task, "command": "sh", "interactive": true});
     let named = json!({"task": task, "command": "sh", "interactive": true, "container": "main"});
     for input in [execute, named] {
-        let refused = master.as_user(&ann, "ExecuteCommand", input.clone()).await;
-        assert!(refused.ends_with("with an explicit deny in an identity-based policy"), "{refused}");
-        let let_in = master.as_user(&bob, "ExecuteCommand", input).await;
-        assert!(let_in.starts_with("InvalidParameterException"), "the container does not run: {let_in}");
+        let error = master.as_user(&ann, "ExecuteCommand", input.clone()).await;
+        assert!(error.ends_with("with an explicit deny in an identity-based policy"), "{error}");
+        let authorized = master.as_user(&bob, "ExecuteCommand", input).await;
+        assert!(
+            authorized.starts_with("InvalidParameterException"),
+            "the call is authorized but the container is not running: {authorized}"
+        );
     }
 }
 
 #[tokio::test]
-async fn tags_need_a_right_of_their_own_where_the_account_says_so() {
+async fn tag_on_create_requires_permission_when_enabled() {
     let master = Master::start(recorded_at).await;
     let create = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "ecs:CreateCluster", "Resource": "*",
             "Condition": {"ForAllValues:StringEquals": {"aws:TagKeys": ["team"]}}}]});
@@ -214,7 +220,7 @@ async fn tags_need_a_right_of_their_own_where_the_account_says_so() {
 }
 
 #[tokio::test]
-async fn changes_are_in_the_audit_trail_whoever_asked_for_them() {
+async fn audits_allowed_denied_and_unauthenticated_mutations() {
     let master = Master::start(recorded_at).await;
     let ann = master.user("ann", &[]).await;
     let cluster = json!({"clusterName": "prod"});
@@ -223,8 +229,8 @@ async fn changes_are_in_the_audit_trail_whoever_asked_for_them() {
     for _ in 0..3 {
         master.as_user(&ann, "CreateCluster", cluster.clone()).await;
     }
-    master.answer(request((KEY, &"x".repeat(40)), "DeleteCluster", &json!({"cluster": "prod"}))).await;
-    master.operations.write_audit_trail().await;
+    master.error_text(request((KEY, &"x".repeat(40)), "DeleteCluster", &json!({"cluster": "prod"}))).await;
+    master.operations.flush_audit_trail().await;
     let trail = master.operations.audit_trail(0, 100, Consistency::Linearizable);
     let line = |call: &barque_model::ChainedRecord| {
         let barque_model::AuditRecord { principal, action, resources, outcome, count, .. } = &call.record;
@@ -237,48 +243,50 @@ async fn changes_are_in_the_audit_trail_whoever_asked_for_them() {
     "#]].assert_eq(&trail.await.unwrap().0.iter().map(line).collect::<String>());
 }
 
-/// With a key and a token that nobody remembers.
+/// The credentials are self-contained and not stored by any master.
 #[tokio::test]
-async fn a_task_may_do_what_its_role_may() {
+async fn task_has_permissions_of_its_role() {
     let master = Master::start(recorded_at).await;
     let task = master.task_with_role("web").await;
-    let (given, other) = (
+    let (credentials, other) = (
         master.operations.role_credentials(&task).unwrap(),
         master.operations.role_credentials(&task).unwrap(),
     );
     let call = async |token: &str| {
-        let key = (given.access_key_id.as_str(), given.secret_access_key.as_str());
+        let key = (credentials.access_key_id.as_str(), credentials.secret_access_key.as_str());
         let target = format!("{ECS_TARGET}.ListClusters");
-        let what = ("application/x-amz-json-1.1", target.as_str());
-        master.answer(signed_in_session(key, Some(token), what, b"{}".to_vec())).await
+        let headers = ("application/x-amz-json-1.1", target.as_str());
+        master.error_text(signed_in_session(key, Some(token), headers, b"{}".to_vec())).await
     };
-    let refused = call(&given.session_token).await;
-    assert!(refused.contains("assumed-role/web/") && refused.starts_with("AccessDenied"), "{refused}");
+    let error = call(&credentials.session_token).await;
+    assert!(error.contains("assumed-role/web/") && error.starts_with("AccessDenied"), "{error}");
     let reads = json!({ "Version": "2012-10-17",
         "Statement": [{ "Effect": "Allow", "Action": "ecs:List*", "Resource": "*" }] });
     master.user("web", &[("reads", reads)]).await;
-    assert_eq!(call(&given.session_token).await, "");
+    assert_eq!(call(&credentials.session_token).await, "");
     assert!(call(&other.session_token).await.starts_with("UnrecognizedClient"));
 
-    // Whoever stole the machine has its credentials, too.
+    // An attacker who takes over the host also has its tasks' credentials.
     let caller = barque_operations::Caller { principal: "root".to_owned() };
     master.operations.revoke(&caller, &format!("agent/{INSTANCE}")).await.unwrap();
-    assert!(call(&given.session_token).await.starts_with("UnrecognizedClient"));
+    assert!(call(&credentials.session_token).await.starts_with("UnrecognizedClient"));
 }
 
 #[tokio::test]
-async fn credentials_of_a_task_end_with_it() {
+async fn task_credentials_expire_when_task_stops() {
     let master = Master::start(recorded_at).await;
     let task = master.task_with_role("web").await;
     let reads = json!({ "Version": "2012-10-17",
         "Statement": [{ "Effect": "Allow", "Action": "ecs:List*", "Resource": "*" }] });
     master.user("web", &[("reads", reads)]).await;
-    let given = master.operations.role_credentials(&task).unwrap();
+    let credentials = master.operations.role_credentials(&task).unwrap();
     let call = async || {
-        let key = (given.access_key_id.as_str(), given.secret_access_key.as_str());
+        let key = (credentials.access_key_id.as_str(), credentials.secret_access_key.as_str());
         let target = format!("{ECS_TARGET}.ListClusters");
-        let what = ("application/x-amz-json-1.1", target.as_str());
-        master.answer(signed_in_session(key, Some(&given.session_token), what, b"{}".to_vec())).await
+        let headers = ("application/x-amz-json-1.1", target.as_str());
+        master
+            .error_text(signed_in_session(key, Some(&credentials.session_token), headers, b"{}".to_vec()))
+            .await
     };
     assert_eq!(call().await, "");
     master.report(task.id, barque_model::TaskStatus::Stopped).await;

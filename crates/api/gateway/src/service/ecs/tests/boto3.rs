@@ -1,5 +1,5 @@
-//! An unmodified AWS client against the endpoint on a socket: `tests/client.py` with botocore, which boto3 and the AWS
-//! CLI are made of.
+//! Runs an unmodified AWS client against the endpoint on a socket. `tests/client.py` uses botocore, the
+//! library behind boto3 and the AWS CLI.
 
 use std::process::Stdio;
 use std::time::SystemTime;
@@ -12,7 +12,7 @@ use super::master::Master;
 use crate::serve;
 use crate::testing::{KEY, SECRET};
 
-/// Python with botocore: `BARQUE_TEST_PYTHON`, or `python3`.
+/// Returns a Python interpreter that has botocore: `BARQUE_TEST_PYTHON` or `python3`.
 async fn python() -> Option<String> {
     let python = std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let imports = ["-c", "import botocore.session"];
@@ -21,7 +21,7 @@ async fn python() -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unmodified_client_works_with_only_the_endpoint_changed() {
+async fn botocore_works_with_only_endpoint_changed() {
     let Some(python) = python().await else {
         let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
         assert!(!required.split(',').any(|need| need == "python"), "python3 with botocore is required");
@@ -45,7 +45,7 @@ async fn an_unmodified_client_works_with_only_the_endpoint_changed() {
         .output();
     let output = tokio::select! {
         output = client => output.unwrap(),
-        () = master.play_agent() => unreachable!("the master does not stop"),
+        () = master.simulate_agent() => unreachable!("the master keeps running"),
     };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));

@@ -1,4 +1,4 @@
-//! Capacity providers, as Terraform manages them.
+//! Tests of capacity providers, following Terraform's usage.
 
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -9,14 +9,14 @@ use crate::testing::recorded_at;
 const ARN: &str = "arn:aws:ecs:us-east-1:123456789012:capacity-provider/";
 
 async fn described(master: &Master, input: Value) -> Vec<String> {
-    let answer = master.ok("DescribeCapacityProviders", input).await;
-    let providers = answer["capacityProviders"].as_array().expect("it is a list");
+    let response = master.ok("DescribeCapacityProviders", input).await;
+    let providers = response["capacityProviders"].as_array().expect("capacityProviders is a list");
     let shown = |provider: &Value| format!("{} {}", provider["name"], provider["updateStatus"]);
     providers.iter().map(|provider| shown(provider).replace('"', "")).collect()
 }
 
 #[tokio::test]
-async fn a_provider_says_what_became_of_the_last_change() {
+async fn provider_reports_update_status() {
     let master = Master::start(recorded_at).await;
     let group = json!({"autoScalingGroupArn": "workers"});
     master.ok("CreateCapacityProvider", json!({"name": "spare", "autoScalingGroupProvider": group})).await;
@@ -26,16 +26,16 @@ async fn a_provider_says_what_became_of_the_last_change() {
     master.ok("UpdateCapacityProvider", json!({"name": "spare", "autoScalingGroupProvider": change})).await;
     assert_eq!(described(&master, named).await, ["spare UPDATE_COMPLETE"]);
 
-    let of_cluster = json!({"capacityProviders": ["spare", "FARGATE"], "cluster": "default"});
-    assert_eq!(described(&master, of_cluster.clone()).await, [""; 0], "the cluster has none");
-    let given =
+    let in_cluster = json!({"capacityProviders": ["spare", "FARGATE"], "cluster": "default"});
+    assert_eq!(described(&master, in_cluster.clone()).await, [""; 0], "the cluster has no providers");
+    let association =
         json!({"cluster": "default", "capacityProviders": ["spare"], "defaultCapacityProviderStrategy": []});
-    master.ok("PutClusterCapacityProviders", given).await;
-    assert_eq!(described(&master, of_cluster).await, ["spare UPDATE_COMPLETE"]);
+    master.ok("PutClusterCapacityProviders", association).await;
+    assert_eq!(described(&master, in_cluster).await, ["spare UPDATE_COMPLETE"]);
 }
 
 #[tokio::test]
-async fn a_provider_has_tags_of_its_own() {
+async fn provider_supports_tags() {
     let master = Master::start(recorded_at).await;
     let group = json!({"autoScalingGroupArn": "workers"});
     master.ok("CreateCapacityProvider", json!({"name": "spare", "autoScalingGroupProvider": group})).await;
@@ -51,10 +51,10 @@ async fn a_provider_has_tags_of_its_own() {
 }
 
 #[tokio::test]
-async fn what_is_not_allowed_with_providers_is_refused() {
+async fn rejects_invalid_provider_requests() {
     let master = Master::start(recorded_at).await;
     let check = async |operation: &str, input: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&master.refused(operation, input).await);
+        expected.assert_eq(&master.rejected(operation, input).await);
     };
     check(
         "DeleteCapacityProvider",

@@ -1,4 +1,4 @@
-//! ExecuteCommand and the terminal behind it.
+//! Tests of `ExecuteCommand` and its terminal sessions.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use barque_identity::{Acceptor, Clients, Security};
 use barque_model::{InstanceId, TaskStatus};
 use barque_operations::Consistency;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
-use barque_proto::agent::v1::{ExecWanted, Output, StreamEnd, StreamFrame};
+use barque_proto::agent::v1::stream_open::StreamRequest;
+use barque_proto::agent::v1::{ContainerExecRequest, Output, StreamEnd, StreamFrame};
 use barque_streams::{AgentStream, NotConnected, Streams};
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -24,29 +24,34 @@ use crate::limits::Limits;
 use crate::serve;
 use crate::testing::{ECS_TARGET, recorded_at, send, signed_in_session};
 
-/// An agent whose containers have one program: it greets, repeats what is typed, and ends at `exit`.
-struct Shells;
+/// A fake agent whose shell prints a banner, echoes its input and exits on `exit`.
+struct FakeShellAgent;
 
 #[async_trait::async_trait]
-impl Streams for Shells {
-    async fn open(&self, _instance: InstanceId, want: Want) -> Result<AgentStream, NotConnected> {
-        let Want::Exec(wanted) = want else { panic!("only commands are asked for") };
-        let (to_agent, heard) = mpsc::channel(4);
-        let (say, from_agent) = mpsc::channel(4);
-        tokio::spawn(shell(wanted, heard, say));
+impl Streams for FakeShellAgent {
+    async fn open(&self, _instance: InstanceId, request: StreamRequest) -> Result<AgentStream, NotConnected> {
+        let StreamRequest::Exec(exec_request) = request else { panic!("expected an exec request") };
+        let (to_agent, inbound) = mpsc::channel(4);
+        let (outbound, from_agent) = mpsc::channel(4);
+        tokio::spawn(shell(exec_request, inbound, outbound));
         Ok(AgentStream { to_agent, from_agent })
     }
 }
 
-async fn shell(wanted: ExecWanted, mut heard: mpsc::Receiver<StreamFrame>, say: mpsc::Sender<StreamFrame>) {
+async fn shell(
+    exec_request: ContainerExecRequest,
+    mut inbound: mpsc::Receiver<StreamFrame>,
+    outbound: mpsc::Sender<StreamFrame>,
+) {
     let output = |text: String| Frame::Output(Output { data: text.into_bytes().into(), stderr: false });
-    let mut next = output(format!("{} {:?} tty={}\r\n", wanted.container, wanted.command, wanted.tty));
+    let mut next =
+        output(format!("{} {:?} tty={}\r\n", exec_request.container, exec_request.command, exec_request.tty));
     loop {
         let is_end = matches!(next, Frame::End(_));
-        if say.send(StreamFrame { frame: Some(next) }).await.is_err() || is_end {
+        if outbound.send(StreamFrame { frame: Some(next) }).await.is_err() || is_end {
             return;
         }
-        next = match heard.recv().await.and_then(|frame| frame.frame) {
+        next = match inbound.recv().await.and_then(|frame| frame.frame) {
             Some(Frame::Input(input)) if input.starts_with(b"exit") => {
                 Frame::End(StreamEnd { exit_code: 3, error: String::new() })
             }
@@ -61,9 +66,10 @@ fn plain() -> Acceptor {
     Security::plain().acceptor(Clients::Web).unwrap()
 }
 
-/// A master with a task that takes commands, and one that takes none. Their ARNs.
-async fn world() -> (Master, Value, Value) {
-    let master = Master::with_agents(recorded_at, Arc::new(Shells)).await;
+/// Starts a master and returns it with the ARNs of two tasks: one with execute command enabled, and one
+/// without.
+async fn fixture() -> (Master, Value, Value) {
+    let master = Master::with_agents(recorded_at, Arc::new(FakeShellAgent)).await;
     let container = |name: &str| json!({"name": name, "image": "busybox:1", "memory": 16});
     let one = json!({"family": "one", "containerDefinitions": [container("app")]});
     let two = json!({"family": "two", "containerDefinitions": [container("app"), container("db")]});
@@ -79,13 +85,13 @@ async fn world() -> (Master, Value, Value) {
         master.report(id, TaskStatus::Running).await;
         arns.push(task["taskArn"].clone());
     }
-    let [open, shut] = arns.try_into().unwrap();
-    (master, open, shut)
+    let [enabled_task, disabled_task] = arns.try_into().unwrap();
+    (master, enabled_task, disabled_task)
 }
 
 #[tokio::test]
-async fn a_command_gets_a_terminal_through_the_plugin() {
-    let (master, task, _) = world().await;
+async fn plugin_opens_terminal_and_exchanges_data() {
+    let (master, task, _) = fixture().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, shutdown) = (listener.local_addr().unwrap(), CancellationToken::new());
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), shutdown.clone()));
@@ -94,24 +100,24 @@ async fn a_command_gets_a_terminal_through_the_plugin() {
     assert_eq!((&agent["name"], &agent["lastStatus"]), (&json!("ExecuteCommandAgent"), &json!("RUNNING")));
 
     let execute = json!({"task": task, "container": "db", "command": "sh -c 'ls /'", "interactive": true});
-    let answer = master.ok("ExecuteCommand", execute.clone()).await;
-    let session = &answer["session"];
+    let response = master.ok("ExecuteCommand", execute.clone()).await;
+    let session = &response["session"];
     let (id, url) = (session["sessionId"].as_str().unwrap(), session["streamUrl"].as_str().unwrap());
     assert_eq!(url, format!("ws://127.0.0.1:7030/v1/data-channel/{id}?role=publish_subscribe"));
-    assert_eq!(answer["containerArn"], described["tasks"][0]["containers"][1]["containerArn"]);
+    assert_eq!(response["containerArn"], described["tasks"][0]["containers"][1]["containerArn"]);
 
     let mut plugin = Plugin::connect(address, session).await;
     plugin.until("120x40").await;
-    assert!(plugin.shown.starts_with("db [\"sh\", \"-c\", \"ls /\"] tty=true\r\n"), "{}", plugin.shown);
+    assert!(plugin.output.starts_with("db [\"sh\", \"-c\", \"ls /\"] tty=true\r\n"), "{}", plugin.output);
     plugin.type_text("0123456789").await;
     plugin.until(&"0123456789".repeat(2000)).await;
     plugin.type_text("exit\r").await;
-    let closed = plugin.closed().await.expect("it is told why");
+    let closed = plugin.closed().await.expect("a channel_closed message is sent");
     assert_eq!((&closed["SessionId"], &closed["Output"]), (&session["sessionId"], &json!("")));
 
-    // A master that stops says so to those whose terminals it has.
-    let answer = master.ok("ExecuteCommand", execute).await;
-    let mut plugin = Plugin::connect(address, &answer["session"]).await;
+    // A master that shuts down notifies its terminal clients.
+    let response = master.ok("ExecuteCommand", execute).await;
+    let mut plugin = Plugin::connect(address, &response["session"]).await;
     plugin.until("120x40").await;
     shutdown.cancel();
     assert_eq!(plugin.closed().await.unwrap()["Output"], "The session was ended.");
@@ -119,10 +125,10 @@ async fn a_command_gets_a_terminal_through_the_plugin() {
     served.await.unwrap();
 }
 
-/// Its key is in no table: what is known of it came with the call.
+/// Role credentials are not stored, so the ticket must carry the session token.
 #[tokio::test]
-async fn a_task_gets_a_terminal_in_the_name_of_its_role_and_for_as_long_as_that_may() {
-    let master = Master::with_agents(recorded_at, Arc::new(Shells)).await;
+async fn role_terminal_closes_when_permission_is_revoked() {
+    let master = Master::with_agents(recorded_at, Arc::new(FakeShellAgent)).await;
     let task = master.task_with_role("deployer").await;
     master.report(task.id, TaskStatus::Running).await;
     let all = json!({"Version": "2012-10-17",
@@ -131,30 +137,34 @@ async fn a_task_gets_a_terminal_in_the_name_of_its_role_and_for_as_long_as_that_
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), CancellationToken::new()));
-    let given = master.operations.role_credentials(&task).unwrap();
+    let credentials = master.operations.role_credentials(&task).unwrap();
     let execute = json!({"task": task.id.to_string(), "command": "sh", "interactive": true}).to_string();
-    let key = (given.access_key_id.as_str(), given.secret_access_key.as_str());
+    let key = (credentials.access_key_id.as_str(), credentials.secret_access_key.as_str());
     let target = format!("{ECS_TARGET}.ExecuteCommand");
-    let what = ("application/x-amz-json-1.1", target.as_str());
-    let request = signed_in_session(key, Some(&given.session_token), what, execute.into_bytes());
-    let (status, _, answer) = send(&master.gateway, request).await;
-    assert_eq!(status, 200, "{answer}");
-    let session = serde_json::from_str::<Value>(&answer).unwrap()["session"].clone();
+    let headers = ("application/x-amz-json-1.1", target.as_str());
+    let request = signed_in_session(key, Some(&credentials.session_token), headers, execute.into_bytes());
+    let (status, _, response) = send(&master.gateway, request).await;
+    assert_eq!(status, 200, "{response}");
+    let session = serde_json::from_str::<Value>(&response).unwrap()["session"].clone();
     let mut plugin = Plugin::connect(address, &session).await;
     plugin.until("120x40").await;
-    assert_eq!(Plugin::connect(address, &session).await.closed().await, None, "a ticket is for one terminal");
+    assert_eq!(
+        Plugin::connect(address, &session).await.closed().await,
+        None,
+        "a ticket can be used only once"
+    );
 
     let caller = barque_operations::Caller { principal: "root".to_owned() };
     master.operations.change_user_policies(&caller, "deployer", &[], &["exec".to_owned()]).await.unwrap();
-    let closed = plugin.closed().await.expect("it is told why");
-    let why = closed["Output"].as_str().unwrap();
-    assert!(why.contains("is not authorized to perform: ecs:ExecuteCommand"), "{why}");
+    let closed = plugin.closed().await.expect("a channel_closed message is sent");
+    let reason = closed["Output"].as_str().unwrap();
+    assert!(reason.contains("is not authorized to perform: ecs:ExecuteCommand"), "{reason}");
     served.abort();
 }
 
 #[tokio::test]
-async fn nobody_gets_a_terminal_without_a_ticket() {
-    let (master, task, _) = world().await;
+async fn rejects_invalid_ticket() {
+    let (master, task, _) = fixture().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), CancellationToken::new()));
@@ -166,19 +176,20 @@ async fn nobody_gets_a_terminal_without_a_ticket() {
 }
 
 #[tokio::test]
-async fn commands_that_cannot_run_are_refused_in_the_words_of_ecs() {
-    let (master, open, shut) = world().await;
+async fn rejects_invalid_commands_with_ecs_messages() {
+    let (master, enabled_task, disabled_task) = fixture().await;
     let check = async |change: Value, expected: expect_test::Expect| {
-        let mut input = json!({"task": open, "container": "app", "command": "sh", "interactive": true});
+        let mut input =
+            json!({"task": enabled_task, "container": "app", "command": "sh", "interactive": true});
         input.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        expected.assert_eq(&master.refused("ExecuteCommand", input).await);
+        expected.assert_eq(&master.rejected("ExecuteCommand", input).await);
     };
     check(
         json!({"interactive": false}),
         expect!["InvalidParameterException: Interactive is the only mode supported currently."],
     )
     .await;
-    check(json!({"task": shut}), expect!["InvalidParameterException: The execute command failed because execute command was not enabled when the task was run or the execute command agent isn’t running. Wait and try again or run a new task with execute command enabled and try again."]).await;
+    check(json!({"task": disabled_task}), expect!["InvalidParameterException: The execute command failed because execute command was not enabled when the task was run or the execute command agent isn’t running. Wait and try again or run a new task with execute command enabled and try again."]).await;
     check(
         json!({"container": "web"}),
         expect!["InvalidParameterException: There is no container 'web' in the task."],
@@ -195,8 +206,8 @@ async fn commands_that_cannot_run_are_refused_in_the_words_of_ecs() {
 }
 
 #[tokio::test]
-async fn no_session_begins_that_its_cluster_wants_recorded() {
-    let (master, task, _) = world().await;
+async fn rejects_session_when_cluster_requires_logging() {
+    let (master, task, _) = fixture().await;
     let run = json!({"task": task, "container": "app", "command": "sh", "interactive": true});
     let configure = async |configuration: Value| {
         let configuration = json!({"executeCommandConfiguration": configuration});
@@ -204,16 +215,16 @@ async fn no_session_begins_that_its_cluster_wants_recorded() {
     };
     configure(json!({"logging": "OVERRIDE", "logConfiguration": {"cloudWatchLogGroupName": "sessions"}}))
         .await;
-    let refused = master.refused("ExecuteCommand", run.clone()).await;
-    assert!(refused.contains("demands 'logging=OVERRIDE'"), "{refused}");
+    let error = master.rejected("ExecuteCommand", run.clone()).await;
+    assert!(error.contains("requires 'logging=OVERRIDE'"), "{error}");
     configure(json!({"logging": "DEFAULT"})).await;
     master.ok("ExecuteCommand", run).await;
 }
 
-/// Whoever says nothing has no terminal yet, and takes none from others.
+/// Connections that present no ticket must not use up terminal slots.
 #[tokio::test]
-async fn strangers_keep_nobody_from_his_terminal() {
-    let (master, task, _) = world().await;
+async fn unauthenticated_connections_do_not_block_terminals() {
+    let (master, task, _) = fixture().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), CancellationToken::new()));
@@ -226,15 +237,19 @@ async fn strangers_keep_nobody_from_his_terminal() {
         let stream = socket.connect(address).await.unwrap();
         silent.push(client_async(session["streamUrl"].as_str().unwrap(), stream).await);
     }
-    assert!(silent.iter().any(Result::is_ok) && silent.iter().any(Result::is_err), "they have bounds too");
+    assert!(
+        silent.iter().any(Result::is_ok) && silent.iter().any(Result::is_err),
+        "unauthenticated connections have their own limit"
+    );
     Plugin::connect(address, &session).await.until("120x40").await;
     served.abort();
 }
 
-/// A ticket is signed with its bearer's own key. One that he has made himself, without asking for it, leaves its record all the same.
+/// A caller can forge a ticket with its own key, without calling `ExecuteCommand`. The session must still be
+/// audited.
 #[tokio::test]
-async fn no_terminal_is_without_its_record() {
-    let master = Master::with_agents(recorded_at, Arc::new(Shells)).await;
+async fn forged_ticket_is_audited() {
+    let master = Master::with_agents(recorded_at, Arc::new(FakeShellAgent)).await;
     let task = master.task_with_role("web").await;
     master.report(task.id, TaskStatus::Running).await;
     let all = json!({"Version": "2012-10-17",
@@ -251,12 +266,12 @@ async fn no_terminal_is_without_its_record() {
         command: vec!["sh".to_owned()],
     };
     let keys = Arc::new(UserKeys::new(master.operations.clone(), None));
-    let made = Tickets::new(keys, Arc::new(recorded_at)).seal(ticket, &ann.id, None).await.unwrap();
-    let session = json!({"streamUrl": "ws://127.0.0.1:7030/v1/data-channel/hers", "tokenValue": made});
+    let forged = Tickets::new(keys, Arc::new(recorded_at)).seal(ticket, &ann.id, None).await.unwrap();
+    let session = json!({"streamUrl": "ws://127.0.0.1:7030/v1/data-channel/hers", "tokenValue": forged});
     Plugin::connect(address, &session).await.until("120x40").await;
-    master.operations.write_audit_trail().await;
+    master.operations.flush_audit_trail().await;
     let trail = master.operations.audit_trail(0, 100, Consistency::Linearizable).await.unwrap().0;
-    let last = &trail.last().expect("there is a record").record;
+    let last = &trail.last().expect("an audit record exists").record;
     assert_eq!((last.action.as_str(), last.outcome.as_str()), ("ecs:ExecuteCommand", "OK"));
     assert!(
         last.principal.ends_with("user/ann") && last.resources.contains(&task.id.to_string()),

@@ -1,4 +1,4 @@
-//! What calls do, one after the other, and what they refuse.
+//! Tests of ECS call sequences and their errors.
 
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -49,13 +49,13 @@ async fn clusters_are_created_listed_described_and_deleted() {
     assert_eq!(described["failures"], missing);
 
     assert_eq!(master.ok("DeleteCluster", json!({"cluster": "b"})).await["cluster"]["status"], "INACTIVE");
-    expect!["ClusterContainsContainerInstancesException: The Cluster cannot be deleted while Container Instances are active or draining."].assert_eq(&master.refused("DeleteCluster", json!({"cluster": "default"})).await);
+    expect!["ClusterContainsContainerInstancesException: The Cluster cannot be deleted while Container Instances are active or draining."].assert_eq(&master.rejected("DeleteCluster", json!({"cluster": "default"})).await);
     expect!["ClusterNotFoundException: Cluster not found."]
-        .assert_eq(&master.refused("DeleteCluster", json!({"cluster": "nope"})).await);
+        .assert_eq(&master.rejected("DeleteCluster", json!({"cluster": "nope"})).await);
     expect![
         "InvalidParameterException: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."
     ]
-    .assert_eq(&master.refused("CreateCluster", json!({"clusterName": "no blanks"})).await);
+    .assert_eq(&master.rejected("CreateCluster", json!({"clusterName": "no blanks"})).await);
 }
 
 #[tokio::test]
@@ -68,30 +68,32 @@ async fn task_definitions_get_revisions() {
     let described = master.ok("DescribeTaskDefinition", json!({"taskDefinition": "web"})).await;
     let arn = "arn:aws:ecs:us-east-1:123456789012:task-definition/web";
     assert_eq!(described["taskDefinition"]["taskDefinitionArn"], format!("{arn}:2"));
-    let gone = master.ok("DeregisterTaskDefinition", json!({"taskDefinition": "web:1"})).await;
-    assert_eq!(gone["taskDefinition"]["status"], "INACTIVE");
-    assert!(gone["taskDefinition"]["deregisteredAt"].is_f64());
+    let deregistered = master.ok("DeregisterTaskDefinition", json!({"taskDefinition": "web:1"})).await;
+    assert_eq!(deregistered["taskDefinition"]["status"], "INACTIVE");
+    assert!(deregistered["taskDefinition"]["deregisteredAt"].is_f64());
     let active = master.ok("ListTaskDefinitions", json!({"familyPrefix": "web"})).await;
     assert_eq!(active, json!({"taskDefinitionArns": [format!("{arn}:2")]}));
     let inactive = master.ok("ListTaskDefinitions", json!({"status": "INACTIVE", "sort": "DESC"})).await;
     assert_eq!(inactive, json!({"taskDefinitionArns": [format!("{arn}:1")]}));
     expect!["ClientException: Container list cannot be empty."].assert_eq(
-        &master.refused("RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": []})).await,
+        &master
+            .rejected("RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": []}))
+            .await,
     );
     expect!["ClientException: Unable to describe task definition."]
-        .assert_eq(&master.refused("DescribeTaskDefinition", json!({"taskDefinition": "nope"})).await);
+        .assert_eq(&master.rejected("DescribeTaskDefinition", json!({"taskDefinition": "nope"})).await);
     expect!["ClientException: Task definition should be in the format: family:revision"]
-        .assert_eq(&master.refused("DeregisterTaskDefinition", json!({"taskDefinition": "web"})).await);
+        .assert_eq(&master.rejected("DeregisterTaskDefinition", json!({"taskDefinition": "web"})).await);
 }
 
 #[tokio::test]
-async fn lists_of_task_definitions_lose_nothing_between_pages() {
+async fn task_definition_pages_are_complete() {
     let master = master().await;
     for family in ["a", "a-b", "a_b", "ab", "b"] {
         master.ok("RegisterTaskDefinition", definition(family)).await;
     }
     for sort in ["ASC", "DESC"] {
-        let whole = master.ok("ListTaskDefinitions", json!({"sort": sort})).await;
+        let unpaged = master.ok("ListTaskDefinitions", json!({"sort": sort})).await;
         let (mut seen, mut token) = (Vec::new(), Value::Null);
         loop {
             let page = master
@@ -103,12 +105,12 @@ async fn lists_of_task_definitions_lose_nothing_between_pages() {
                 break;
             }
         }
-        assert_eq!(Value::from(seen), whole["taskDefinitionArns"], "{sort}");
+        assert_eq!(Value::from(seen), unpaged["taskDefinitionArns"], "{sort}");
     }
 }
 
 #[tokio::test]
-async fn tasks_run_and_stop_and_tokens_make_calls_one() {
+async fn runs_and_stops_tasks_with_idempotent_token() {
     let master = master().await;
     master.ok("RegisterTaskDefinition", definition("web")).await;
     let run = json!({"taskDefinition": "web", "count": 2, "clientToken": "t1", "startedBy": "me",
@@ -123,7 +125,7 @@ async fn tasks_run_and_stop_and_tokens_make_calls_one() {
         again["tasks"].as_array().unwrap().iter().map(|task| task["taskArn"].clone()).collect();
     assert_eq!(arns_again, arns);
     let other = json!({"taskDefinition": "web", "count": 1, "clientToken": "t1"});
-    assert!(master.refused("RunTask", other.clone()).await.starts_with("ConflictException: "));
+    assert!(master.rejected("RunTask", other.clone()).await.starts_with("ConflictException: "));
     let (_, conflict) = master.call("RunTask", other).await;
     assert_eq!(conflict["resourceIds"].as_array().unwrap().len(), 2);
 
@@ -140,25 +142,25 @@ async fn tasks_run_and_stop_and_tokens_make_calls_one() {
     assert_eq!(stopped["task"]["desiredStatus"], "STOPPED");
     assert_eq!(stopped["task"]["stoppedReason"], "enough");
     assert_eq!(stopped["task"]["stopCode"], "UserInitiated");
-    let nowhere = master
+    let unplaced = master
         .ok(
             "RunTask",
             json!({"taskDefinition": "web", "placementConstraints":
         [{"type": "memberOf", "expression": "attribute:ecs.availability-zone == mars"}]}),
         )
         .await;
-    assert_eq!(nowhere["tasks"], json!([]));
-    assert!(nowhere["failures"][0]["reason"].is_string(), "{nowhere}");
+    assert_eq!(unplaced["tasks"], json!([]));
+    assert!(unplaced["failures"][0]["reason"].is_string(), "{unplaced}");
 }
 
 #[tokio::test]
-async fn run_task_refuses_what_it_cannot_do() {
+async fn run_task_rejects_invalid_input() {
     let master = master().await;
     master.ok("RegisterTaskDefinition", definition("web")).await;
     let check = async |mut input: Value, expected: expect_test::Expect| {
         let members = input.as_object_mut().unwrap();
         members.entry("taskDefinition").or_insert("web".into());
-        expected.assert_eq(&master.refused("RunTask", input).await);
+        expected.assert_eq(&master.rejected("RunTask", input).await);
     };
     check(json!({"count": 11}), expect!["InvalidParameterException: Count must be between 1 and 10."]).await;
     check(
@@ -223,20 +225,20 @@ async fn services_are_created_updated_and_deleted() {
     assert_eq!(described["failures"][0]["reason"], "MISSING");
     assert_eq!(master.ok("DeleteService", json!({"service": "web"})).await["service"]["status"], "DRAINING");
     expect!["ServiceNotFoundException: Service not found."]
-        .assert_eq(&master.refused("UpdateService", json!({"service": "nope"})).await);
+        .assert_eq(&master.rejected("UpdateService", json!({"service": "nope"})).await);
     expect!["InvalidParameterException: desiredCount must be given for the REPLICA scheduling strategy."]
         .assert_eq(
-            &master.refused("CreateService", json!({"serviceName": "x", "taskDefinition": "web"})).await,
+            &master.rejected("CreateService", json!({"serviceName": "x", "taskDefinition": "web"})).await,
         );
     expect!["InvalidParameterException: TaskDefinition can not be blank."]
-        .assert_eq(&master.refused("CreateService", json!({"serviceName": "x", "desiredCount": 1})).await);
+        .assert_eq(&master.rejected("CreateService", json!({"serviceName": "x", "desiredCount": 1})).await);
 }
 
 #[tokio::test]
-async fn strategies_pauses_and_alarms_of_deployments_are_kept_as_they_were_given() {
+async fn deployment_configuration_round_trips() {
     let master = master().await;
     master.ok("RegisterTaskDefinition", definition("web")).await;
-    let with = |name: &str, configuration: Value| {
+    let create_request = |name: &str, configuration: Value| {
         json!({"serviceName": name, "taskDefinition": "web", "desiredCount": 0,
             "deploymentConfiguration": configuration})
     };
@@ -248,12 +250,13 @@ async fn strategies_pauses_and_alarms_of_deployments_are_kept_as_they_were_given
             "timeoutConfiguration": {"timeoutInMinutes": 60, "action": "CONTINUE"}}],
         "alarms": {"enable": true, "rollback": true, "alarmNames": ["errors"]},
     });
-    let created = master.ok("CreateService", with("a", configuration.clone())).await["service"].clone();
+    let created =
+        master.ok("CreateService", create_request("a", configuration.clone())).await["service"].clone();
     for (name, value) in configuration.as_object().unwrap() {
         assert_eq!(&created["deploymentConfiguration"][name], value, "{name}");
     }
     let check = async |configuration: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&master.refused("CreateService", with("b", configuration)).await);
+        expected.assert_eq(&master.rejected("CreateService", create_request("b", configuration)).await);
     };
     let lambda = json!([{"hookTargetArn": "arn:aws:lambda:us-east-1:1:function:f", "roleArn": "arn:aws:iam::1:role/r",
         "lifecycleStages": ["POST_SCALE_UP"]}]);
@@ -273,19 +276,20 @@ async fn early_success_criteria_are_checked_and_returned() {
             "deploymentConfiguration": {"minimumHealthyPercent": 50, "earlySuccessCriteria": criteria}})
     };
     let check = async |criteria: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&master.refused("CreateService", service(&criteria)).await);
+        expected.assert_eq(&master.rejected("CreateService", service(&criteria)).await);
     };
     check(json!({"enable": true, "healthyPercent": 80}), expect!["InvalidParameterException: Early success criteria that are enabled need healthyPercent and sourceServiceRevisionCleanup."]).await;
     let low = json!({"enable": true, "healthyPercent": 40, "sourceServiceRevisionCleanup": "DEFERRED"});
     check(low, expect!["InvalidParameterException: healthyPercent of the early success criteria must be between minimumHealthyPercent and 100."]).await;
     let good = json!({"enable": true, "healthyPercent": 80, "sourceServiceRevisionCleanup": "DEFERRED"});
-    let made = master.ok("CreateService", service(&good)).await;
-    assert_eq!(made["service"]["deploymentConfiguration"]["earlySuccessCriteria"], good);
+    let created = master.ok("CreateService", service(&good)).await;
+    assert_eq!(created["service"]["deploymentConfiguration"]["earlySuccessCriteria"], good);
 }
 
-/// What Terraform's provider does after each change: from the PRIMARY deployment to the record of it, until that is over.
+/// Follows Terraform's provider, which after each change finds the service deployment from the PRIMARY
+/// deployment's ID and polls it until it finishes.
 #[tokio::test]
-async fn a_deployment_is_found_by_its_number_and_can_be_rolled_back() {
+async fn finds_and_stops_service_deployment() {
     let master = master().await;
     master.ok("RegisterTaskDefinition", definition("web")).await;
     let create = json!({"serviceName": "web", "taskDefinition": "web", "desiredCount": 0, "enableECSManagedTags": true,
@@ -302,8 +306,9 @@ async fn a_deployment_is_found_by_its_number_and_can_be_rolled_back() {
         let listed =
             master.ok("ListServiceDeployments", json!({"service": "web", "createdAt": {"after": 1.5}})).await;
         let all = listed["serviceDeployments"].as_array().unwrap().clone();
-        let is_its = |brief: &&Value| brief["targetServiceRevisionArn"].as_str().unwrap().contains(&number);
-        all.iter().find(is_its).unwrap()["serviceDeploymentArn"].clone()
+        let matches_number =
+            |brief: &&Value| brief["targetServiceRevisionArn"].as_str().unwrap().contains(&number);
+        all.iter().find(matches_number).unwrap()["serviceDeploymentArn"].clone()
     };
     let first = find(&created).await;
     let described = master.ok("DescribeServiceDeployments", json!({"serviceDeploymentArns": [first]})).await;
@@ -314,21 +319,22 @@ async fn a_deployment_is_found_by_its_number_and_can_be_rolled_back() {
         json!({"status": "MONITORING", "failureCount": 0, "threshold": 3})
     );
     expect!["ClientException: The service has no completed deployment to roll back to."]
-        .assert_eq(&master.refused("StopServiceDeployment", json!({"serviceDeploymentArn": first})).await);
+        .assert_eq(&master.rejected("StopServiceDeployment", json!({"serviceDeploymentArn": first})).await);
     let stop = json!({"serviceDeploymentArn": first, "stopType": "ABORT"});
     assert_eq!(master.ok("StopServiceDeployment", stop.clone()).await["serviceDeploymentArn"], first);
     expect!["ConflictException: The service deployment is STOPPED and cannot be stopped."]
-        .assert_eq(&master.refused("StopServiceDeployment", stop).await);
+        .assert_eq(&master.rejected("StopServiceDeployment", stop).await);
 
     let revision = deployment["targetServiceRevision"]["arn"].clone();
     let revisions = master.ok("DescribeServiceRevisions", json!({"serviceRevisionArns": [revision]})).await;
     assert_eq!(revisions["serviceRevisions"][0]["containerImages"][0]["image"], "busybox:1");
-    let nobody = "arn:aws:ecs:us-east-1:123456789012:service-deployment/default/web/1";
-    expect!["ServiceDeploymentNotFoundException: Service deployment not found."]
-        .assert_eq(&master.refused("StopServiceDeployment", json!({"serviceDeploymentArn": nobody})).await);
+    let unknown_arn = "arn:aws:ecs:us-east-1:123456789012:service-deployment/default/web/1";
+    expect!["ServiceDeploymentNotFoundException: Service deployment not found."].assert_eq(
+        &master.rejected("StopServiceDeployment", json!({"serviceDeploymentArn": unknown_arn})).await,
+    );
     let paused = json!({"serviceDeploymentArn": first, "hookId": "h"});
     expect!["InvalidParameterException: The service deployment is not paused at a hook 'h'."]
-        .assert_eq(&master.refused("ContinueServiceDeployment", paused).await);
+        .assert_eq(&master.rejected("ContinueServiceDeployment", paused).await);
 }
 
 #[tokio::test]
@@ -341,7 +347,7 @@ async fn instances_are_listed_and_described() {
     assert_eq!(arns.as_array().unwrap().len(), 1);
     let described = master.ok("DescribeContainerInstances", json!({"containerInstances": arns})).await;
     let mut instance = described["containerInstances"][0].clone();
-    // The real clock is in it.
+    // The value comes from the wall clock.
     assert!(instance["registeredAt"].take().is_f64());
     expect![[r#"
         agentConnected: true
@@ -361,7 +367,7 @@ async fn instances_are_listed_and_described() {
 }
 
 #[tokio::test]
-async fn an_instance_with_a_full_disk_says_so_and_takes_nothing_more() {
+async fn full_disk_impairs_instance_and_blocks_placement() {
     let master = master().await;
     master.ok("RegisterTaskDefinition", definition("web")).await;
     let health = async || {
@@ -369,7 +375,7 @@ async fn an_instance_with_a_full_disk_says_so_and_takes_nothing_more() {
         let input = json!({"containerInstances": arns, "include": ["CONTAINER_INSTANCE_HEALTH"]});
         let described = master.ok("DescribeContainerInstances", input).await;
         let mut health = described["containerInstances"][0]["healthStatus"].clone();
-        // The real clock is in it.
+        // The value comes from the wall clock.
         assert!(health["details"][0]["lastStatusChange"].take().is_f64());
         lines(&health)
     };
@@ -383,11 +389,12 @@ async fn an_instance_with_a_full_disk_says_so_and_takes_nothing_more() {
         details: [{"lastStatusChange":null,"status":"OK","type":"AGENT_CONNECTIVITY"},{"status":"IMPAIRED","statusReason":"A disk is nearly full: /var/lib/barque","type":"CONTAINER_RUNTIME"}]
         overallStatus: "IMPAIRED"
     "#]].assert_eq(&health().await);
-    let here = json!({"taskDefinition": "web", "containerInstances": [super::master::INSTANCE.to_string()]});
-    for (operation, input) in [("RunTask", json!({"taskDefinition": "web"})), ("StartTask", here)] {
-        let nowhere = master.ok(operation, input).await;
-        assert_eq!(nowhere["tasks"], json!([]), "{operation}");
-        assert_eq!(nowhere["failures"][0]["reason"], "RESOURCE:DISK", "{operation}: {nowhere}");
+    let start_request =
+        json!({"taskDefinition": "web", "containerInstances": [super::master::INSTANCE.to_string()]});
+    for (operation, input) in [("RunTask", json!({"taskDefinition": "web"})), ("StartTask", start_request)] {
+        let unplaced = master.ok(operation, input).await;
+        assert_eq!(unplaced["tasks"], json!([]), "{operation}");
+        assert_eq!(unplaced["failures"][0]["reason"], "RESOURCE:DISK", "{operation}: {unplaced}");
     }
 
     master.register_instance(&[]).await;
@@ -396,7 +403,7 @@ async fn an_instance_with_a_full_disk_says_so_and_takes_nothing_more() {
 }
 
 #[tokio::test]
-async fn a_draining_instance_takes_nothing_more() {
+async fn draining_instance_receives_no_tasks() {
     let master = master().await;
     let arns = master.ok("ListContainerInstances", json!({})).await["containerInstanceArns"].clone();
     master.ok("RegisterTaskDefinition", definition("web")).await;
@@ -410,10 +417,10 @@ async fn a_draining_instance_takes_nothing_more() {
         .await;
     assert_eq!(drained["containerInstances"][0]["status"], "DRAINING");
     assert_eq!(drained["containerInstances"][0]["remainingResources"][0]["integerValue"], 1920);
-    let nowhere = master.ok("RunTask", json!({"taskDefinition": "web"})).await;
-    assert_eq!(nowhere["tasks"], json!([]), "{nowhere}");
+    let unplaced = master.ok("RunTask", json!({"taskDefinition": "web"})).await;
+    assert_eq!(unplaced["tasks"], json!([]), "{unplaced}");
     let check = async |input: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&master.refused("UpdateContainerInstancesState", input).await);
+        expected.assert_eq(&master.rejected("UpdateContainerInstancesState", input).await);
     };
     check(
         json!({"containerInstances": ["x"], "status": "DEREGISTERING"}),
@@ -427,32 +434,33 @@ async fn a_draining_instance_takes_nothing_more() {
     .await;
     expect![[r#"
         InvalidParameterException: Invalid filter: (((
-           ^ found the end, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(`"#]].assert_eq(&master.refused("ListContainerInstances", json!({"filter": "((("})).await);
+           ^ found the end, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(`"#]].assert_eq(&master.rejected("ListContainerInstances", json!({"filter": "((("})).await);
 }
 
 #[tokio::test]
-async fn operations_that_are_not_served_say_so() {
+async fn unimplemented_operations_return_unsupported_error() {
     let master = master().await;
     expect!["UnsupportedFeatureException: CreateDaemon is not supported by this server yet."]
-        .assert_eq(&master.refused("CreateDaemon", json!({})).await);
+        .assert_eq(&master.rejected("CreateDaemon", json!({})).await);
     expect!["ClientException: ListDaemonTaskDefinitions is not supported by this server yet."]
-        .assert_eq(&master.refused("ListDaemonTaskDefinitions", json!({})).await);
+        .assert_eq(&master.rejected("ListDaemonTaskDefinitions", json!({})).await);
     expect!["UnknownOperationException: ECS has no operation 'MakeCoffee'."]
-        .assert_eq(&master.refused("MakeCoffee", json!({})).await);
+        .assert_eq(&master.rejected("MakeCoffee", json!({})).await);
 
     let schema = super::schema();
     let unserved: Vec<&str> = schema.operation_names().filter(|name| super::find(name).is_none()).collect();
     assert_eq!(unserved.len(), 27);
     for name in unserved {
-        let refusal = master.refused(name, json!({})).await;
-        let declares_it = !name.ends_with("DaemonTaskDefinition") && !name.ends_with("DaemonTaskDefinitions");
-        let code = if declares_it { "UnsupportedFeatureException" } else { "ClientException" };
-        assert_eq!(refusal, format!("{code}: {name} is not supported by this server yet."));
+        let error = master.rejected(name, json!({})).await;
+        let declares_unsupported =
+            !name.ends_with("DaemonTaskDefinition") && !name.ends_with("DaemonTaskDefinitions");
+        let code = if declares_unsupported { "UnsupportedFeatureException" } else { "ClientException" };
+        assert_eq!(error, format!("{code}: {name} is not supported by this server yet."));
     }
 }
 
 #[tokio::test]
-async fn what_no_machine_can_do_is_registered_and_then_finds_no_place() {
+async fn unsupported_capability_registers_but_fails_placement() {
     let master = master().await;
     let mut linked = definition("linked");
     linked["containerDefinitions"][0]["linuxParameters"] = json!({"maxSwap": 0});
@@ -477,19 +485,19 @@ async fn what_no_machine_can_do_is_registered_and_then_finds_no_place() {
 }
 
 #[tokio::test]
-async fn task_definitions_are_deleted_after_they_were_deregistered() {
+async fn task_definition_deletion_requires_deregistration() {
     let master = master().await;
     for family in ["web", "web", "api"] {
         master.ok("RegisterTaskDefinition", definition(family)).await;
     }
     let delete = json!({"taskDefinitions": ["web:1", "web:9"]});
-    let refused = master.ok("DeleteTaskDefinitions", delete.clone()).await;
-    assert_eq!(refused["taskDefinitions"], json!([]));
+    let failed = master.ok("DeleteTaskDefinitions", delete.clone()).await;
+    assert_eq!(failed["taskDefinitions"], json!([]));
     expect![[r#"
         active: {"arn":"arn:aws:ecs:us-east-1:123456789012:task-definition/web:1","reason":"The specified task definition is still in ACTIVE status. Please deregister the target and try again."}
         unknown: {"arn":"arn:aws:ecs:us-east-1:123456789012:task-definition/web:9","reason":"The specified task definition does not exist. Specify a valid account, family, revision and try again."}
     "#]]
-        .assert_eq(&lines(&json!({"active": refused["failures"][0], "unknown": refused["failures"][1]})));
+        .assert_eq(&lines(&json!({"active": failed["failures"][0], "unknown": failed["failures"][1]})));
 
     for revision in ["web:1", "web:2"] {
         master.ok("DeregisterTaskDefinition", json!({"taskDefinition": revision})).await;
@@ -497,10 +505,10 @@ async fn task_definitions_are_deleted_after_they_were_deregistered() {
     let deleted = master.ok("DeleteTaskDefinitions", delete).await;
     assert_eq!(deleted["taskDefinitions"][0]["status"], "DELETE_IN_PROGRESS");
     assert!(deleted["taskDefinitions"][0]["deleteRequestedAt"].is_number());
-    let going = master.ok("ListTaskDefinitions", json!({"status": "DELETE_IN_PROGRESS"})).await;
-    assert_eq!(going["taskDefinitionArns"].as_array().unwrap().len(), 1);
+    let deleting = master.ok("ListTaskDefinitions", json!({"status": "DELETE_IN_PROGRESS"})).await;
+    assert_eq!(deleting["taskDefinitionArns"].as_array().unwrap().len(), 1);
     expect!["ClientException: TaskDefinition is inactive"]
-        .assert_eq(&master.refused("RunTask", json!({"taskDefinition": "web:1"})).await);
+        .assert_eq(&master.rejected("RunTask", json!({"taskDefinition": "web:1"})).await);
 
     let families =
         async |input: Value| master.ok("ListTaskDefinitionFamilies", input).await["families"].clone();

@@ -1,4 +1,5 @@
-//! The operations on a real master: one node, its log on disk, one instance whose agent is played by the test.
+//! A test fixture: a real single master with its log on disk, and one instance whose agent the test
+//! simulates.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -18,7 +19,7 @@ use crate::gateway::Gateway;
 use crate::limits::Limits;
 use crate::testing::{ACCOUNT, KEY, SECRET, send, signed};
 
-/// A master with an endpoint, founded and ready.
+/// An initialized master with a gateway.
 pub(super) struct Master {
     pub(super) gateway: Gateway,
     pub(super) replica: Replica,
@@ -35,24 +36,25 @@ impl Streams for NoAgents {
     async fn open(
         &self,
         instance: InstanceId,
-        _want: barque_proto::agent::v1::stream_open::Want,
+        _request: barque_proto::agent::v1::stream_open::StreamRequest,
     ) -> Result<AgentStream, NotConnected> {
         Err(NotConnected(instance))
     }
 }
 
 impl Master {
-    /// Starts with the cluster `default` and one instance of two cores and 1 GiB. `clock` is the endpoint's.
+    /// Starts a master with the cluster `default` and one instance with two cores and 1 GiB. `clock` is the
+    /// gateway's clock.
     pub(super) async fn start(clock: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
         Self::with_agents(clock, Arc::new(NoAgents)).await
     }
 
-    /// The same with somebody behind the streams to agents.
+    /// Starts a master whose agent streams are served by `agents`.
     pub(super) async fn with_agents(
         clock: impl Fn() -> SystemTime + Send + Sync + 'static,
         agents: Arc<dyn Streams>,
     ) -> Self {
-        let data = tempfile::tempdir().expect("a temporary directory can be made");
+        let data = tempfile::tempdir().expect("temporary directory is created");
         let node = Node {
             name: "master-1".to_owned(),
             zone: "us-east-1a".to_owned(),
@@ -61,10 +63,10 @@ impl Master {
         };
         let config = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".to_owned());
         let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the replica starts");
-        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is founded");
+        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is initialized");
         replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
         let scope = Scope { region: "us-east-1".to_owned(), account: ACCOUNT.to_owned() };
-        let sealer = Sealer::of_secret(SECRET.as_bytes()).expect("any secret will do");
+        let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
         let operations = Operations::new(replica.clone(), scope, agents).with_sealer(sealer);
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
         let keys = Arc::new(UserKeys::new(operations.clone(), Some(key)));
@@ -72,7 +74,7 @@ impl Master {
         let master = Self { gateway, replica, operations, _data: data };
         master
             .propose(Command::CreateCluster(barque_state::command::CreateCluster {
-                name: ClusterName::new("default").expect("a name"),
+                name: ClusterName::new("default").expect("name is valid"),
                 tags: Vec::new(),
             }))
             .await;
@@ -80,7 +82,7 @@ impl Master {
         master
     }
 
-    /// The agent says hello, with these attributes.
+    /// Registers the instance with these attributes, as its agent would.
     pub(super) async fn register_instance(&self, attributes: &[(&str, &str)]) {
         let attribute = |(name, value): &(&str, &str)| Attribute {
             name: (*name).to_owned(),
@@ -88,7 +90,7 @@ impl Master {
         };
         self.propose(Command::RegisterInstance(RegisterInstance {
             id: INSTANCE,
-            cluster: ClusterName::new("default").expect("a name"),
+            cluster: ClusterName::new("default").expect("name is valid"),
             name: "i-1".to_owned(),
             registered: Resources { cpu_units: 2048, memory_mib: 1024 },
             reserved_ports: Vec::new(),
@@ -101,19 +103,19 @@ impl Master {
     }
 
     pub(super) async fn propose(&self, command: Command) {
-        let applied = self.replica.propose("test", command).await.expect("the proposal is answered");
+        let applied = self.replica.propose("test", command).await.expect("the proposal is applied");
         applied.outcome.expect("the state accepts the command");
     }
 
-    /// The answer to a call that must succeed.
+    /// Makes a call that must succeed and returns the response.
     pub(super) async fn ok(&self, operation: &str, input: Value) -> Value {
         let (status, body) = self.call(operation, input).await;
         assert_eq!(status, 200, "{operation}: {body}");
         body
     }
 
-    /// Type and message of the refusal of a call that must be refused.
-    pub(super) async fn refused(&self, operation: &str, input: Value) -> String {
+    /// Makes a call that must fail and returns the error type and message.
+    pub(super) async fn rejected(&self, operation: &str, input: Value) -> String {
         let (status, body) = self.call(operation, input).await;
         assert_eq!(status, 400, "{operation}: {body}");
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
@@ -125,13 +127,13 @@ impl Master {
         (status, serde_json::from_str(&body).expect("the body is JSON"))
     }
 
-    /// What its agent reports of a task: that it got so far.
+    /// Reports a task status, as the task's agent would.
     pub(super) async fn report(&self, task: barque_model::TaskId, status: TaskStatus) {
         use barque_model::ContainerReport;
         use barque_model::TaskReport;
         use barque_state::command::ReportTasks;
-        let known = self.replica.with_state(|state| state.task(task).cloned()).expect("the task is there");
-        let containers = known.containers.iter().map(|container| ContainerReport {
+        let current = self.replica.with_state(|state| state.task(task).cloned()).expect("the task exists");
+        let containers = current.containers.iter().map(|container| ContainerReport {
             name: container.name.clone(),
             runtime_id: format!("runtime-{}", container.name),
             image_digest: String::new(),
@@ -160,7 +162,7 @@ impl Master {
 }
 
 impl Master {
-    /// A task that takes commands, in the container `main`, and has a role.
+    /// Starts a task with a role, execute command enabled, and one container named `main`.
     pub(super) async fn task_with_role(&self, role: &str) -> Arc<barque_model::Task> {
         self.register_instance(&[("com.amazonaws.ecs.capability.task-iam-role", "")]).await;
         let definition = serde_json::json!({
@@ -169,15 +171,15 @@ impl Master {
         });
         self.ok("RegisterTaskDefinition", definition).await;
         let run = serde_json::json!({"taskDefinition": "web", "enableExecuteCommand": true});
-        let ran = self.ok("RunTask", run).await;
-        let id = ran["tasks"][0]["taskArn"].as_str().and_then(|arn| arn.rsplit('/').next()?.parse().ok());
-        self.replica.with_state(|state| state.task(id?).cloned()).expect("it was started")
+        let started = self.ok("RunTask", run).await;
+        let id = started["tasks"][0]["taskArn"].as_str().and_then(|arn| arn.rsplit('/').next()?.parse().ok());
+        self.replica.with_state(|state| state.task(id?).cloned()).expect("the task should have been started")
     }
 }
 
 impl Master {
-    /// Plays the agent until the test ends: whatever the state wants of its tasks is reported as done.
-    pub(super) async fn play_agent(&self) {
+    /// Simulates the agent until the test ends, reporting every task as having reached its desired status.
+    pub(super) async fn simulate_agent(&self) {
         let mut applied = self.replica.applied();
         loop {
             let due: Vec<_> = self.replica.with_state(|state| {
@@ -202,26 +204,27 @@ impl Master {
 }
 
 impl Master {
-    /// Starts a task of a service's deployment (`ecs-svc/...`), as the controller does; answers with its ARN.
+    /// Starts a task for a service's deployment (`ecs-svc/...`), as the controller would, and returns its
+    /// ARN.
     pub(super) async fn start_for_service(&self, service: &str, deployment: &Value) -> Value {
         use barque_state::command::{NewTask, StartTasks};
-        let name = barque_model::ServiceName::new(service).expect("a name");
-        let deployment = deployment.as_str().and_then(|id| id.parse().ok()).expect("an id of a deployment");
-        let cluster = ClusterName::new("default").expect("a name");
+        let name = barque_model::ServiceName::new(service).expect("name is valid");
+        let deployment = deployment.as_str().and_then(|id| id.parse().ok()).expect("deployment ID is valid");
+        let cluster = ClusterName::new("default").expect("name is valid");
         let key = barque_model::id::ServiceKey { cluster: cluster.clone(), name: name.clone() };
-        let known =
-            self.replica.with_state(|state| state.service(&key).cloned()).expect("the service is there");
+        let current =
+            self.replica.with_state(|state| state.service(&key).cloned()).expect("the service exists");
         let new = NewTask {
             id: barque_model::TaskId(rand::random()),
             instance: Some(INSTANCE),
-            definition: known.definition.clone().expect("it runs something"),
+            definition: current.definition.clone().expect("the service has a task definition"),
             overrides: barque_model::TaskOverride::default(),
             group: format!("service:{service}"),
             started_by: String::new(),
             service: Some((name, deployment)),
             launch_type: barque_model::LaunchType::Ec2,
             capacity_provider: None,
-            placement: barque_model::PlacementWish::default(),
+            placement: barque_model::PlacementRules::default(),
             tags: Vec::new(),
             enable_execute_command: false,
             distinct_instance: false,

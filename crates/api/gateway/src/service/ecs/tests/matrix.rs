@@ -1,4 +1,4 @@
-//! Every operation against everybody who may knock.
+//! The authorization matrix of every operation and kind of caller.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use super::master::Master;
 use super::*;
 use crate::testing::{KEY, SECRET, recorded_at};
 
-/// What errors of those begin with who are not let in.
-const REFUSALS: [&str; 4] = [
+/// The error prefixes of authentication and authorization failures.
+const AUTH_ERRORS: [&str; 4] = [
     "MissingAuthenticationTokenException: ",
     "UnrecognizedClientException: ",
     "InvalidSignatureException: ",
@@ -26,7 +26,7 @@ fn policy(actions: &[&str]) -> Value {
 }
 
 #[tokio::test]
-async fn no_operation_is_open_to_anybody_without_the_right_to_it() {
+async fn every_operation_requires_authentication_and_authorization() {
     let now = Arc::new(Mutex::new(recorded_at()));
     let clock = Arc::clone(&now);
     let master = Master::start(move || *clock.lock()).await;
@@ -34,14 +34,14 @@ async fn no_operation_is_open_to_anybody_without_the_right_to_it() {
     let input = json!({});
     for operation in OPERATIONS {
         let name = operation.name;
-        let check = async |who: &str, request: http::Request<axum::body::Body>, expected: &str| {
-            let answer = master.answer(request).await;
-            assert!(answer.starts_with(expected), "{name} by {who}: {answer}");
+        let check = async |caller: &str, request: http::Request<axum::body::Body>, expected: &str| {
+            let error = master.error_text(request).await;
+            assert!(error.starts_with(expected), "{name} by {caller}: {error}");
         };
-        let [unsigned, unknown, invalid, denied] = REFUSALS;
+        let [unsigned, unknown, invalid, denied] = AUTH_ERRORS;
         let mut bare = request((KEY, SECRET), name, &input);
         bare.headers_mut().remove("authorization");
-        check("nobody", bare, unsigned).await;
+        check("an unsigned request", bare, unsigned).await;
         check("an unknown key", request(("AKIANOBODY", SECRET), name, &input), unknown).await;
         check("a wrong signature", request((KEY, &"x".repeat(40)), name, &input), invalid).await;
         *now.lock() += Duration::from_secs(16 * 60);
@@ -55,12 +55,12 @@ async fn no_operation_is_open_to_anybody_without_the_right_to_it() {
     }
 }
 
-/// Whoever adds an operation says here who may call it.
+/// A new operation must be added to the snapshot.
 #[tokio::test]
-async fn operations_let_in_those_whose_policies_allow_them() {
+async fn authorization_matrix_matches_snapshot() {
     let master = Master::start(recorded_at).await;
-    // As AWS's own policies for those who only look, and for machines.
-    let looks = policy(&["ecs:Describe*", "ecs:Get*", "ecs:List*"]);
+    // Modeled on AWS's managed policies for read-only users and container instances.
+    let read_only = policy(&["ecs:Describe*", "ecs:Get*", "ecs:List*"]);
     let machine = policy(&[
         "ecs:CreateCluster",
         "ecs:DeregisterContainerInstance",
@@ -70,21 +70,21 @@ async fn operations_let_in_those_whose_policies_allow_them() {
         "ecs:UpdateContainerInstancesState",
     ]);
     let callers = [
-        ("reader", master.user("reader", &[("looks", looks)]).await),
+        ("reader", master.user("reader", &[("looks", read_only)]).await),
         ("machine", master.user("machine", &[("machine", machine)]).await),
         ("administrator", master.user("administrator", &[("all", policy(&["*"]))]).await),
     ];
     let mut table = String::new();
     for operation in OPERATIONS {
-        let mut welcome = Vec::new();
-        for (who, key) in &callers {
-            let answer = master.answer(request((&key.id, &key.secret), operation.name, &json!({}))).await;
-            assert!(!answer.starts_with("Throttling"), "{} by {who}: {answer}", operation.name);
-            if !REFUSALS.iter().any(|refusal| answer.starts_with(refusal)) {
-                welcome.push(*who);
+        let mut allowed = Vec::new();
+        for (caller, key) in &callers {
+            let error = master.error_text(request((&key.id, &key.secret), operation.name, &json!({}))).await;
+            assert!(!error.starts_with("Throttling"), "{} by {caller}: {error}", operation.name);
+            if !AUTH_ERRORS.iter().any(|prefix| error.starts_with(prefix)) {
+                allowed.push(*caller);
             }
         }
-        writeln!(table, "{}: {}", operation.name, welcome.join(", ")).unwrap();
+        writeln!(table, "{}: {}", operation.name, allowed.join(", ")).unwrap();
     }
     expect_file!["matrix.txt"].assert_eq(&table);
 }

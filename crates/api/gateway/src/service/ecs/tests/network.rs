@@ -1,4 +1,4 @@
-//! Tasks with an interface of their own, and those that run on machines which nobody has to bring.
+//! Tests of `awsvpc` and Fargate tasks.
 
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, SecurityGroupId};
 use barque_state::Command;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::master::Master;
 use crate::testing::{lines, recorded_at};
 
-/// A master with a definition `own` in network mode `awsvpc`, and an instance in zone `us-east-1b` that can run it.
+/// Starts a master with an `awsvpc` definition `own`, and an instance in `us-east-1b` that can run it.
 async fn master() -> Master {
     let master = Master::start(recorded_at).await;
     let attribute = |name: &str, value: Option<&str>| Attribute {
@@ -45,14 +45,14 @@ fn subnet(master: &Master, zone: &str) -> String {
     })
 }
 
-fn within(subnet: &str) -> Value {
+fn in_subnet(subnet: &str) -> Value {
     json!({"awsvpcConfiguration": {"subnets": [subnet]}})
 }
 
 #[tokio::test]
-async fn a_task_shows_its_interface() {
+async fn task_reports_network_interface() {
     let master = master().await;
-    let network = within(&subnet(&master, "us-east-1b"));
+    let network = in_subnet(&subnet(&master, "us-east-1b"));
     let run = json!({"taskDefinition": "own", "networkConfiguration": network});
     let started = master.ok("RunTask", run).await;
     let task = &started["tasks"][0];
@@ -71,28 +71,28 @@ async fn a_task_shows_its_interface() {
     assert_eq!(interface["privateIpv4Address"], details[4]["value"]);
     assert_eq!(interface["attachmentId"], attachment["id"]);
 
-    // No instance there can give a task an interface.
-    let network = within(&subnet(&master, "us-east-1a"));
+    // No instance in this zone supports task interfaces.
+    let network = in_subnet(&subnet(&master, "us-east-1a"));
     let elsewhere =
         master.ok("RunTask", json!({"taskDefinition": "own", "networkConfiguration": network})).await;
     assert_eq!(elsewhere["tasks"], json!([]));
     let unknown =
-        json!({"taskDefinition": "own", "networkConfiguration": within("subnet-0123456789abcdef0")});
-    expect!["InvalidParameterException: Error retrieving subnet information for [subnet-0123456789abcdef0]: The subnet ID 'subnet-0123456789abcdef0' does not exist (ErrorCode: InvalidSubnetID.NotFound)"].assert_eq(&master.refused("RunTask", unknown).await);
+        json!({"taskDefinition": "own", "networkConfiguration": in_subnet("subnet-0123456789abcdef0")});
+    expect!["InvalidParameterException: Error retrieving subnet information for [subnet-0123456789abcdef0]: The subnet ID 'subnet-0123456789abcdef0' does not exist (ErrorCode: InvalidSubnetID.NotFound)"].assert_eq(&master.rejected("RunTask", unknown).await);
 }
 
 #[tokio::test]
-async fn another_network_begins_a_deployment() {
+async fn network_change_starts_deployment() {
     let master = master().await;
     let (one, other) = (subnet(&master, "us-east-1a"), subnet(&master, "us-east-1b"));
     let create = json!({"serviceName": "web", "taskDefinition": "own", "desiredCount": 1,
-        "networkConfiguration": within(&one)});
+        "networkConfiguration": in_subnet(&one)});
     let service = &master.ok("CreateService", create).await["service"];
     assert_eq!(service["networkConfiguration"]["awsvpcConfiguration"]["subnets"], json!([one]));
-    let same = json!({"service": "web", "networkConfiguration": within(&one)});
+    let same = json!({"service": "web", "networkConfiguration": in_subnet(&one)});
     let service = &master.ok("UpdateService", same).await["service"];
     assert_eq!(service["deployments"].as_array().unwrap().len(), 1);
-    let update = json!({"service": "web", "networkConfiguration": within(&other)});
+    let update = json!({"service": "web", "networkConfiguration": in_subnet(&other)});
     let service = &master.ok("UpdateService", update).await["service"];
     assert_eq!(
         service["deployments"][0]["networkConfiguration"]["awsvpcConfiguration"]["subnets"],
@@ -102,7 +102,7 @@ async fn another_network_begins_a_deployment() {
 }
 
 #[tokio::test]
-async fn tasks_of_launch_type_fargate_wait_for_machines_of_their_own() {
+async fn fargate_tasks_wait_for_provisioning() {
     let master = master().await;
     let started = master.ok("RunTask", json!({"taskDefinition": "own", "launchType": "FARGATE"})).await;
     let task = &started["tasks"][0];
@@ -134,7 +134,7 @@ async fn tasks_of_launch_type_fargate_wait_for_machines_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_daemon_cannot_go_where_nobody_sees_instances() {
+async fn rejects_daemon_on_fargate() {
     let master = master().await;
     let create = json!({"serviceName": "agent", "taskDefinition": "own", "schedulingStrategy": "DAEMON"});
     master.ok("CreateService", create).await;
@@ -142,13 +142,13 @@ async fn a_daemon_cannot_go_where_nobody_sees_instances() {
     expect![
         "InvalidParameterException: The daemon scheduling strategy is not supported with FARGATE launch type."
     ]
-    .assert_eq(&master.refused("UpdateService", update).await);
+    .assert_eq(&master.rejected("UpdateService", update).await);
 }
 
 #[tokio::test]
-async fn a_task_set_has_a_network_of_its_own_or_that_of_its_service() {
+async fn task_set_network_defaults_to_service_network() {
     let master = master().await;
-    let network = within(&subnet(&master, "us-east-1a"));
+    let network = in_subnet(&subnet(&master, "us-east-1a"));
     let create = json!({"serviceName": "steered", "deploymentController": {"type": "EXTERNAL"},
         "desiredCount": 1, "networkConfiguration": network});
     master.ok("CreateService", create).await;
@@ -159,20 +159,20 @@ async fn a_task_set_has_a_network_of_its_own_or_that_of_its_service() {
     let bridged = json!({"family": "bridged",
         "containerDefinitions": [{"name": "app", "image": "busybox:1", "memory": 64}]});
     master.ok("RegisterTaskDefinition", bridged).await;
-    let made = master.ok("CreateTaskSet", task_set("own")).await;
-    assert_eq!(made["taskSet"]["networkConfiguration"], Value::Null);
+    let created = master.ok("CreateTaskSet", task_set("own")).await;
+    assert_eq!(created["taskSet"]["networkConfiguration"], Value::Null);
     let mut elsewhere = task_set("own");
     let other = subnet(&master, "us-east-1b");
-    elsewhere["networkConfiguration"] = within(&other);
-    let made = master.ok("CreateTaskSet", elsewhere).await;
-    let configuration = &made["taskSet"]["networkConfiguration"]["awsvpcConfiguration"];
+    elsewhere["networkConfiguration"] = in_subnet(&other);
+    let created = master.ok("CreateTaskSet", elsewhere).await;
+    let configuration = &created["taskSet"]["networkConfiguration"]["awsvpcConfiguration"];
     assert_eq!(configuration["subnets"], json!([other]));
     expect!["InvalidParameterException: Network Configuration is not valid for the given networkMode of this task definition."]
-        .assert_eq(&master.refused("CreateTaskSet", task_set("bridged")).await);
+        .assert_eq(&master.rejected("CreateTaskSet", task_set("bridged")).await);
 }
 
 #[tokio::test]
-async fn security_groups_are_shown_and_unknown_ones_refused() {
+async fn returns_security_groups_and_rejects_unknown_ones() {
     let master = master().await;
     let web = SecurityGroupId::of("web");
     let create = CreateSecurityGroup { name: "web".into(), description: String::new() };
@@ -188,14 +188,14 @@ async fn security_groups_are_shown_and_unknown_ones_refused() {
         service["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"],
         json!([web.to_string()])
     );
-    // Nothing may reach the tasks of a new group, which the only instance of the subnet cannot see to.
+    // A new group blocks inbound traffic, which the subnet's only instance cannot enforce.
     let run = json!({"taskDefinition": "own", "networkConfiguration": known});
     let started = master.ok("RunTask", run).await;
-    let of_instance = |failure: &&Value| failure["arn"].as_str().is_some_and(|arn| arn.ends_with("b2"));
-    let failure = started["failures"].as_array().unwrap().iter().find(of_instance).unwrap();
+    let is_for_instance = |failure: &&Value| failure["arn"].as_str().is_some_and(|arn| arn.ends_with("b2"));
+    let failure = started["failures"].as_array().unwrap().iter().find(is_for_instance).unwrap();
     assert_eq!(failure["reason"], "ATTRIBUTE");
 
-    let refused = [
+    let rejected_calls = [
         ("RunTask", json!({"taskDefinition": "own", "networkConfiguration": unknown})),
         (
             "CreateService",
@@ -204,8 +204,8 @@ async fn security_groups_are_shown_and_unknown_ones_refused() {
         ),
         ("UpdateService", json!({"service": "web", "networkConfiguration": unknown})),
     ];
-    for (operation, request) in refused {
+    for (operation, request) in rejected_calls {
         expect!["InvalidParameterException: Error retrieving security group information for [sg-0123456789abcdef0]: The security group 'sg-0123456789abcdef0' does not exist (ErrorCode: InvalidGroup.NotFound)"]
-            .assert_eq(&master.refused(operation, request).await);
+            .assert_eq(&master.rejected(operation, request).await);
     }
 }

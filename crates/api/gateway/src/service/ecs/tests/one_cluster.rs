@@ -1,4 +1,4 @@
-//! Whoever has a right to one cluster sees nothing of the others, however he asks.
+//! Tests that permissions for one cluster reveal nothing about other clusters.
 
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -7,11 +7,11 @@ use super::access::request;
 use super::master::{INSTANCE, Master};
 use crate::testing::{recorded_at, send};
 
-/// Something that only the other clusters have.
+/// A tag value that exists only in the other clusters.
 const SECRET_TAG: &str = "nobody-else";
 
-/// `prod` is hers; `prod-2` begins alike, and `default` is what is meant by nothing.
-async fn world() -> Master {
+/// Creates the permitted cluster `prod`, `prod-2` with the same prefix, and the implicit `default`.
+async fn fixture() -> Master {
     let master = Master::start(recorded_at).await;
     let definition = json!({"family": "web", "containerDefinitions": [{"name": "app", "image": "busybox:1", "memory": 16}]});
     master.ok("RegisterTaskDefinition", definition).await;
@@ -30,8 +30,8 @@ async fn world() -> Master {
     master
 }
 
-/// All that ann asks: of her cluster, of the others, and of hers for what is in the others.
-fn questions(task: &Value, instance: &str, service: &str) -> Vec<(&'static str, Value)> {
+/// The user's calls: to its own cluster, to the others, and to its own cluster with resources of the others.
+fn calls(task: &Value, instance: &str, service: &str) -> Vec<(&'static str, Value)> {
     vec![
         ("DescribeClusters", json!({"clusters": ["prod", "prod-2"], "include": ["TAGS"]})),
         ("ListClusters", json!({})),
@@ -54,12 +54,12 @@ fn questions(task: &Value, instance: &str, service: &str) -> Vec<(&'static str, 
 }
 
 #[tokio::test]
-async fn a_right_to_one_cluster_shows_nothing_of_another() {
-    let master = world().await;
-    let hers = "arn:aws:ecs:us-east-1:123456789012:cluster/prod";
+async fn cluster_permission_reveals_nothing_of_other_clusters() {
+    let master = fixture().await;
+    let allowed_cluster = "arn:aws:ecs:us-east-1:123456789012:cluster/prod";
     let policy = json!({"Version": "2012-10-17", "Statement": [
-        {"Effect": "Allow", "Action": "ecs:*", "Resource": [hers, "arn:aws:ecs:us-east-1:123456789012:*/prod/*"]},
-        {"Effect": "Allow", "Action": "ecs:*", "Resource": "*", "Condition": {"ArnEquals": {"ecs:cluster": hers}}},
+        {"Effect": "Allow", "Action": "ecs:*", "Resource": [allowed_cluster, "arn:aws:ecs:us-east-1:123456789012:*/prod/*"]},
+        {"Effect": "Allow", "Action": "ecs:*", "Resource": "*", "Condition": {"ArnEquals": {"ecs:cluster": allowed_cluster}}},
     ]});
     let ann = master.user("ann", &[("prod", policy)]).await;
     let arn = |kind: &str, cluster: &str, name: &str| {
@@ -69,7 +69,7 @@ async fn a_right_to_one_cluster_shows_nothing_of_another() {
     let instance = arn("container-instance", "default", &INSTANCE.to_string());
     let service = arn("service", "prod-2", "prod-2-web");
     let mut table = String::new();
-    for (operation, input) in questions(&task, &instance, &service) {
+    for (operation, input) in calls(&task, &instance, &service) {
         let (status, _, body) =
             send(&master.gateway, request((&ann.id, &ann.secret), operation, &input)).await;
         assert!(!body.contains(SECRET_TAG), "{operation} {input}: {body}");

@@ -1,5 +1,5 @@
-//! AWS's session-manager-plugin, as far as a server can tell: a client of the data channel that does what the plugin does,
-//! in its order, and lays out its frames by itself.
+//! A data channel client that mimics the behavior of AWS's session-manager-plugin. It encodes frames
+//! independently of the server's code.
 
 use std::collections::BTreeMap;
 
@@ -12,47 +12,61 @@ use tokio_tungstenite::tungstenite::Message;
 
 pub(super) struct Plugin {
     socket: WebSocketStream<TcpStream>,
-    /// Number of the next frame that it sends.
+    /// Sequence number of the next outgoing frame.
     next: i64,
-    /// Number of the next frame that it shows.
+    /// Sequence number of the next frame to display.
     expected: i64,
-    /// Frames that came too early, by their numbers.
-    early: BTreeMap<i64, (u32, Vec<u8>)>,
-    /// Whether somebody shows output yet.
+    /// Out-of-order frames, by sequence number.
+    out_of_order: BTreeMap<i64, (u32, Vec<u8>)>,
+    /// Whether the plugin is ready to display output.
     is_ready: bool,
-    /// What it has shown.
-    pub(super) shown: String,
+    /// The output displayed so far.
+    pub(super) output: String,
 }
 
-/// What it was told at the end.
+/// The payload of the `channel_closed` message.
 pub(super) type Closed = Value;
 
 impl Plugin {
-    /// Connects to `address` with what ExecuteCommand answered.
+    /// Connects to `address` with the session that `ExecuteCommand` returned.
     pub(super) async fn connect(address: std::net::SocketAddr, session: &Value) -> Self {
         let url = session["streamUrl"].as_str().expect("a URL");
         let stream = TcpStream::connect(address).await.expect("the endpoint listens");
-        let (mut socket, _) = tokio_tungstenite::client_async(url, stream).await.expect("a WebSocket");
+        let (mut socket, _) =
+            tokio_tungstenite::client_async(url, stream).await.expect("the WebSocket handshake succeeds");
         let open = json!({
             "MessageSchemaVersion": "1.0", "RequestId": "00000000-0000-4000-8000-000000000001",
             "TokenValue": session["tokenValue"], "ClientId": "00000000-0000-4000-8000-000000000002",
             "ClientVersion": "1.2.707.0",
         });
         socket.send(Message::text(open.to_string())).await.expect("the socket is open");
-        Self { socket, next: 0, expected: 0, early: BTreeMap::new(), is_ready: false, shown: String::new() }
-    }
-
-    /// Hears until `text` was shown.
-    pub(super) async fn until(&mut self, text: &str) {
-        while !self.shown.contains(text) {
-            assert_eq!(self.hear().await, None, "it was closed before it said {text:?}: {:?}", self.shown);
+        Self {
+            socket,
+            next: 0,
+            expected: 0,
+            out_of_order: BTreeMap::new(),
+            is_ready: false,
+            output: String::new(),
         }
     }
 
-    /// Hears until the session is closed. `None` if the socket is closed without a word.
+    /// Receives until `text` has been displayed.
+    pub(super) async fn until(&mut self, text: &str) {
+        while !self.output.contains(text) {
+            assert_eq!(
+                self.receive().await,
+                None,
+                "session closed before it printed {text:?}: {:?}",
+                self.output
+            );
+        }
+    }
+
+    /// Receives until the session is closed. Returns `None` if the socket closes without a `channel_closed`
+    /// message.
     pub(super) async fn closed(&mut self) -> Option<Closed> {
         loop {
-            if let Some(closed) = self.hear().await {
+            if let Some(closed) = self.receive().await {
                 return (!closed.is_null()).then_some(closed);
             }
         }
@@ -62,8 +76,8 @@ impl Plugin {
         self.send("input_stream_data", 1, text.as_bytes()).await;
     }
 
-    /// Takes one message; answers with what it was told if that was the end.
-    async fn hear(&mut self) -> Option<Closed> {
+    /// Handles one message. Returns the close payload if the session has ended.
+    async fn receive(&mut self) -> Option<Closed> {
         let bytes = match self.socket.next().await {
             Some(Ok(Message::Binary(bytes))) => bytes,
             Some(Ok(Message::Close(_)) | Err(_)) | None => return Some(Value::Null),
@@ -79,7 +93,7 @@ impl Plugin {
             "acknowledge" => None,
             "channel_closed" => Some(serde_json::from_slice(&payload).unwrap()),
             "output_stream_data" => {
-                // Before it is ready it passes over what it should show next, and keeps what comes after that.
+                // Like the real plugin, drop the next output frame while not ready, but buffer later ones.
                 let is_output = payload_type == 1;
                 if sequence == self.expected && is_output && !self.is_ready {
                     self.is_ready = true;
@@ -94,21 +108,21 @@ impl Plugin {
                 });
                 self.send("acknowledge", 0, acknowledge.to_string().as_bytes()).await;
                 if sequence >= self.expected {
-                    self.early.insert(sequence, (payload_type, payload));
+                    self.out_of_order.insert(sequence, (payload_type, payload));
                 }
-                while let Some((payload_type, payload)) = self.early.remove(&self.expected) {
+                while let Some((payload_type, payload)) = self.out_of_order.remove(&self.expected) {
                     self.expected += 1;
-                    self.take(payload_type, &payload).await;
+                    self.handle_payload(payload_type, &payload).await;
                 }
                 None
             }
-            other => panic!("the plugin knows no {other}"),
+            other => panic!("unknown message type {other}"),
         }
     }
 
-    async fn take(&mut self, payload_type: u32, payload: &[u8]) {
+    async fn handle_payload(&mut self, payload_type: u32, payload: &[u8]) {
         match payload_type {
-            1 => self.shown.push_str(std::str::from_utf8(payload).unwrap()),
+            1 => self.output.push_str(std::str::from_utf8(payload).unwrap()),
             5 => {
                 let request: Value = serde_json::from_slice(payload).unwrap();
                 let action = &request["RequestedClientActions"][0];
@@ -119,7 +133,7 @@ impl Plugin {
                 self.send("input_stream_data", 6, response.to_string().as_bytes()).await;
             }
             7 => self.send("input_stream_data", 3, br#"{"cols":120,"rows":40}"#).await,
-            other => panic!("the plugin knows no payload {other}"),
+            other => panic!("unknown payload type {other}"),
         }
     }
 
@@ -140,7 +154,7 @@ impl Plugin {
         frame[112..116].copy_from_slice(&payload_type.to_be_bytes());
         frame[116..120].copy_from_slice(&u32::try_from(payload.len()).unwrap().to_be_bytes());
         frame[120..].copy_from_slice(payload);
-        // A server that has closed hears nothing any more.
+        // Sending fails if the server has already closed the connection.
         let _ = self.socket.send(Message::binary(frame)).await;
     }
 }

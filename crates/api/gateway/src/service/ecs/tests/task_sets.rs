@@ -1,4 +1,4 @@
-//! Task sets, as a deployment controller of one's own sees them.
+//! Tests of task sets, as an external deployment controller uses them.
 
 use expect_test::expect;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::testing::recorded_at;
 
 const ARN: &str = "arn:aws:ecs:us-east-1:123456789012:";
 
-async fn steered() -> Master {
+async fn external_service() -> Master {
     let master = Master::start(recorded_at).await;
     let container = json!({"name": "app", "image": "busybox:1", "memory": 64});
     master.ok("RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": [container]})).await;
@@ -20,76 +20,76 @@ async fn steered() -> Master {
     master
 }
 
-fn with(more: Value) -> Value {
+fn request_with(members_to_add: Value) -> Value {
     let mut input = json!({"cluster": "default", "service": "web"});
-    let members = input.as_object_mut().expect("it is an object");
-    members.extend(more.as_object().expect("it is an object").clone());
+    let members = input.as_object_mut().expect("input is an object");
+    members.extend(members_to_add.as_object().expect("input is an object").clone());
     input
 }
 
 #[tokio::test]
-async fn a_task_set_is_created_scaled_promoted_and_deleted() {
-    let master = steered().await;
-    let wanted = with(json!({"taskDefinition": "web", "externalId": "green", "clientToken": "t",
+async fn creates_scales_promotes_and_deletes_task_set() {
+    let master = external_service().await;
+    let request = request_with(json!({"taskDefinition": "web", "externalId": "green", "clientToken": "t",
         "scale": {"value": 30.0, "unit": "PERCENT"}, "tags": [{"key": "a", "value": "b"}]}));
-    let made = master.ok("CreateTaskSet", wanted.clone()).await["taskSet"].clone();
-    assert_eq!(made["computedDesiredCount"], 2, "ECS rounds up");
-    assert_eq!(made["scale"], json!({"value": 30.0, "unit": "PERCENT"}));
-    let id = made["id"].as_str().expect("it has an id");
-    assert_eq!(made["taskSetArn"], format!("{ARN}task-set/default/web/{id}"));
-    let again = master.ok("CreateTaskSet", wanted).await["taskSet"].clone();
-    assert_eq!(again["id"], made["id"], "the same token is the same call");
+    let created = master.ok("CreateTaskSet", request.clone()).await["taskSet"].clone();
+    assert_eq!(created["computedDesiredCount"], 2, "ECS rounds up");
+    assert_eq!(created["scale"], json!({"value": 30.0, "unit": "PERCENT"}));
+    let id = created["id"].as_str().expect("the task set has an ID");
+    assert_eq!(created["taskSetArn"], format!("{ARN}task-set/default/web/{id}"));
+    let again = master.ok("CreateTaskSet", request).await["taskSet"].clone();
+    assert_eq!(again["id"], created["id"], "the same client token returns the same task set");
 
-    let scale = with(json!({"taskSet": id, "scale": {"value": 0.0, "unit": "PERCENT"}}));
+    let scale = request_with(json!({"taskSet": id, "scale": {"value": 0.0, "unit": "PERCENT"}}));
     assert_eq!(master.ok("UpdateTaskSet", scale).await["taskSet"]["computedDesiredCount"], 0);
-    let promote = with(json!({"primaryTaskSet": made["taskSetArn"]}));
+    let promote = request_with(json!({"primaryTaskSet": created["taskSetArn"]}));
     assert_eq!(master.ok("UpdateServicePrimaryTaskSet", promote).await["taskSet"]["status"], "PRIMARY");
     let service = master.ok("DescribeServices", json!({"services": ["web"]})).await["services"][0].clone();
     assert_eq!(service["taskDefinition"], format!("{ARN}task-definition/web:1"));
     assert_eq!(service["taskSets"][0]["externalId"], "green");
 
-    let described = master.ok("DescribeTaskSets", with(json!({"taskSets": [id, "ecs-svc/7"]}))).await;
+    let described = master.ok("DescribeTaskSets", request_with(json!({"taskSets": [id, "ecs-svc/7"]}))).await;
     assert_eq!(described["taskSets"].as_array().map(Vec::len), Some(1));
     assert_eq!(described["failures"][0]["reason"], "MISSING");
-    let deleted = master.ok("DeleteTaskSet", with(json!({"taskSet": id}))).await;
+    let deleted = master.ok("DeleteTaskSet", request_with(json!({"taskSet": id}))).await;
     assert_eq!(deleted["taskSet"]["status"], "DRAINING");
 }
 
 #[tokio::test]
-async fn what_does_not_fit_an_external_controller_is_refused() {
-    let master = steered().await;
+async fn rejects_invalid_external_controller_requests() {
+    let master = external_service().await;
     let check = async |operation: &str, input: Value, expected: expect_test::Expect| {
-        expected.assert_eq(&master.refused(operation, input).await);
+        expected.assert_eq(&master.rejected(operation, input).await);
     };
     check("UpdateService", json!({"service": "web", "taskDefinition": "web"}), expect!["InvalidParameterException: Unable to update the task definition, the capacity provider strategy or the tasks of a service with an EXTERNAL deployment controller. Create a new task set."]).await;
     check(
         "DeleteTaskSet",
-        with(json!({"taskSet": "ecs-svc/7"})),
+        request_with(json!({"taskSet": "ecs-svc/7"})),
         expect!["TaskSetNotFoundException: The specified task set was not found."],
     )
     .await;
     let too_much = json!({"taskDefinition": "web", "scale": {"value": 101.0, "unit": "PERCENT"}});
     check(
         "CreateTaskSet",
-        with(too_much),
+        request_with(too_much),
         expect!["InvalidParameterException: Scale value must be between 0 and 100."],
     )
     .await;
     for _ in 0..5 {
-        master.ok("CreateTaskSet", with(json!({"taskDefinition": "web"}))).await;
+        master.ok("CreateTaskSet", request_with(json!({"taskDefinition": "web"}))).await;
     }
     check(
         "CreateTaskSet",
-        with(json!({"taskDefinition": "web"})),
+        request_with(json!({"taskDefinition": "web"})),
         expect!["LimitExceededException: A service can have at most 5 task sets."],
     )
     .await;
     let service = json!({"serviceName": "b", "desiredCount": 0, "taskDefinition": "web"});
     master.ok("CreateService", service).await;
-    let of_ours = json!({"cluster": "default", "service": "b", "taskDefinition": "web"});
+    let ecs_controlled = json!({"cluster": "default", "service": "b", "taskDefinition": "web"});
     check(
         "CreateTaskSet",
-        of_ours,
+        ecs_controlled,
         expect![
             "InvalidParameterException: Task sets belong to services with the EXTERNAL deployment controller."
         ],

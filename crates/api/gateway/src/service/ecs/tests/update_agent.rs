@@ -1,10 +1,10 @@
-//! UpdateContainerAgent: a master sends the program that it is itself.
+//! Tests of `UpdateContainerAgent`, which sends the master's own binary.
 
 use std::sync::Arc;
 
 use barque_model::InstanceId;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::Want;
+use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{Output, StreamEnd, StreamFrame};
 use barque_streams::{AgentStream, NotConnected, Streams};
 use serde_json::json;
@@ -13,25 +13,29 @@ use tokio::sync::mpsc;
 use super::master::{INSTANCE, Master};
 use crate::testing::recorded_at;
 
-/// An agent that takes any program, if it is whole.
-struct Willing;
+/// A fake agent that accepts any binary that arrives complete.
+struct FakeAgent;
 
 #[async_trait::async_trait]
-impl Streams for Willing {
-    async fn open(&self, _instance: InstanceId, want: Want) -> Result<AgentStream, NotConnected> {
-        assert!(matches!(want, Want::AgentUpdate(_)), "{want:?}");
-        let (to_agent, mut heard) = mpsc::channel::<StreamFrame>(4);
-        let (say, from_agent) = mpsc::channel(4);
+impl Streams for FakeAgent {
+    async fn open(&self, _instance: InstanceId, request: StreamRequest) -> Result<AgentStream, NotConnected> {
+        assert!(matches!(request, StreamRequest::AgentUpdate(_)), "{request:?}");
+        let (to_agent, mut inbound) = mpsc::channel::<StreamFrame>(4);
+        let (outbound, from_agent) = mpsc::channel(4);
         tokio::spawn(async move {
             let mut size = 0;
-            while let Some(Frame::Input(input)) = heard.recv().await.and_then(|frame| frame.frame) {
+            while let Some(Frame::Input(input)) = inbound.recv().await.and_then(|frame| frame.frame) {
                 size += input.len();
             }
-            let own = std::fs::metadata("/proc/self/exe").unwrap().len();
-            let error = if size as u64 == own { String::new() } else { format!("{size} of {own} bytes") };
+            let expected_size = std::fs::metadata("/proc/self/exe").unwrap().len();
+            let error = if size as u64 == expected_size {
+                String::new()
+            } else {
+                format!("{size} of {expected_size} bytes")
+            };
             let version = Output { data: "2.0.0".into(), stderr: false };
             for frame in [Frame::Output(version), Frame::End(StreamEnd { exit_code: 0, error })] {
-                say.send(StreamFrame { frame: Some(frame) }).await.unwrap();
+                outbound.send(StreamFrame { frame: Some(frame) }).await.unwrap();
             }
         });
         Ok(AgentStream { to_agent, from_agent })
@@ -39,13 +43,13 @@ impl Streams for Willing {
 }
 
 #[tokio::test]
-async fn an_older_agent_gets_the_program_of_its_master() {
-    let master = Master::with_agents(recorded_at, Arc::new(Willing)).await;
+async fn outdated_agent_receives_master_binary() {
+    let master = Master::with_agents(recorded_at, Arc::new(FakeAgent)).await;
     let instance = INSTANCE.to_string();
     let updated = master.ok("UpdateContainerAgent", json!({ "containerInstance": instance })).await;
     assert_eq!(updated["containerInstance"]["agentUpdateStatus"], "UPDATING", "{updated}");
 
-    // The agent is back.
+    // The agent reconnects.
     master.register_instance(&[("barque.agent-update", "UPDATED 0123456789abcdef")]).await;
     let described =
         master.ok("DescribeContainerInstances", json!({ "containerInstances": [instance] })).await;
@@ -53,9 +57,9 @@ async fn an_older_agent_gets_the_program_of_its_master() {
 }
 
 #[tokio::test]
-async fn an_agent_that_nobody_reaches_stays_as_it_is() {
+async fn update_fails_when_agent_is_disconnected() {
     let master = Master::start(recorded_at).await;
-    let refused =
-        master.refused("UpdateContainerAgent", json!({ "containerInstance": INSTANCE.to_string() })).await;
-    assert!(refused.contains("ClientException") && refused.contains("not connected"), "{refused}");
+    let error =
+        master.rejected("UpdateContainerAgent", json!({ "containerInstance": INSTANCE.to_string() })).await;
+    assert!(error.contains("ClientException") && error.contains("not connected"), "{error}");
 }

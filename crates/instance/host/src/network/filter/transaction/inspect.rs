@@ -8,7 +8,10 @@ use netlink_bindings::nftables::{Chained, Request};
 use netlink_bindings::utils::{chop_header, find_attr};
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::{ANSWER, DONE, INET4, RECEIVE_BYTES, Transaction, code, header, messages, say, text};
+use super::{
+    INET4, MESSAGE_DONE, MESSAGE_ERROR, RECEIVE_BYTES, Transaction, c_string, code, header, messages,
+    send_messages,
+};
 
 /// Size of the `nfgenmsg` header, which precedes the attributes of every message.
 const HEADER_BYTES: usize = 4;
@@ -20,9 +23,9 @@ const NFTA_SET_ELEM_KEY: u16 = 1;
 const NFTA_DATA_VALUE: u16 = 1;
 
 impl Transaction {
-    /// Whether the table that this transaction creates is active, with the same number of rules in each chain and the same
-    /// elements in each set. The expressions of the rules are not compared: their encoding depends on the kernel's version and on
-    /// whether the ruleset was saved and loaded with `nft`.
+    /// Returns whether the table that this transaction creates is active, with the same number of rules in
+    /// each chain and the same elements in each set. Rule expressions are not compared, because their
+    /// encoding depends on the kernel version and on whether the ruleset was saved and loaded with `nft`.
     pub(crate) fn is_applied(&self) -> io::Result<bool> {
         let table = query(|request| {
             request.op_gettable_do(&header(INET4)).encode().push_name(&self.table);
@@ -54,20 +57,29 @@ impl Transaction {
     }
 }
 
-/// Whether a table has a chain.
+/// Returns whether a table has the given chain.
 pub(crate) fn has_chain(table: &str, chain: &str) -> io::Result<bool> {
     let chains = query(|request| {
-        request.op_getchain_do(&header(INET4)).encode().push_table(&text(table)).push_name(&text(chain));
+        request
+            .op_getchain_do(&header(INET4))
+            .encode()
+            .push_table(&c_string(table))
+            .push_name(&c_string(chain));
     })?;
     Ok(!chains.is_empty())
 }
 
-/// Whether a rule of a chain mentions `name`, which is an interface or another chain. False if the chain does not exist.
+/// Returns whether any rule in a chain refers to `name`, an interface or another chain. Returns `false` if
+/// the chain does not exist.
 pub(crate) fn mentions(table: &str, chain: &str, name: &str) -> io::Result<bool> {
     let rules = query(|request| {
-        request.op_getrule_dump(&header(INET4)).encode().push_table(&text(table)).push_chain(&text(chain));
+        request
+            .op_getrule_dump(&header(INET4))
+            .encode()
+            .push_table(&c_string(table))
+            .push_chain(&c_string(chain));
     })?;
-    let name = text(name).into_bytes_with_nul();
+    let name = c_string(name).into_bytes_with_nul();
     Ok(rules.iter().any(|rule| rule.windows(name.len()).any(|bytes| bytes == name)))
 }
 
@@ -84,12 +96,12 @@ fn element_keys(message: &[u8]) -> Vec<Vec<u8>> {
 fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>> {
     let mut request = Chained::new(0);
     encode(request.request());
-    let socket = say(request.finalize().buf())?;
+    let socket = send_messages(request.finalize().buf())?;
     let (mut replies, mut buffer) = (Vec::new(), vec![0; RECEIVE_BYTES]);
     loop {
         let received = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
         for (kind, _, payload) in messages(buffer.get(..received).unwrap_or_default()) {
-            if kind != DONE && kind != ANSWER {
+            if kind != MESSAGE_DONE && kind != MESSAGE_ERROR {
                 replies.push(payload.get(HEADER_BYTES..).unwrap_or_default().to_vec());
                 continue;
             }

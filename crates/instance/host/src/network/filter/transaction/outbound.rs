@@ -1,22 +1,23 @@
-//! What lets containers out of their machine, and the answers back to them.
+//! Rules for outbound container traffic and its replies.
 
-use super::{Expressions, INET4, SOURCE, Transaction, accept, differs, equals, load, mask, meta, text};
+use super::{Expressions, INET4, SOURCE, Transaction, accept, c_string, differs, equals, load, mask, meta};
 use ipnet::Ipv4Net;
 use netlink_bindings::nftables::{MetaKeys, Registers};
 use netlink_bindings::traits::Pusher;
 
-/// `NF_INET_POST_ROUTING`, and when it is decided there as whom a packet leaves.
+/// `NF_INET_POST_ROUTING` and the source NAT priority.
 const POSTROUTING: u32 = 4;
-const AS_WHOM: i32 = 100;
-/// States of a connection: known, and to do with one that is.
-const ANSWERS: u16 = 2 | 4;
-/// `xt_conntrack_mtinfo3`, where it says by what connections are compared, and `XT_CONNTRACK_STATE`; and where the states are.
-const CRITERIA_BYTES: usize = 168;
-const COMPARED_AT: usize = 146;
-const BY_STATE: u16 = 1;
-const STATES_AT: usize = 150;
+const SOURCE_NAT_PRIORITY: i32 = 100;
+/// The conntrack states `ESTABLISHED` and `RELATED`.
+const ESTABLISHED_OR_RELATED: u16 = 2 | 4;
+/// Layout of `xt_conntrack_mtinfo3`: its size, the offset of its match flags, the `XT_CONNTRACK_STATE` flag,
+/// and the offset of its state mask.
+const MATCH_INFO_BYTES: usize = 168;
+const MATCH_FLAGS_OFFSET: usize = 146;
+const MATCH_STATE: u16 = 1;
+const STATE_MASK_OFFSET: usize = 150;
 
-/// Where in a chain a rule comes. The values are those of `NLM_F_APPEND`.
+/// Where a rule is inserted in a chain. `Last` is `NLM_F_APPEND`.
 #[derive(Debug, Clone, Copy)]
 #[repr(u16)]
 pub(crate) enum Position {
@@ -25,44 +26,48 @@ pub(crate) enum Position {
 }
 
 impl Transaction {
-    /// What leaves the subnet through another interface than its own bears the address of the machine. Nothing else stays in the table.
+    /// Replaces the table with one that masquerades traffic leaving `subnet` through any interface other than
+    /// `bridge`.
     pub(crate) fn masquerade(&mut self, subnet: Ipv4Net, bridge: &str) {
         const CHAIN: &str = "postrouting";
-        self.empty_table(INET4);
-        self.typed_chain(INET4, CHAIN, c"nat", (POSTROUTING, AS_WHOM));
+        self.recreate_table(INET4);
+        self.typed_chain(INET4, CHAIN, c"nat", (POSTROUTING, SOURCE_NAT_PRIORITY));
         self.rule(INET4, CHAIN, |rule| {
             let source = load(rule, &SOURCE, Registers::Reg3200);
             let rule = equals(mask(source, &subnet.netmask().octets(), &[0; 4]), &subnet.network().octets());
-            let rule = differs(meta(rule, MetaKeys::Oifname, Registers::Reg3200), &name_of(bridge));
+            let rule = differs(meta(rule, MetaKeys::Oifname, Registers::Reg3200), &interface_bytes(bridge));
             rule.nested_elem().push_name(c"masq").end_nested()
         });
     }
 
-    /// Lets through what comes from a bridge, and the answers. Fails with `NotFound` if there is no such chain.
-    pub(crate) fn pass(&mut self, chain: &str, position: Position, bridge: &str) {
+    /// Accepts traffic from a bridge and the replies to it. The commit fails with `NotFound` if the chain
+    /// does not exist.
+    pub(crate) fn accept_forwarding(&mut self, chain: &str, position: Position, bridge: &str) {
         let (from, to) = (MetaKeys::Iifname, MetaKeys::Oifname);
-        self.rule_at(position, INET4, chain, |rule| accept(passes(rule, from, bridge)));
-        self.rule_at(position, INET4, chain, |rule| accept(answers(passes(rule, to, bridge))));
+        self.rule_at(position, INET4, chain, |rule| accept(match_interface(rule, from, bridge)));
+        self.rule_at(position, INET4, chain, |rule| {
+            accept(match_established(match_interface(rule, to, bridge)))
+        });
     }
 }
 
-/// Whether a packet comes, or goes, through an interface.
-fn passes<P: Pusher>(list: Expressions<P>, way: MetaKeys, interface: &str) -> Expressions<P> {
-    equals(meta(list, way, Registers::Reg3200), &name_of(interface))
+/// Matches packets by input or output interface.
+fn match_interface<P: Pusher>(list: Expressions<P>, key: MetaKeys, interface: &str) -> Expressions<P> {
+    equals(meta(list, key, Registers::Reg3200), &interface_bytes(interface))
 }
 
-/// Whether a packet has to do with a connection that is known. Said as `iptables` says it: it refuses tables with words that it does not
-/// know, and Docker would not start any more.
-fn answers<P: Pusher>(list: Expressions<P>) -> Expressions<P> {
-    let mut criteria = [0; CRITERIA_BYTES];
-    for (at, value) in [(COMPARED_AT, BY_STATE), (STATES_AT, ANSWERS)] {
-        criteria[at..at + 2].copy_from_slice(&value.to_ne_bytes());
+/// Matches established and related packets. This uses the `iptables` conntrack match, because `iptables`
+/// rejects tables with expressions it does not know, which would stop Docker from starting.
+fn match_established<P: Pusher>(list: Expressions<P>) -> Expressions<P> {
+    let mut info = [0; MATCH_INFO_BYTES];
+    for (offset, value) in [(MATCH_FLAGS_OFFSET, MATCH_STATE), (STATE_MASK_OFFSET, ESTABLISHED_OR_RELATED)] {
+        info[offset..offset + 2].copy_from_slice(&value.to_ne_bytes());
     }
-    let known = list.nested_elem().nested_data_match().push_name(c"conntrack").push_rev(3);
-    known.push_info(&criteria).end_nested().end_nested()
+    let expression = list.nested_elem().nested_data_match().push_name(c"conntrack").push_rev(3);
+    expression.push_info(&info).end_nested().end_nested()
 }
 
-/// The name of an interface up to its end, as `iptables` compares it.
-fn name_of(interface: &str) -> Vec<u8> {
-    text(interface).into_bytes_with_nul()
+/// Encodes an interface name as `iptables` compares it: NUL-terminated.
+fn interface_bytes(interface: &str) -> Vec<u8> {
+    c_string(interface).into_bytes_with_nul()
 }

@@ -7,15 +7,15 @@ use netlink_bindings::nftables::{MetaKeys, PayloadBase, Registers, VerdictCode};
 use netlink_bindings::traits::Pusher;
 
 use super::{
-    DESTINATION_PORT, EARLY, Expressions, FORWARD, Field, INET4, Lookup, SOURCE, Set, Transaction, equals,
-    load, lookup, meta, verdict,
+    DESTINATION_PORT, EARLY_PRIORITY, Expressions, FORWARD, Field, INET4, Lookup, SOURCE, Set, Transaction,
+    equals, load, lookup, meta, verdict,
 };
 use crate::network::overlay;
 
 /// `NF_INET_LOCAL_IN`. Unlike prerouting, this hook sees packets after reassembly, so fragments cannot hide the VNI.
 const INPUT: u32 = 1;
 const UDP: u8 = 17;
-/// The VXLAN network identifier: four bytes into the VXLAN header, which follows the eight bytes of UDP's.
+/// The VXLAN network identifier, four bytes into the VXLAN header, which follows the eight-byte UDP header.
 const VNI: Field = Field { base: PayloadBase::TransportHeader, offset: 12, length: 3 };
 
 impl Transaction {
@@ -25,11 +25,11 @@ impl Transaction {
     ///
     /// Forwarded packets are filtered too: after masquerading, those of a container would have the address of a peer.
     pub(crate) fn restrict_vxlan(&mut self, vni: u32, peers: &BTreeSet<Ipv4Addr>, local_interfaces: &[&str]) {
-        self.empty_table(INET4);
-        self.make_set(Set::Peers);
+        self.recreate_table(INET4);
+        self.create_set(Set::Peers);
         self.add(Set::Peers, peers.iter().map(|peer| (peer.octets().to_vec(), None)));
         for (chain, hook) in [("input", INPUT), ("forward", FORWARD)] {
-            self.base_chain(INET4, chain, (hook, EARLY));
+            self.base_chain(INET4, chain, (hook, EARLY_PRIORITY));
             for interface in local_interfaces {
                 let name =
                     interface.strip_suffix('*').map_or_else(|| format!("{interface}\0"), str::to_owned);

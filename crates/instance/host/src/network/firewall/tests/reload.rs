@@ -1,9 +1,9 @@
-//! The rules come back after the host's firewall was changed.
+//! Tests that the rules are restored after the host's firewall is changed.
 
 use std::net::IpAddr;
 
 use super::*;
-use crate::door::MachineDoor;
+use crate::metadata_listener::HostMetadataListener;
 
 /// Equivalent to the `/etc/nftables.conf` that Debian ships.
 const DEBIAN_RELOAD: &str = "nft 'flush ruleset; table inet filter {
@@ -17,8 +17,8 @@ struct Fixture {
     host: Host,
     peer: Host,
     /// One in network mode `bridge`, one in `awsvpc`.
-    containers: [Place; 2],
-    endpoint: Option<MachineDoor>,
+    containers: [Netns; 2],
+    endpoint: Option<HostMetadataListener>,
 }
 
 impl Fixture {
@@ -27,13 +27,16 @@ impl Fixture {
         host.start_agent().await;
         host.join(&[HOST, PEER]).await;
         let containers = [host.start_container().await, host.start_task(TASK).await];
-        let endpoint =
-            inside(host.place.pid(), || MachineDoor::open(barque_runtime::DOOR.port())).await.unwrap();
+        let endpoint = run_in_netns_of(host.netns.pid(), || {
+            HostMetadataListener::open(barque_runtime::METADATA_ADDR.port())
+        })
+        .await
+        .unwrap();
         Self { host, peer, containers, endpoint: Some(endpoint) }
     }
 
     async fn assert_containers_reach_the_outside(&self) {
-        let server = bind(&self.peer.place, PEER).await;
+        let server = bind(&self.peer.netns, PEER).await;
         for container in &self.containers {
             let client = bind(container, Ipv4Addr::UNSPECIFIED).await;
             client.send_to(b"request", server.local_addr().unwrap()).unwrap();
@@ -49,7 +52,7 @@ impl Fixture {
             let current = self.host.ruleset().await;
             tables.iter().all(|table| current.contains(table))
         };
-        wait_until(&format!("the rules are back after `{after}`"), is_restored).await;
+        wait_until(&format!("the rules are restored after `{after}`"), is_restored).await;
     }
 }
 
@@ -64,7 +67,7 @@ async fn assert_restored_after(script: &str) {
 }
 
 #[tokio::test]
-async fn rules_are_restored_after_each_kind_of_change() {
+async fn restores_rules_after_each_kind_of_change() {
     if !is_supported() {
         return;
     }
@@ -83,7 +86,7 @@ async fn rules_are_restored_after_each_kind_of_change() {
 }
 
 #[tokio::test]
-async fn a_restarted_agent_restores_and_logs_the_rules_without_a_task_or_a_master() {
+async fn restarted_agent_restores_rules_without_task_or_master() {
     if !is_supported() {
         return;
     }
@@ -122,10 +125,10 @@ async fn intact_rules_are_not_reported_as_missing() {
     }
     let fixture = Fixture::new().await;
     // More addresses than fit in one netlink message.
-    let machines: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();
+    let peers: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();
     let (config, network) = (fixture.host.config.clone(), "10.191.0.0/16".parse().unwrap());
-    let update = move || super::super::peers::update(config, network, machines.into_iter().collect());
-    inside(fixture.host.place.pid(), update).await.unwrap();
+    let update = move || super::super::peers::update(config, network, peers.into_iter().collect());
+    run_in_netns_of(fixture.host.netns.pid(), update).await.unwrap();
     let status = fixture.host.status().await;
     assert_eq!((status.installed.len(), status.missing.len()), (8, 0), "{status:?}");
 }

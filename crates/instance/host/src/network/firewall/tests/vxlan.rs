@@ -1,9 +1,9 @@
-//! Forged VXLAN packets do not reach tasks.
+//! Tests that forged VXLAN packets do not reach tasks.
 
 use std::net::IpAddr;
 
 use super::*;
-use crate::network::interface::hardware_address;
+use crate::network::interface::mac_address;
 
 const FOREIGN: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 9);
 const REMOTE_TASK: Ipv4Addr = Ipv4Addr::new(10, 190, 1, 4);
@@ -12,7 +12,7 @@ const REMOTE_TASK: Ipv4Addr = Ipv4Addr::new(10, 190, 1, 4);
 struct Target(UdpSocket);
 
 impl Target {
-    /// Sends a hand-made VXLAN packet to the host, with a datagram that claims to come from [`REMOTE_TASK`].
+    /// Sends a crafted VXLAN packet to the host, with a datagram that claims to come from [`REMOTE_TASK`].
     fn send(&self, sender: &UdpSocket, payload: u8) {
         let mut ip =
             [&[0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0, 0][..], &REMOTE_TASK.octets(), &TASK.octets()].concat();
@@ -21,7 +21,7 @@ impl Target {
         ip[10..12].copy_from_slice(&checksum.to_be_bytes());
         let port = self.0.local_addr().unwrap().port().to_be_bytes();
         let vxlan = [8, 0, 0, 0, 10, 190, 0, 0];
-        let ethernet = [hardware_address(TASK), hardware_address(REMOTE_TASK), vec![8, 0]].concat();
+        let ethernet = [mac_address(TASK), mac_address(REMOTE_TASK), vec![8, 0]].concat();
         let udp = [0, 7, port[0], port[1], 0, 9, 0, 0, payload];
         sender.send_to(&[&vxlan[..], &ethernet, &ip, &udp].concat(), (HOST, 4789)).unwrap();
     }
@@ -49,7 +49,7 @@ async fn only_current_members_can_send_even_after_a_flush() {
     }
     let [mut host, outside] = Host::pair().await;
     outside.shell(&format!("ip address add {FOREIGN}/24 dev wire")).await;
-    let (member, foreign) = (bind(&outside.place, PEER).await, bind(&outside.place, FOREIGN).await);
+    let (member, foreign) = (bind(&outside.netns, PEER).await, bind(&outside.netns, FOREIGN).await);
     host.start_agent().await;
     host.join(&[HOST, PEER]).await;
     let task = host.start_task(TASK).await;
@@ -74,36 +74,36 @@ async fn containers_cannot_send_as_a_member() {
     }
     let [mut host, mut peer] = Host::pair().await;
     let absent_member = Ipv4Addr::new(198, 51, 100, 3);
-    for machine in [&mut host, &mut peer] {
-        machine.shell("echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter").await;
-        machine.start_agent().await;
-        machine.join(&[HOST, PEER, absent_member]).await;
+    for node in [&mut host, &mut peer] {
+        node.shell("echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter").await;
+        node.start_agent().await;
+        node.join(&[HOST, PEER, absent_member]).await;
     }
     let task = host.start_task(TASK).await;
-    let (target, member) = (Target(bind(&task, TASK).await), bind(&peer.place, PEER).await);
+    let (target, member) = (Target(bind(&task, TASK).await), bind(&peer.netns, PEER).await);
     target.assert_accepts(&member);
     // On the peer, masquerading would give these packets the peer's address.
-    for machine in [&peer, &host] {
-        let container = machine.start_container().await;
+    for node in [&peer, &host] {
+        let container = node.start_container().await;
         shell(&container, &format!("ip address add {absent_member}/32 dev eth0")).await;
         for source in [CONTAINER, absent_member] {
             target.assert_rejects(&bind(&container, source).await, &member);
         }
     }
-    target.assert_rejects(&bind(&host.place, HOST).await, &member);
+    target.assert_rejects(&bind(&host.netns, HOST).await, &member);
 }
 
 #[tokio::test]
-async fn a_member_with_several_addresses_sends_from_the_registered_one() {
+async fn multihomed_member_sends_from_registered_address() {
     if !is_supported() {
         return;
     }
     let [mut host, mut peer] = Host::pair().await;
     let secondary = Ipv4Addr::new(192, 0, 2, 3);
     peer.shell(&format!("ip address add {secondary}/24 dev wire")).await;
-    for machine in [&mut host, &mut peer] {
-        machine.start_agent().await;
-        machine.join(&[HOST, secondary]).await;
+    for node in [&mut host, &mut peer] {
+        node.start_agent().await;
+        node.join(&[HOST, secondary]).await;
     }
     let tasks = [host.start_task(TASK).await, peer.start_task(REMOTE_TASK).await];
     let (server, client) = (bind(&tasks[0], TASK).await, bind(&tasks[1], REMOTE_TASK).await);

@@ -3,49 +3,49 @@ use barque_model::container_definition::{
     Device, DevicePermission, LinuxParameters, SystemControl, Tmpfs, Ulimit, UlimitName,
 };
 
-use super::{each, word};
+use super::{enum_value, list};
 use crate::service::ecs::decode::number;
 use crate::service::ecs::shapes;
 
-pub(super) fn parameters(given: shapes::LinuxParameters) -> Result<LinuxParameters, Invalid> {
-    let capabilities = given.capabilities.unwrap_or_default();
+pub(super) fn parameters(input: shapes::LinuxParameters) -> Result<LinuxParameters, Invalid> {
+    let capabilities = input.capabilities.unwrap_or_default();
     Ok(LinuxParameters {
         capabilities_add: capabilities.add.unwrap_or_default(),
         capabilities_drop: capabilities.drop.unwrap_or_default(),
-        devices: each(given.devices, device)?,
-        init_process_enabled: given.init_process_enabled,
-        max_swap_mib: number::optional("maxSwap", given.max_swap)?,
-        swappiness: number::optional("swappiness", given.swappiness)?,
-        shared_memory_size_mib: number::optional("sharedMemorySize", given.shared_memory_size)?,
-        tmpfs: each(given.tmpfs, tmpfs)?,
+        devices: list(input.devices, device)?,
+        init_process_enabled: input.init_process_enabled,
+        max_swap_mib: number::optional("maxSwap", input.max_swap)?,
+        swappiness: number::optional("swappiness", input.swappiness)?,
+        shared_memory_size_mib: number::optional("sharedMemorySize", input.shared_memory_size)?,
+        tmpfs: list(input.tmpfs, tmpfs)?,
     })
 }
 
-fn device(given: shapes::Device) -> Result<Device, Invalid> {
-    let permission = |text: String| word("permissions", Some(&text), DevicePermission::parse);
+fn device(input: shapes::Device) -> Result<Device, Invalid> {
+    let permission = |text: String| enum_value("permissions", Some(&text), DevicePermission::parse);
     Ok(Device {
-        host_path: given.host_path.unwrap_or_default(),
-        container_path: given.container_path.unwrap_or_default(),
-        permissions: each(given.permissions, permission)?,
+        host_path: input.host_path.unwrap_or_default(),
+        container_path: input.container_path.unwrap_or_default(),
+        permissions: list(input.permissions, permission)?,
     })
 }
 
-fn tmpfs(given: shapes::Tmpfs) -> Result<Tmpfs, Invalid> {
+fn tmpfs(input: shapes::Tmpfs) -> Result<Tmpfs, Invalid> {
     Ok(Tmpfs {
-        container_path: given.container_path.unwrap_or_default(),
-        size_mib: number::unsigned("tmpfs size", given.size.unwrap_or_default())?,
-        mount_options: given.mount_options.unwrap_or_default(),
+        container_path: input.container_path.unwrap_or_default(),
+        size_mib: number::unsigned("tmpfs size", input.size.unwrap_or_default())?,
+        mount_options: input.mount_options.unwrap_or_default(),
     })
 }
 
-pub(super) fn ulimit(given: shapes::Ulimit) -> Result<Ulimit, Invalid> {
+pub(super) fn ulimit(input: shapes::Ulimit) -> Result<Ulimit, Invalid> {
     Ok(Ulimit {
-        name: word("ulimits.name", given.name.as_deref(), UlimitName::parse)?,
-        soft_limit: given.soft_limit.unwrap_or_default(),
-        hard_limit: given.hard_limit.unwrap_or_default(),
+        name: enum_value("ulimits.name", input.name.as_deref(), UlimitName::parse)?,
+        soft_limit: input.soft_limit.unwrap_or_default(),
+        hard_limit: input.hard_limit.unwrap_or_default(),
     })
 }
 
-pub(super) fn system_control(given: shapes::SystemControl) -> SystemControl {
-    SystemControl { namespace: given.namespace.unwrap_or_default(), value: given.value.unwrap_or_default() }
+pub(super) fn system_control(input: shapes::SystemControl) -> SystemControl {
+    SystemControl { namespace: input.namespace.unwrap_or_default(), value: input.value.unwrap_or_default() }
 }

@@ -1,20 +1,20 @@
 use barque_model::Invalid;
 use barque_model::container_definition::{FirelensConfiguration, FirelensType, LogConfiguration, LogDriver};
 
-use super::{secrets, word};
+use super::{enum_value, secrets};
 use crate::service::ecs::shapes;
 
-pub(super) fn configuration(given: shapes::LogConfiguration) -> Result<LogConfiguration, Invalid> {
+pub(super) fn configuration(input: shapes::LogConfiguration) -> Result<LogConfiguration, Invalid> {
     Ok(LogConfiguration {
-        driver: word("logDriver", given.log_driver.as_deref(), LogDriver::parse)?,
-        options: given.options.unwrap_or_default(),
-        secret_options: secrets(given.secret_options),
+        driver: enum_value("logDriver", input.log_driver.as_deref(), LogDriver::parse)?,
+        options: input.options.unwrap_or_default(),
+        secret_options: secrets(input.secret_options),
     })
 }
 
-pub(super) fn firelens(given: shapes::FirelensConfiguration) -> Result<FirelensConfiguration, Invalid> {
+pub(super) fn firelens(input: shapes::FirelensConfiguration) -> Result<FirelensConfiguration, Invalid> {
     Ok(FirelensConfiguration {
-        kind: word("firelensConfiguration.type", given.r#type.as_deref(), FirelensType::parse)?,
-        options: given.options.unwrap_or_default(),
+        kind: enum_value("firelensConfiguration.type", input.r#type.as_deref(), FirelensType::parse)?,
+        options: input.options.unwrap_or_default(),
     })
 }

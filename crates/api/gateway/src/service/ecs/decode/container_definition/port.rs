@@ -1,33 +1,34 @@
 use barque_model::container_definition::{ApplicationProtocol, PortMapping, PortRange};
 use barque_model::{Invalid, Protocol};
 
-use super::word;
+use super::enum_value;
 use crate::service::ecs::decode::number;
 use crate::service::ecs::shapes;
 
-pub(super) fn mapping(given: shapes::PortMapping) -> Result<PortMapping, Invalid> {
+pub(super) fn mapping(input: shapes::PortMapping) -> Result<PortMapping, Invalid> {
     let range = |text: String| {
         PortRange::parse(&text).ok_or_else(|| {
             Invalid::client(format!(
-                "Invalid 'containerPortRange' setting: '{text}'. Write the first and the last port, such as 8000-8010."
+                "Invalid 'containerPortRange' setting: '{text}'. Specify the first and last port, \
+                 such as 8000-8010."
             ))
         })
     };
-    if given.container_port_range.is_some() && (given.container_port.is_some() || given.host_port.is_some()) {
+    if input.container_port_range.is_some() && (input.container_port.is_some() || input.host_port.is_some()) {
         return Err(Invalid::client("cannot specify both single port and port range"));
     }
-    let spoken = given.app_protocol.as_deref();
+    let app_protocol = input.app_protocol.as_deref();
     Ok(PortMapping {
-        container_port: number::port("containerPort", given.container_port.unwrap_or_default())?,
-        container_port_range: given.container_port_range.map(range).transpose()?,
-        host_port: number::port("hostPort", given.host_port.unwrap_or_default())?,
-        protocol: match given.protocol.as_deref() {
+        container_port: number::port("containerPort", input.container_port.unwrap_or_default())?,
+        container_port_range: input.container_port_range.map(range).transpose()?,
+        host_port: number::port("hostPort", input.host_port.unwrap_or_default())?,
+        protocol: match input.protocol.as_deref() {
             Some("udp") => Protocol::Udp,
             _ => Protocol::Tcp,
         },
-        name: given.name.unwrap_or_default(),
-        application_protocol: spoken
-            .map(|text| word("appProtocol", Some(text), ApplicationProtocol::parse))
+        name: input.name.unwrap_or_default(),
+        application_protocol: app_protocol
+            .map(|text| enum_value("appProtocol", Some(text), ApplicationProtocol::parse))
             .transpose()?,
     })
 }

@@ -1,6 +1,6 @@
 use barque_model::container_definition::{Device, LinuxParameters, SystemControl, Tmpfs, Ulimit};
 
-use super::some;
+use super::non_empty_list;
 use crate::service::ecs::encode::scalar::{count, text, texts};
 use crate::service::ecs::shapes;
 
@@ -9,12 +9,12 @@ pub(super) fn parameters(linux: &LinuxParameters) -> shapes::LinuxParameters {
     let changed = !add.is_empty() || !drop.is_empty();
     shapes::LinuxParameters {
         capabilities: changed.then(|| shapes::KernelCapabilities { add: texts(add), drop: texts(drop) }),
-        devices: some(&linux.devices, device),
+        devices: non_empty_list(&linux.devices, device),
         init_process_enabled: linux.init_process_enabled,
         max_swap: linux.max_swap_mib.and_then(count),
         swappiness: linux.swappiness.and_then(count),
         shared_memory_size: linux.shared_memory_size_mib.and_then(count),
-        tmpfs: some(&linux.tmpfs, tmpfs),
+        tmpfs: non_empty_list(&linux.tmpfs, tmpfs),
     }
 }
 
@@ -22,7 +22,7 @@ fn device(device: &Device) -> shapes::Device {
     shapes::Device {
         host_path: Some(device.host_path.clone()),
         container_path: text(&device.container_path),
-        permissions: some(&device.permissions, ToString::to_string),
+        permissions: non_empty_list(&device.permissions, ToString::to_string),
     }
 }
 

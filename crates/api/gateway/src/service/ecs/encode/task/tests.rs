@@ -1,10 +1,10 @@
-//! A task as clients see it: every documented member with its type.
+//! Tests that an encoded task has every documented member with the right type.
 
 use barque_model::id::{ClusterName, Family, InstanceId, ServiceName, TaskId};
 use barque_model::task::TaskTimes;
 use barque_model::{
-    DeploymentId, DesiredStatus, HealthStatus, LaunchType, PlacementWish, Protocol, Resources, StopCode, Tag,
-    TaskStatus,
+    DeploymentId, DesiredStatus, HealthStatus, LaunchType, PlacementRules, Protocol, Resources, StopCode,
+    Tag, TaskStatus,
 };
 use expect_test::expect;
 
@@ -33,7 +33,7 @@ fn container(name: &str) -> ContainerState {
 }
 
 fn view() -> TaskView {
-    let changed = ContainerOverride {
+    let container_override = ContainerOverride {
         name: "app".to_owned(),
         command: vec!["true".to_owned()],
         environment: BTreeMap::from([("A".to_owned(), "b".to_owned())]),
@@ -50,7 +50,7 @@ fn view() -> TaskView {
         instance: Some(InstanceId(7)),
         definition: TaskDefinitionId { family: Family::new("web").unwrap(), revision: 3 },
         overrides: TaskOverride {
-            containers: vec![changed],
+            containers: vec![container_override],
             memory_mib: Some(99),
             task_role_arn: "role/other".to_owned(),
             ..TaskOverride::default()
@@ -60,7 +60,7 @@ fn view() -> TaskView {
         service: Some((ServiceName::new("web").unwrap(), DeploymentId(1_000_000_000_000_000_001))),
         launch_type: LaunchType::Ec2,
         capacity_provider: None,
-        placement: PlacementWish::default(),
+        placement: PlacementRules::default(),
         tags: vec![Tag { key: "k".to_owned(), value: String::new() }],
         enable_execute_command: true,
         reserved: Resources { cpu_units: 128, memory_mib: 64 },
@@ -96,15 +96,15 @@ fn view() -> TaskView {
 }
 
 #[test]
-fn a_task_has_every_documented_member() {
+fn task_has_every_documented_member() {
     let scope = Scope { region: "us-east-1".to_owned(), account: "123456789012".to_owned() };
-    let around = Around {
+    let context = TaskContext {
         scope: &scope,
         definition: None,
         connectivity_changed_at: Some(Timestamp(5)),
         architecture: Some("x86_64"),
     };
-    let shown = serde_json::to_value(around.task(&view(), true)).unwrap();
+    let encoded = serde_json::to_value(context.task(&view(), true)).unwrap();
     expect![[r#"
         attachments: []
         attributes: [{"name":"ecs.cpu-architecture","value":"x86_64"}]
@@ -133,11 +133,11 @@ fn a_task_has_every_documented_member() {
         taskArn: "arn:aws:ecs:us-east-1:123456789012:task/default/0123456789abcdef0123456789abcdef"
         taskDefinitionArn: "arn:aws:ecs:us-east-1:123456789012:task-definition/web:3"
         version: 4
-    "#]].assert_eq(&lines(&shown));
+    "#]].assert_eq(&lines(&encoded));
 }
 
 #[test]
-fn containers_of_all_tasks_have_different_ids() {
+fn container_ids_are_unique_across_tasks() {
     let numbers: std::collections::BTreeSet<u128> =
         (0..100).flat_map(|task| (0..10).map(move |index| container_number(task << 64, index))).collect();
     assert_eq!(numbers.len(), 1000);

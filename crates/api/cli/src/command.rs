@@ -1,0 +1,170 @@
+//! The subcommands, one file per noun.
+
+mod alarm;
+mod audit;
+mod backup;
+mod capacity;
+mod cluster;
+mod completions;
+mod cp;
+mod events;
+mod exec;
+mod image;
+mod instance;
+mod key;
+mod logs;
+mod master;
+mod network;
+mod plan;
+mod policy;
+mod port_forward;
+mod revocation;
+mod run;
+mod scope;
+mod security_group;
+mod service;
+mod setting;
+mod status;
+mod tag;
+mod task;
+mod taskdef;
+mod taskdef_file;
+mod taskset;
+mod top;
+mod upgrade;
+mod user;
+
+pub use revocation::Revocation;
+
+use crate::error::Error;
+use clap::Subcommand;
+use std::process::ExitCode;
+
+/// The operator commands.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show a summary of the installation: masters, leader, instances and tasks
+    Status(status::Status),
+    /// Show past events, and with -f new ones
+    Events(events::Events),
+    /// Manage clusters
+    #[command(subcommand)]
+    Cluster(cluster::Cluster),
+    /// Show live resource usage of tasks
+    Top(top::Top),
+    /// Manage container instances, the hosts that run tasks
+    #[command(subcommand)]
+    Instance(instance::Instance),
+    /// Manage capacity providers, which supply instances
+    #[command(subcommand)]
+    Capacity(capacity::Capacity),
+    /// Manage task definitions
+    #[command(subcommand)]
+    Taskdef(taskdef::Taskdef),
+    /// Manage tasks
+    #[command(subcommand)]
+    Task(task::Task),
+    /// Manage services
+    #[command(subcommand)]
+    Service(service::Service),
+    /// Manage task sets, the deployments of services created with --external
+    #[command(subcommand)]
+    Taskset(taskset::Taskset),
+    /// Manage the addresses of tasks in network mode awsvpc
+    #[command(subcommand)]
+    Network(network::Network),
+    /// Manage security groups, which filter the traffic of tasks in network mode awsvpc
+    #[command(subcommand)]
+    SecurityGroup(security_group::SecurityGroup),
+    /// Manage the alarms that deployments monitor
+    #[command(subcommand)]
+    Alarm(alarm::Alarm),
+    /// Manage the tags of any resource with an ARN
+    #[command(subcommand)]
+    Tag(tag::Tag),
+    /// Manage ECS account settings
+    #[command(subcommand)]
+    Setting(setting::Setting),
+    /// Run tasks from a task definition or an image
+    Run(run::Run),
+    /// Show where tasks would be placed, without starting them
+    Plan(plan::Plan),
+    /// Show which instances can take one more task, and why the others cannot
+    Explain(plan::Explain),
+    /// Print the logs of a task
+    Logs(logs::Logs),
+    /// Run a command in a container
+    Exec(exec::Exec),
+    /// Copy files to or from a container; needs no tools in the image
+    Cp(cp::Cp),
+    /// Forward local ports to container ports, whether published or not
+    PortForward(port_forward::PortForward),
+    /// Manage images on instances
+    #[command(subcommand)]
+    Image(image::Image),
+    /// Manage users, who sign requests to the AWS endpoint and have policies
+    #[command(subcommand)]
+    User(user::User),
+    /// Manage the access keys of users
+    #[command(subcommand)]
+    Key(key::Key),
+    /// Manage IAM policies
+    #[command(subcommand)]
+    Policy(policy::Policy),
+    /// Export and verify the audit trail of mutating calls
+    #[command(subcommand)]
+    Audit(audit::Audit),
+    /// Manage backups of the masters' state
+    #[command(subcommand)]
+    Backup(backup::Backup),
+    /// Manage Raft members: add, promote, remove, replace and transfer leadership
+    #[command(subcommand)]
+    Master(master::Master),
+    /// Upgrade the installation to another release: agents first, then one master at a time
+    Upgrade(upgrade::Upgrade),
+    /// Print shell completions
+    Completions(completions::Completions),
+}
+
+impl Command {
+    /// Runs the command. The exit code is 0 if everything requested succeeded.
+    pub(crate) async fn run(self) -> Result<ExitCode, Error> {
+        match self {
+            Self::Status(command) => command.run().await.map(success),
+            Self::Events(command) => command.run().await.map(success),
+            Self::Cluster(command) => command.run().await.map(success),
+            Self::Top(command) => command.run().await.map(success),
+            Self::Instance(command) => command.run().await,
+            Self::Capacity(command) => command.run().await.map(success),
+            Self::Taskdef(command) => command.run().await.map(success),
+            Self::Task(command) => command.run().await.map(success),
+            Self::Service(command) => command.run().await.map(success),
+            Self::Taskset(command) => command.run().await.map(success),
+            Self::Network(command) => command.run().await.map(success),
+            Self::SecurityGroup(command) => command.run().await.map(success),
+            Self::Alarm(command) => command.run().await.map(success),
+            Self::Tag(command) => command.run().await.map(success),
+            Self::Setting(command) => command.run().await.map(success),
+            Self::Run(command) => command.run().await,
+            Self::Plan(command) => command.run().await,
+            Self::Explain(command) => command.run().await,
+            Self::Logs(command) => command.run().await.map(success),
+            Self::Exec(command) => command.run().await,
+            Self::Cp(command) => command.run().await.map(success),
+            Self::PortForward(command) => command.run().await.map(success),
+            Self::Image(command) => command.run().await,
+            Self::User(command) => command.run().await.map(success),
+            Self::Key(command) => command.run().await.map(success),
+            Self::Policy(command) => command.run().await.map(success),
+            Self::Audit(command) => command.run().await.map(success),
+            Self::Backup(command) => command.run().await.map(success),
+            Self::Master(command) => command.run().await.map(success),
+            Self::Upgrade(command) => command.run().await.map(success),
+            Self::Completions(command) => command.run().map(success),
+        }
+    }
+}
+
+fn success(_: ()) -> ExitCode {
+    ExitCode::SUCCESS
+}

@@ -1,0 +1,91 @@
+//! Stops all containers when the agent exits, as `barque dev` requires. By default containers outlive the
+//! agent, so that it can be restarted and upgraded without disrupting them.
+
+use barque_runtime::{ContainerState, ObservedContainer, Runtime, RuntimeError};
+use nix::sys::signal::Signal;
+use std::time::Duration;
+
+/// Time between `SIGTERM` and `SIGKILL`. `barque dev` waits slightly longer than this for its agents.
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// Interval between checks for whether the containers have exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Stops all of this agent's containers. Their exit codes are retained and reported on the next start.
+pub(super) async fn stop_all(runtime: &dyn Runtime) -> Result<(), RuntimeError> {
+    signal(runtime, Signal::SIGTERM).await?;
+    let exited = async {
+        while !running(runtime).await?.is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok::<(), RuntimeError>(())
+    };
+    match tokio::time::timeout(GRACE_PERIOD, exited).await {
+        Ok(exited) => exited,
+        Err(_) => signal(runtime, Signal::SIGKILL).await,
+    }
+}
+
+async fn signal(runtime: &dyn Runtime, signal: Signal) -> Result<(), RuntimeError> {
+    for container in running(runtime).await? {
+        runtime.signal_container(&container.id, signal as i32).await?;
+    }
+    Ok(())
+}
+
+async fn running(runtime: &dyn Runtime) -> Result<Vec<ObservedContainer>, RuntimeError> {
+    let mut containers = runtime.list().await?;
+    containers.retain(|container| matches!(container.state, ContainerState::Running { .. }));
+    Ok(containers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barque_runtime::{ContainerId, ContainerSpec, NetworkMode, PullBehavior, SandboxSpec, TaskKey};
+    use barque_runtime_sim::{SimConfig, SimRuntime, SimWorld};
+
+    /// Returns a simulated runtime with one running container. `command` is a simulator command.
+    async fn runtime_with_container(command: &[&str]) -> SimRuntime {
+        let runtime = SimRuntime::in_world(SimConfig::default(), &SimWorld::new());
+        runtime.pull("i", PullBehavior::Default, None).await.unwrap();
+        let task = TaskKey("0".repeat(32));
+        let sandbox = SandboxSpec {
+            task: task.clone(),
+            cluster: "default".into(),
+            family: "f".into(),
+            revision: 1,
+            generation: 1,
+            network_mode: NetworkMode::Bridge,
+            ..SandboxSpec::default()
+        };
+        runtime.create_sandbox(&sandbox).await.unwrap();
+        let id = ContainerId { task, name: "c".into() };
+        let container = ContainerSpec {
+            id: id.clone(),
+            image: "i".into(),
+            command: command.iter().map(ToString::to_string).collect(),
+            ..ContainerSpec::default()
+        };
+        runtime.create_container(&container).await.unwrap();
+        runtime.start_container(&id).await.unwrap();
+        runtime
+    }
+
+    #[tokio::test]
+    async fn retains_exit_code_after_graceful_stop() {
+        let runtime = runtime_with_container(&["trap", "7"]).await;
+        stop_all(&runtime).await.unwrap();
+        let states: Vec<ContainerState> =
+            runtime.list().await.unwrap().into_iter().map(|c| c.state).collect();
+        assert!(matches!(states.as_slice(), [ContainerState::Exited { exit_code: 7, .. }]), "{states:?}");
+    }
+
+    #[tokio::test]
+    async fn kills_container_that_ignores_sigterm() {
+        let runtime = runtime_with_container(&["stubborn"]).await;
+        stop_all(&runtime).await.unwrap();
+        while !running(&runtime).await.unwrap().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    }
+}

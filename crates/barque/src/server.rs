@@ -1,0 +1,273 @@
+//! The `barque server` command, which runs a master.
+
+mod administrator;
+mod background;
+mod backup;
+mod binary;
+mod config;
+mod config_file;
+pub(crate) mod encryption;
+mod join;
+mod leader_tasks;
+mod machines;
+mod ports;
+mod revocations;
+mod security;
+
+pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
+pub(crate) use config_file::OfMaster;
+pub(crate) use machines::MachinesConfig;
+pub(crate) use security::{aws_certificate, load as security_of};
+
+use crate::error::Error;
+use crate::self_update::{Update, trial};
+use crate::{config as file, descriptors, logging, shutdown};
+use barque_consensus::{ConsensusConfig, current_cluster_id};
+use barque_control::NodeIdentity;
+use barque_dispatcher::{Dispatcher, DispatcherConfig};
+use barque_gateway::{Gateway, Limits, UserKeys};
+use barque_identity::authorization::AWS_PATH;
+use barque_identity::{CertificateAuthority, CertificateIssuer, Clients, Security};
+use barque_model::Scope;
+use barque_operations::Operations;
+use barque_replica::{Replica, ReplicaConfig};
+use barque_seal::Sealer;
+use binary::InstalledBinary;
+use clap::Args;
+use leader_tasks::LeaderTasks;
+use ports::Ports;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+/// Options of `barque server`.
+#[derive(Debug, Args)]
+pub(crate) struct ServerOptions {
+    /// Configuration file (TOML); see deploy/server.toml
+    #[arg(long, value_name = "FILE", env = "BARQUE_SERVER_CONFIG")]
+    config: PathBuf,
+    /// Stop when standard input is closed (for supervisors)
+    #[arg(long, hide = true)]
+    stop_with_stdin: bool,
+    /// Trial run for a master update: report when this master has reached the others, and stop when standard
+    /// input is closed
+    #[arg(long, hide = true)]
+    on_trial: bool,
+}
+
+/// Time that in-flight requests have to complete at shutdown.
+const DRAIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// Delay before a sole initial member bootstraps. Masters that joined it earlier call it at least twice a
+/// second while it is down.
+const SOLE_FOUNDER_DELAY: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Runs a master until shutdown or a fatal error.
+pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
+    logging::start(logging::Level::default());
+    descriptors::raise_limit();
+    let config: ServerConfig = file::read(&options.config)?;
+    let (binary, mut updates) = InstalledBinary::new(&config)?;
+    let path = binary.path().to_owned();
+    let pending_trial = binary::pending_trial();
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.global_queue_interval(GLOBAL_QUEUE_INTERVAL);
+    let runtime = runtime.enable_all().thread_name("master").worker_threads(client_threads()).build()?;
+    let exit = runtime.block_on(async {
+        let stop = shutdown::on_signals()?;
+        if options.stop_with_stdin || options.on_trial {
+            shutdown::on_stdin_close(stop.clone());
+        }
+        let mut last_update = binary::TRIAL_ROLE.last_update().unwrap_or_default();
+        if let Some(update) = pending_trial {
+            match trial::run(binary::TRIAL_ROLE, &update, &stop).await {
+                Ok(()) => return Ok(Exit::Exec(update)),
+                Err(reason) => {
+                    tracing::error!(%reason, "the new binary failed its trial run; continuing with the current binary");
+                    last_update = format!("FAILED {} {reason}", update.id);
+                }
+            }
+        }
+        let Some(ca_result) = stop.run_until_cancelled(join::ensure_ca_file(&config)).await else {
+            return Ok(Exit::Stopped);
+        };
+        ca_result?;
+        let is_interactive = !options.stop_with_stdin && !options.on_trial;
+        let context = ProcessContext { binary, last_update, stop, is_interactive, is_on_trial: options.on_trial };
+        serve(config, context, &mut updates).await
+    })?;
+    match exit {
+        Exit::Stopped => Ok(()),
+        Exit::StartTrial(update) => {
+            Err(format!("failed to update the master: {}", binary::reexec_for_trial(update)).into())
+        }
+        Exit::Exec(update) => Err(format!(
+            "failed to update the master: {}",
+            binary::TRIAL_ROLE.install_and_exec(&path, &update)
+        )
+        .into()),
+    }
+}
+
+/// Number of scheduler ticks between polls of tokio's global queue, which holds tasks that overflow a
+/// worker's queue or are woken by other threads. With the default of several dozen, some of thousands of
+/// sessions would wait for seconds.
+const GLOBAL_QUEUE_INTERVAL: u32 = 2;
+
+/// Returns the number of worker threads for clients: half of the cores. The rest are left for consensus, the
+/// log, the state machine and the archive.
+fn client_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
+}
+
+/// Why a master stopped without an error.
+enum Exit {
+    /// Shutdown was requested.
+    Stopped,
+    /// An update arrived and needs a trial run.
+    StartTrial(Update),
+    /// An update passed its trial run and must be executed.
+    Exec(Update),
+}
+
+/// Process-level context of a master.
+struct ProcessContext {
+    binary: InstalledBinary,
+    last_update: String,
+    stop: CancellationToken,
+    /// Whether the process may prompt on its terminal.
+    is_interactive: bool,
+    is_on_trial: bool,
+}
+
+async fn serve(
+    config: ServerConfig,
+    context: ProcessContext,
+    updates: &mut mpsc::Receiver<Update>,
+) -> Result<Exit, Error> {
+    let ProcessContext { binary, last_update, stop, is_interactive, is_on_trial } = context;
+    let (security, authority) = security::load(&config)?;
+    let aws_certificate = aws_certificate(&config)?;
+    let (administrator, sealer) = administrator::keys(&config, authority.as_ref())?;
+    // Unlock before binding the ports, or agents would wait on a master that is itself waiting for its
+    // passphrase.
+    let key = tokio::select! {
+        () = stop.cancelled() => return Ok(Exit::Stopped),
+        key = encryption::open(&config.encryption, &config.data_dir, is_interactive) => key?,
+    };
+    let node_id = config.master().id();
+    tokio::task::block_in_place(|| join::release_unused(&config.data_dir, node_id, key.clone()))?;
+    let configured = stop.run_until_cancelled(join::cluster_id(&config, &security)).await;
+    let Some(configured) = configured.transpose()? else { return Ok(Exit::Stopped) };
+    // Bind before opening storage, so that a port conflict fails before recovery starts. Bind after querying
+    // the other masters, so that two that start together do not wait for each other.
+    let ports = Ports::bind(&config).await?;
+    let cluster_id = current_cluster_id(&config.data_dir, &configured)?;
+    let scope = Scope { region: config.region.clone(), account: config.account.clone() };
+    let replica = start(&config, &cluster_id, &security, key).await?;
+    revocations::apply(&replica, &security);
+    replica.consensus().serve(ports.raft)?;
+    let is_new =
+        !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
+    let mut dispatcher_config = DispatcherConfig::new(node_id, cluster_id.clone(), scope.clone())
+        .with_heartbeat_timeout(std::time::Duration::from_millis(config.lost_after_ms));
+    dispatcher_config.security = security.clone();
+    dispatcher_config.last_update = last_update;
+    let dispatcher = Dispatcher::start(dispatcher_config, replica.clone());
+    let leading = LeaderTasks::start(&config, &replica)?;
+    let (backups, backup_scheduler) = backup::prepare(&config, &replica, &cluster_id, authority.as_ref())?;
+    let operations = Operations::new(replica.clone(), scope, Arc::new(dispatcher.clone()))
+        .with_backups(backups)
+        .with_binary(Arc::new(binary))
+        .with_sealer(sealer)
+        .with_healthy_after(config.healthy_after_s)
+        .with_rate_limits(config.rate_limits());
+    let has_key = administrator.is_some();
+    let credentials = UserKeys::new(operations.clone(), administrator);
+    let gateway = Gateway::new(operations.clone(), Arc::new(credentials), Limits::default());
+    let node = NodeIdentity { cluster_id, version: env!("CARGO_PKG_VERSION").into() };
+    let grpc = routes(&operations, node, &dispatcher, authority, &gateway);
+    tracing::info!(name = config.name, zone = config.zone, "master is serving");
+
+    let listeners_stop = stop.child_token();
+    let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
+    let aws = tokio::spawn(barque_gateway::serve(gateway, ports.aws, acceptor, listeners_stop.clone()));
+    let incoming = security.incoming(ports.grpc, Clients::Any)?;
+    let grpc = tokio::spawn(ports::serve_grpc(
+        background::gate(operations.clone()),
+        grpc,
+        incoming,
+        listeners_stop.clone(),
+    ));
+    let exit = tokio::select! {
+        () = stop.cancelled() => Ok(Exit::Stopped),
+        reason = replica.halted() => Err(reason),
+        Some(update) = updates.recv() => Ok(Exit::StartTrial(update)),
+        never = background::run(&operations, &security, has_key) => match never {},
+        never = security::reload_files(&config, &security, aws_certificate.as_deref()) => match never {},
+        never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
+        never = join::request_membership(&config, &security, &replica) => match never {},
+        never = backup::run_scheduler(backup_scheduler) => match never {},
+    };
+    background::flush_audit_trail(&operations).await;
+    // Give up leadership first, so that the other masters continue while this one shuts down.
+    replica.shutdown().await;
+    listeners_stop.cancel();
+    leading.shutdown().await;
+    dispatcher.shutdown().await;
+    // Watch and log streams that are still open after the timeout are disconnected.
+    match tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(aws, grpc) }).await {
+        Ok((aws, grpc)) => {
+            aws?;
+            grpc??;
+        }
+        Err(_) => tracing::info!("disconnecting clients that are still connected"),
+    }
+    exit.map_err(|reason| format!("the master halted: {reason}").into())
+}
+
+/// Opens the data directory and starts the replica.
+async fn start(
+    config: &ServerConfig,
+    cluster_id: &str,
+    security: &Security,
+    key: Sealer,
+) -> Result<Replica, Error> {
+    let (master, data_dir) = (config.master(), config.data_dir.clone());
+    let consensus = ConsensusConfig {
+        timing: config.timing.into(),
+        security: security.clone(),
+        sealer: key,
+        sole_founder_delay: SOLE_FOUNDER_DELAY,
+        ..ConsensusConfig::new(master.id(), master.node(), data_dir, cluster_id.to_owned())
+    };
+    let replica = Replica::start(ReplicaConfig {
+        archive: config.archive(),
+        disk_free_percent_min: config.disk_free_percent_min,
+        ..ReplicaConfig::new(consensus)
+    });
+    Ok(replica.await?)
+}
+
+/// Builds the gRPC routes: the native API and the internal services of masters and agents.
+fn routes(
+    operations: &Operations,
+    node: NodeIdentity,
+    dispatcher: &Dispatcher,
+    authority: Option<Arc<CertificateAuthority>>,
+    gateway: &Gateway,
+) -> Routes {
+    let mut routes = barque_control::routes(operations.clone(), node)
+        .add_service(dispatcher.agent_service())
+        .add_service(dispatcher.name_service())
+        .add_service(dispatcher.peer_service());
+    if let Some(authority) = authority {
+        routes = routes
+            .add_service(CertificateIssuer::service(authority, background::join_auditor(operations.clone())));
+    }
+    // The AWS API is also served here, because agents proxy container requests over their existing
+    // connection.
+    Routes::from(routes.into_axum_router().nest_service(AWS_PATH, gateway.router()))
+}

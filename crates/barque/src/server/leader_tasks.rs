@@ -1,0 +1,35 @@
+//! Control loops that run on every master but act only on the leader.
+
+use super::ServerConfig;
+use super::machines::MachinesConfig;
+use crate::error::Error;
+use barque_controller::{Autopilot, Controller, FleetConfig, Fleets};
+use barque_replica::Replica;
+use std::time::Duration;
+
+/// The control loops for services, machines and Raft membership.
+pub(super) struct LeaderTasks {
+    controller: Controller,
+    fleets: Fleets,
+    autopilot: Autopilot,
+}
+
+impl LeaderTasks {
+    pub(super) fn start(config: &ServerConfig, replica: &Replica) -> Result<Self, Error> {
+        let fleets = FleetConfig {
+            machines: config.machines.as_ref().map(MachinesConfig::driver).transpose()?,
+            deregister_after: config.deregister_after_s.map(Duration::from_secs),
+        };
+        Ok(Self {
+            controller: Controller::start(replica.clone(), config.retention()),
+            fleets: Fleets::start(replica.clone(), fleets),
+            autopilot: Autopilot::start(replica.clone(), config.replace_masters_after()),
+        })
+    }
+
+    pub(super) async fn shutdown(&self) {
+        self.controller.shutdown().await;
+        self.fleets.shutdown().await;
+        self.autopilot.shutdown().await;
+    }
+}

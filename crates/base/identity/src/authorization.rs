@@ -1,0 +1,140 @@
+//! Role-based authorization of RPCs on the gRPC ports.
+
+use crate::connection::{Caller, Peer};
+use crate::name::Role;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::Status;
+use tonic::body::Body;
+use tower::{Layer, Service};
+
+/// The callers that may use a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// Any TLS client, with or without a certificate.
+    Any,
+    /// Only callers with a certificate for this role.
+    Only(Role),
+}
+
+/// Path prefix under which agents forward requests from their containers' AWS clients.
+pub const AWS_PATH: &str = "/aws";
+
+/// The authorization table: gRPC path prefixes and their permitted callers. Paths that are not listed are
+/// denied.
+pub const PERMISSIONS: [(&str, Access); 11] = [
+    ("/barque.control.v1.", Access::Only(Role::Operator)),
+    ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
+    ("/barque.agent.v1.NameService/", Access::Only(Role::Agent)),
+    ("/barque.agent.v1.TaskService/", Access::Only(Role::Agent)),
+    // The service itself requires a join token or the certificate to be renewed.
+    ("/barque.agent.v1.CertificateService/", Access::Any),
+    ("/barque.peer.v1.PeerService/", Access::Only(Role::Master)),
+    ("/barque.raft.v1.RaftService/", Access::Only(Role::Master)),
+    // The gateway authenticates the signer of the forwarded request.
+    ("/aws/", Access::Only(Role::Agent)),
+    ("/grpc.health.v1.Health/", Access::Any),
+    ("/grpc.reflection.v1.ServerReflection/", Access::Only(Role::Operator)),
+    ("/grpc.reflection.v1alpha.ServerReflection/", Access::Only(Role::Operator)),
+];
+
+/// Authorizes a call to `path`.
+///
+/// # Errors
+///
+/// Returns `Unauthenticated` if the certificate is missing, expired or revoked, and `PermissionDenied` if the
+/// caller has the wrong role or the path is not listed.
+pub fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
+    match caller {
+        Caller::Unchecked => return Ok(()),
+        Caller::Revoked(identity) => {
+            let message = format!("the certificate of {identity} was revoked: request a new one");
+            return Err(Status::unauthenticated(message));
+        }
+        Caller::Anonymous | Caller::Expired(_) | Caller::Authenticated(_) => {}
+    }
+    let access = PERMISSIONS.iter().find(|(prefix, _)| path.starts_with(prefix)).map(|(_, access)| *access);
+    match (access, caller) {
+        (None, _) => Err(Status::permission_denied(format!("no role may call {path}"))),
+        (Some(Access::Any), _) => Ok(()),
+        (Some(Access::Only(role)), Caller::Authenticated(identity)) if identity.role() == role => Ok(()),
+        (Some(Access::Only(role)), Caller::Authenticated(identity)) => Err(Status::permission_denied(
+            format!("{identity} may not call {path}: the caller must be {}", role.with_article()),
+        )),
+        (Some(Access::Only(_)), Caller::Expired(identity)) => Err(Status::unauthenticated(format!(
+            "the certificate of {identity} has expired and can only be used for renewal"
+        ))),
+        (Some(Access::Only(role)), _) => Err(Status::unauthenticated(format!(
+            "{path} requires the certificate of {}: see `barque authority`",
+            role.with_article()
+        ))),
+    }
+}
+
+/// Callback for denied calls. Receives the peer, the path and the returned status.
+pub type DenialHook = Arc<dyn Fn(&Peer, &str, &Status) + Send + Sync>;
+
+/// Adds authorization to a gRPC server whose connections come from
+/// [`Security::incoming`](crate::Security::incoming).
+#[derive(Clone, Default)]
+pub struct AuthorizationLayer {
+    on_denied: Option<DenialHook>,
+}
+
+impl AuthorizationLayer {
+    /// Creates a layer that reports each denied call to a callback.
+    #[must_use]
+    pub fn with_denial_hook(on_denied: DenialHook) -> Self {
+        Self { on_denied: Some(on_denied) }
+    }
+}
+
+impl<S> Layer<S> for AuthorizationLayer {
+    type Service = Authorization<S>;
+
+    fn layer(&self, inner: S) -> Authorization<S> {
+        Authorization { inner, on_denied: self.on_denied.clone() }
+    }
+}
+
+/// The service created by [`AuthorizationLayer`].
+#[derive(Clone)]
+pub struct Authorization<S> {
+    inner: S,
+    on_denied: Option<DenialHook>,
+}
+
+impl<S> Service<http::Request<Body>> for Authorization<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>>,
+    S::Future: Send + 'static,
+    S::Error: Send + 'static,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = futures::future::Either<std::future::Ready<Result<S::Response, S::Error>>, S::Future>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        // Treat a connection without peer information as anonymous.
+        let anonymous = Peer { address: None, caller: Caller::Anonymous };
+        let peer = request.extensions().get::<Peer>().unwrap_or(&anonymous);
+        let path = request.uri().path();
+        match authorize(&peer.caller, path) {
+            Ok(()) => futures::future::Either::Right(self.inner.call(request)),
+            Err(status) => {
+                tracing::warn!(caller = ?peer.caller, path, "denied a call");
+                if let Some(hook) = &self.on_denied {
+                    hook(peer, path, &status);
+                }
+                futures::future::Either::Left(std::future::ready(Ok(status.into_http())))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

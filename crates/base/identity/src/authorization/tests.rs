@@ -1,0 +1,133 @@
+//! Tests every RPC against every kind of caller, over real connections.
+
+use super::AuthorizationLayer;
+use crate::{CertificateAuthority, Clients, Identity, JoinToken, Role, Security};
+use barque_proto::DESCRIPTORS;
+use expect_test::expect;
+use prost_reflect::DescriptorPool;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use tokio::net::TcpListener;
+use tonic::client::Grpc;
+use tonic::service::Routes;
+use tonic::transport::{Channel, Endpoint, Server};
+use tonic::{Code, Request};
+use tonic_prost::ProstCodec;
+
+const HOUR: Duration = Duration::from_secs(60 * 60);
+
+/// Starts a server with no services, so that authorized calls return `Unimplemented`.
+async fn master(security: &Security) -> Endpoint {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let incoming = security.incoming(listener, Clients::Any).unwrap();
+    let server = Server::builder().layer(AuthorizationLayer::default()).add_routes(Routes::default());
+    tokio::spawn(server.serve_with_incoming(incoming));
+    Endpoint::from_shared(format!("http://{address}")).unwrap()
+}
+
+async fn is_authorized(channel: Channel, path: &str) -> bool {
+    let mut client = Grpc::new(channel);
+    let codec: ProstCodec<(), ()> = ProstCodec::default();
+    client.ready().await.is_ok()
+        && client
+            .unary(Request::new(()), path.parse().unwrap(), codec)
+            .await
+            .is_err_and(|status| status.code() == Code::Unimplemented)
+}
+
+/// Returns each kind of caller with its connection settings.
+fn callers(ca: &CertificateAuthority, token: &JoinToken) -> Vec<(&'static str, Security)> {
+    let foreign = CertificateAuthority::generate().unwrap();
+    let now = SystemTime::now();
+    let certified =
+        |issuer: &CertificateAuthority, role: Role, name: &str, valid: std::ops::Range<SystemTime>| {
+            let identity = Identity::new(role, name).unwrap();
+            Security::from_credentials(&issuer.issue_with_validity(&identity, &[], valid).unwrap()).unwrap()
+        };
+    let valid = || now - HOUR..now + HOUR;
+    let operator =
+        |issuer: &CertificateAuthority, name: &str, valid| certified(issuer, Role::Operator, name, valid);
+    vec![
+        ("without TLS", Security::plain()),
+        ("without certificate", Security::from_join_token(token).unwrap()),
+        ("operator of another installation", operator(&foreign, "ann", valid())),
+        ("operator, expired", operator(ca, "ann", now - 2 * HOUR..now - HOUR)),
+        ("operator, not yet valid", operator(ca, "ann", now + HOUR..now + 2 * HOUR)),
+        ("agent, expired", certified(ca, Role::Agent, "a", now - 2 * HOUR..now - HOUR)),
+        ("agent, expired long ago", certified(ca, Role::Agent, "a", now - 800 * HOUR..now - 721 * HOUR)),
+        ("master, expired", certified(ca, Role::Master, "m-2", now - 2 * HOUR..now - HOUR)),
+        ("operator, revoked", operator(ca, "lost", valid())),
+        ("agent, revoked", certified(ca, Role::Agent, "lost", valid())),
+        ("master, revoked", certified(ca, Role::Master, "lost", valid())),
+        ("operator", operator(ca, "ann", valid())),
+        ("agent", certified(ca, Role::Agent, "a", valid())),
+        ("master", certified(ca, Role::Master, "m-2", valid())),
+    ]
+}
+
+/// A new service must be added to the table before any caller can use it.
+#[tokio::test]
+async fn every_rpc_allows_only_its_intended_callers() {
+    let ca = Arc::new(CertificateAuthority::generate().unwrap());
+    let security = Security::for_master(Arc::clone(&ca), "m-1", vec!["127.0.0.1".into()]).unwrap();
+    let revoked = Role::ALL.map(|role| (format!("{}/lost", role.as_str()), SystemTime::now() + HOUR));
+    security.revoke(revoked.into());
+    let endpoint = master(&security).await;
+    let callers = callers(&ca, &JoinToken::new(&ca, HOUR));
+    let mut channels = Vec::new();
+    for (caller, security) in &callers {
+        channels.push((*caller, security.connect_lazy(&endpoint)));
+    }
+    let mut table = String::new();
+    for service in DescriptorPool::decode(DESCRIPTORS).unwrap().services() {
+        let mut permissions: Vec<String> = Vec::new();
+        for call in service.methods() {
+            let path = format!("/{}/{}", service.full_name(), call.name());
+            let mut allowed = Vec::new();
+            for (caller, channel) in &channels {
+                if is_authorized(channel.clone(), &path).await {
+                    allowed.push(*caller);
+                }
+            }
+            assert!(!allowed.is_empty(), "no caller may use {path}: add it to authorization::PERMISSIONS");
+            permissions.push(allowed.join(", "));
+        }
+        permissions.dedup();
+        writeln!(table, "{}: {}", service.full_name(), permissions.join(" | ")).unwrap();
+    }
+    expect![[r#"
+        barque.agent.v1.AgentService: agent
+        barque.agent.v1.CertificateService: without certificate, agent, expired, operator, agent, master
+        barque.agent.v1.NameService: agent
+        barque.agent.v1.TaskService: agent
+        barque.control.v1.Users: operator
+        barque.control.v1.Policies: operator
+        barque.control.v1.Identities: operator
+        barque.control.v1.Audit: operator
+        barque.control.v1.Backups: operator
+        barque.control.v1.Clusters: operator
+        barque.control.v1.Instances: operator
+        barque.control.v1.CapacityProviders: operator
+        barque.control.v1.TaskDefinitions: operator
+        barque.control.v1.Tasks: operator
+        barque.control.v1.Services: operator
+        barque.control.v1.TaskSets: operator
+        barque.control.v1.Networks: operator
+        barque.control.v1.SecurityGroups: operator
+        barque.control.v1.Alarms: operator
+        barque.control.v1.Placements: operator
+        barque.control.v1.Masters: operator
+        barque.control.v1.Tags: operator
+        barque.control.v1.AccountSettings: operator
+        barque.control.v1.Watches: operator
+        barque.control.v1.Machines: operator
+        barque.raft.v1.RaftService: master
+        barque.peer.v1.PeerService: master
+    "#]]
+    .assert_eq(&table);
+    for (caller, channel) in channels {
+        assert!(!is_authorized(channel, "/barque.unknown.v1.Service/Call").await, "{caller}");
+    }
+}

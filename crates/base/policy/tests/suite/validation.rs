@@ -1,0 +1,72 @@
+use crate::statement;
+use barque_policy::Document;
+use expect_test::expect;
+use std::fmt::Write;
+
+/// Silently ignoring any of these elements would change the policy's meaning.
+#[test]
+fn rejects_unsupported_documents_with_reason() {
+    let with =
+        |more: &str| statement(&format!(r#""Effect": "Allow", "Action": "ecs:*", "Resource": "*"{more}"#));
+    let condition = |text: &str| with(&format!(r#", "Condition": {{{text}}}"#));
+    let documents = [
+        String::new(),
+        "[]".into(),
+        r#"{"Version": "2012-10-17"}"#.into(),
+        r#"{"Version": "2099-01-01", "Statement": []}"#.into(),
+        with(r#", "Condtion": {}"#),
+        with(r#", "Principal": "*""#),
+        with(r#", "Effect": "Deny""#),
+        with(r#", "NotAction": "ecs:RunTask""#),
+        statement(r#""Effect": "Allow", "Action": "RunTask", "Resource": "*""#),
+        statement(r#""Effect": "Allow", "Action": "ecs:RunTask", "Resource": "prod""#),
+        statement(r#""Effect": "Deny", "Action": "ecs:RunTask", "Resource": "arn:aws:*:*:*:cluster/prod""#),
+        statement(
+            r#""Effect": "Allow", "Action": "ecs:RunTask", "Resource": "arn:aws:ecs:*:*:cluster/${aws:SourceIp}""#,
+        ),
+        condition(r#""StringEquals": {"aws:SourceVpc": "vpc-1"}"#),
+        condition(r#""StringSounds": {"aws:username": "ann"}"#),
+        condition(r#""StringEquals": {"aws:SourceIp": "10.0.0.1"}"#),
+        condition(r#""IpAddress": {"aws:SourceIp": "10.0.0.300"}"#),
+        condition(r#""StringEquals": {"aws:TagKeys": "team"}"#),
+        condition(r#""ArnEquals": {"ecs:cluster": "prod"}"#),
+        condition(r#""Bool": {"ecs:privileged": "no"}"#),
+        condition(r#""NumericEquals": {"ecs:task-cpu": "many"}"#),
+        condition(r#""Null": {"ecs:cluster": "yes"}"#),
+        condition(r#""StringEquals": {"aws:username": "ann", "aws:username": "bob"}"#),
+        condition(
+            r#""ArnLike": {"ecs:cluster": "*"}, "ArnEquals": {"ecs:cluster": "arn:aws:ecs:a:b:cluster/c"}"#,
+        ),
+        with(&format!(r#", "Sid": "{}""#, "x".repeat(6200))),
+    ];
+    let mut text = String::new();
+    for document in documents {
+        writeln!(text, "{}", Document::parse(&document).unwrap_err()).unwrap();
+    }
+    expect![[r#"
+        Malformed policy document: EOF while parsing a value at line 1 column 0.
+        Malformed policy document: the document must be an object.
+        Malformed policy document: Missing required field 'Statement' in Policy.
+        Malformed policy document: Version must be 2012-10-17.
+        Malformed policy document: a statement of a user's policy cannot have 'Condtion'.
+        Malformed policy document: a statement of a user's policy cannot have 'Principal'.
+        Malformed policy document: 'Effect' stands twice at line 1 column 113.
+        Malformed policy document: Logical error: Statement cannot have both Action and NotAction.
+        Malformed policy document: Invalid action 'RunTask': Action must contain a colon separator or be '*'.
+        Malformed policy document: Invalid resource 'prod': Resource must be an ARN or '*'.
+        Malformed policy document: arn:aws:*:*:*:cluster/prod: the service of an ARN cannot have wildcards.
+        Malformed policy document: arn:aws:ecs:*:*:cluster/${aws:SourceIp}: the variable aws:SourceIp is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or aws:PrincipalTag/KEY.
+        Malformed policy document: the condition key aws:SourceVpc is not known here, so the policy cannot be honoured.
+        Malformed policy document: the operator StringSounds is not known here.
+        Malformed policy document: condition StringEquals of aws:SourceIp: operator StringEquals does not apply to the type of this key.
+        Malformed policy document: condition IpAddress of aws:SourceIp: '10.0.0.300' is not a valid value for this key.
+        Malformed policy document: condition StringEquals of aws:TagKeys: the key is multivalued; use ForAnyValue:StringEquals or ForAllValues:StringEquals.
+        Malformed policy document: condition ArnEquals of ecs:cluster: 'prod' is not a valid value for this key.
+        Malformed policy document: condition Bool of ecs:privileged: 'no' is not a valid value for this key.
+        Malformed policy document: Invalid condition 'NumericEquals' for key 'ecs:task-cpu': Numeric operator requires numeric value, found non-numeric string: many.
+        Malformed policy document: condition Null of ecs:cluster: the value of Null must be true or false.
+        Malformed policy document: 'aws:username' stands twice at line 1 column 172.
+        Malformed policy document: condition ArnLike of ecs:cluster: the statement has an equivalent operator for this key; use only one of them.
+        Malformed policy document: A policy has at most 6144 characters without white space: 6298.
+    "#]].assert_eq(&text);
+}

@@ -1,0 +1,84 @@
+//! Fast path for idle services, which are the vast majority. A new leader plans every service, and a new
+//! instance triggers planning for its whole cluster. This module identifies the services that need no action
+//! without taking a census.
+
+use crate::census::count;
+use crate::message;
+use crate::traffic::TrafficShift;
+use alloc::vec::Vec;
+use barque_model::id::InstanceId;
+use barque_model::{
+    DeploymentController, DesiredStatus, HealthStatus, RolloutState, SchedulingStrategy, Service,
+    ServiceStatus, TaskStatus, Timestamp,
+};
+use barque_state::health::has_health_check;
+use barque_state::{State, TaskSummary, zone_key};
+
+/// Returns true if the service's plan would be empty and have no wake-up time. False is inconclusive: the
+/// service is then planned in full.
+pub(crate) fn is_idle(state: &State, service: &Service, now: Timestamp) -> bool {
+    let Some(primary) = service.primary() else { return false };
+    let is_settled = service.status == ServiceStatus::Active
+        && service.controller == DeploymentController::Ecs
+        && service.scheduling_strategy == SchedulingStrategy::Replica
+        && service.deployments.len() == 1
+        && primary.rollout_state == RolloutState::Completed
+        && service.active_deployment().is_none()
+        && TrafficShift::pending(service).is_none()
+        && message::is_steady(service);
+    let Some(definition) = state.task_definition(&primary.definition).filter(|_| is_settled) else {
+        return false;
+    };
+    let (has_health_check, after_ms) = (has_health_check(definition), service.healthy_after_ms());
+    let is_healthy = |task: &TaskSummary| match task.health {
+        HealthStatus::Healthy => true,
+        HealthStatus::Unhealthy => false,
+        HealthStatus::Unknown => {
+            !has_health_check
+                && (after_ms == 0 || now >= task.started_at.unwrap_or_default().plus_ms(after_ms))
+        }
+    };
+    let mut hosts: Vec<(u64, InstanceId)> = Vec::with_capacity(service.desired_count as usize);
+    for task in state.task_summaries_of(&service.key) {
+        if task.last_status == TaskStatus::Stopped {
+            continue;
+        }
+        let instance = task.instance.and_then(|id| Some((id, state.instance_summary(id)?)));
+        let Some((id, instance)) = instance.filter(|(_, instance)| instance.accepts_tasks) else {
+            return false;
+        };
+        let is_in_desired_state = task.last_status == TaskStatus::Running
+            && task.desired_status == DesiredStatus::Running
+            && task.deployment == primary.id
+            && task.protected_until.is_none()
+            && is_healthy(task);
+        if !is_in_desired_state {
+            return false;
+        }
+        hosts.push((instance.zone, id));
+    }
+    count(hosts.iter()) == service.desired_count
+        && (!service.is_rebalanced() || is_balanced(state, service, hosts))
+}
+
+/// Applies the balance test of [`crate::rebalance`] for a service that spreads across zones and then
+/// instances. A service with another strategy may fail this test when it has two tasks on one instance, and
+/// is then planned in full.
+fn is_balanced(state: &State, service: &Service, mut hosts: Vec<(u64, InstanceId)>) -> bool {
+    hosts.sort_unstable();
+    let (mut min, mut max) = (u32::MAX, 0);
+    for (name, open_instances) in state.available_zones_of(service) {
+        let zone = zone_key(name);
+        let start = hosts.partition_point(|(other, _)| *other < zone);
+        let end = hosts.partition_point(|(other, _)| *other <= zone);
+        let zone_hosts = hosts.get(start..end).unwrap_or_default();
+        (min, max) = (min.min(count(zone_hosts.iter())), max.max(count(zone_hosts.iter())));
+        let counts_by_instance = || zone_hosts.chunk_by(|a, b| a.1 == b.1).map(|tasks| count(tasks.iter()));
+        let fullest = counts_by_instance().max().unwrap_or_default();
+        let near_max = count(counts_by_instance().filter(|tasks| tasks + 1 >= fullest));
+        if fullest > 1 && near_max < open_instances {
+            return false;
+        }
+    }
+    max <= min.saturating_add(1)
+}

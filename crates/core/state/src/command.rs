@@ -1,0 +1,164 @@
+//! State machine commands: requests from users and agents and decisions of controllers, with all
+//! nondeterminism already resolved. New behaviour needs a new variant; the meaning of an existing one never
+//! changes.
+
+pub mod account_setting;
+pub mod alarm;
+pub mod attribute;
+pub mod audit;
+pub mod capacity_provider;
+pub mod cluster;
+pub mod instance;
+pub mod master;
+pub mod network;
+pub mod policy;
+pub mod revocation;
+pub mod security_group;
+pub mod service;
+pub mod tag;
+pub mod task;
+pub mod task_definition;
+pub mod task_set;
+pub mod user;
+
+pub use account_setting::SetAccountSetting;
+pub use alarm::SetAlarmState;
+pub use attribute::{DeleteAttributes, PutAttributes};
+pub use audit::RecordCalls;
+pub use capacity_provider::{
+    CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider,
+};
+pub use cluster::{CreateCluster, DeleteCluster, UpdateCluster};
+pub use instance::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
+pub use master::RecordMasterEvent;
+pub use network::SetNetworkRange;
+pub use policy::{DeletePolicy, PutPolicy};
+pub use revocation::RevokeIdentity;
+pub use security_group::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
+pub use service::{
+    AdvanceDeployment, CloseService, CreateService, DeleteService, DeploymentStep, RecordServiceEvents,
+    ServiceChanges, UpdateService,
+};
+pub use tag::ChangeTags;
+pub use task::{
+    ClientToken, CompleteCall, NewTask, PlaceTasks, ProtectTasks, PurgeStoppedTasks, ReportTasks, StartTasks,
+    StopTasks,
+};
+pub use task_definition::{
+    DeleteTaskDefinition, DeregisterTaskDefinition, PurgeTaskDefinitions, RegisterTaskDefinition,
+};
+pub use task_set::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
+pub use user::{
+    ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
+};
+
+/// A command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// See [`CreateCluster`].
+    CreateCluster(CreateCluster),
+    /// See [`UpdateCluster`].
+    UpdateCluster(UpdateCluster),
+    /// See [`DeleteCluster`].
+    DeleteCluster(DeleteCluster),
+    /// See [`CreateCapacityProvider`].
+    CreateCapacityProvider(CreateCapacityProvider),
+    /// See [`UpdateCapacityProvider`].
+    UpdateCapacityProvider(UpdateCapacityProvider),
+    /// See [`DeleteCapacityProvider`].
+    DeleteCapacityProvider(DeleteCapacityProvider),
+    /// See [`ScaleFleet`].
+    ScaleFleet(ScaleFleet),
+    /// See [`RegisterTaskDefinition`].
+    RegisterTaskDefinition(RegisterTaskDefinition),
+    /// See [`DeregisterTaskDefinition`].
+    DeregisterTaskDefinition(DeregisterTaskDefinition),
+    /// See [`DeleteTaskDefinition`].
+    DeleteTaskDefinition(DeleteTaskDefinition),
+    /// See [`PurgeTaskDefinitions`].
+    PurgeTaskDefinitions(PurgeTaskDefinitions),
+    /// See [`RegisterInstance`].
+    RegisterInstance(RegisterInstance),
+    /// See [`SetInstanceStatus`].
+    SetInstanceStatus(SetInstanceStatus),
+    /// See [`SetInstancesConnected`].
+    SetInstancesConnected(SetInstancesConnected),
+    /// See [`DeregisterInstance`].
+    DeregisterInstance(DeregisterInstance),
+    /// See [`PutAttributes`].
+    PutAttributes(PutAttributes),
+    /// See [`DeleteAttributes`].
+    DeleteAttributes(DeleteAttributes),
+    /// See [`StartTasks`].
+    StartTasks(StartTasks),
+    /// See [`CompleteCall`].
+    CompleteCall(CompleteCall),
+    /// See [`PlaceTasks`].
+    PlaceTasks(PlaceTasks),
+    /// See [`StopTasks`].
+    StopTasks(StopTasks),
+    /// See [`ReportTasks`].
+    ReportTasks(ReportTasks),
+    /// See [`PurgeStoppedTasks`].
+    PurgeStoppedTasks(PurgeStoppedTasks),
+    /// See [`CreateService`].
+    CreateService(CreateService),
+    /// See [`UpdateService`].
+    UpdateService(UpdateService),
+    /// See [`DeleteService`].
+    DeleteService(DeleteService),
+    /// See [`AdvanceDeployment`].
+    AdvanceDeployment(AdvanceDeployment),
+    /// See [`CloseService`].
+    CloseService(CloseService),
+    /// See [`RecordServiceEvents`].
+    RecordServiceEvents(RecordServiceEvents),
+    /// See [`CreateTaskSet`].
+    CreateTaskSet(CreateTaskSet),
+    /// See [`ScaleTaskSet`].
+    ScaleTaskSet(ScaleTaskSet),
+    /// See [`PromoteTaskSet`].
+    PromoteTaskSet(PromoteTaskSet),
+    /// See [`DeleteTaskSet`].
+    DeleteTaskSet(DeleteTaskSet),
+    /// See [`SetAlarmState`].
+    SetAlarmState(SetAlarmState),
+    /// See [`ChangeTags`].
+    ChangeTags(ChangeTags),
+    /// See [`SetAccountSetting`].
+    SetAccountSetting(SetAccountSetting),
+    /// See [`ProtectTasks`].
+    ProtectTasks(ProtectTasks),
+    /// See [`SetNetworkRange`].
+    SetNetworkRange(SetNetworkRange),
+    /// See [`CreateSecurityGroup`].
+    CreateSecurityGroup(CreateSecurityGroup),
+    /// See [`ChangeSecurityGroupRules`].
+    ChangeSecurityGroupRules(ChangeSecurityGroupRules),
+    /// See [`DeleteSecurityGroup`].
+    DeleteSecurityGroup(DeleteSecurityGroup),
+    /// See [`CreateUser`].
+    CreateUser(CreateUser),
+    /// See [`DeleteUser`].
+    DeleteUser(DeleteUser),
+    /// See [`ChangeUserPolicies`].
+    ChangeUserPolicies(ChangeUserPolicies),
+    /// See [`CreateAccessKey`].
+    CreateAccessKey(CreateAccessKey),
+    /// See [`SetAccessKeyStatus`].
+    SetAccessKeyStatus(SetAccessKeyStatus),
+    /// See [`DeleteAccessKey`].
+    DeleteAccessKey(DeleteAccessKey),
+    /// See [`PutPolicy`].
+    PutPolicy(PutPolicy),
+    /// See [`DeletePolicy`].
+    DeletePolicy(DeletePolicy),
+    /// See [`RevokeIdentity`].
+    RevokeIdentity(RevokeIdentity),
+    /// See [`RecordCalls`].
+    RecordCalls(RecordCalls),
+    /// See [`RecordMasterEvent`].
+    RecordMasterEvent(RecordMasterEvent),
+    /// Raises the feature level, which enables that level's commands. The level never decreases.
+    RaiseFeatureLevel(u32),
+}

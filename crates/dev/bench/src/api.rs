@@ -1,0 +1,138 @@
+//! Measures the latency and throughput of `DescribeTasks`, `ListTasks` and `RunTask` with many tasks in the
+//! state, through the AWS endpoint and through gRPC.
+//!
+//! Each client has its own connection and queries its own task. Clients are spread across the masters.
+
+mod aws;
+mod grpc;
+mod operation;
+
+pub(crate) use operation::Operation;
+
+use crate::control::status_message;
+use crate::load::{Caller, Sample, pace, saturate};
+use crate::measure::{CLIENTS as CLIENTS_COUNTED, Measure, medians};
+use crate::options::BenchOptions;
+use crate::peers::{CLIENTS, run};
+use crate::population::{Population, SERVICE};
+use crate::processes::cpu_time_s;
+use clap::ValueEnum;
+use std::time::Duration;
+use tonic::Status;
+
+#[derive(Debug, Clone, Copy)]
+enum Surface {
+    Aws,
+    Grpc,
+}
+
+/// A client for either API.
+enum Client {
+    Aws(Box<aws::Client>),
+    Grpc(grpc::Client),
+}
+
+impl Caller for Client {
+    async fn call(&self, _number: u64) -> anyhow::Result<()> {
+        match self {
+            Self::Aws(client) => client.call().await,
+            Self::Grpc(client) => client.call().await.map_err(grpc_error),
+        }
+    }
+}
+
+fn grpc_error(status: Status) -> anyhow::Error {
+    anyhow::anyhow!("gRPC: {}", status_message(status))
+}
+
+pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
+    let (tasks, duration) =
+        if options.quick { (10_000, Duration::from_secs(1)) } else { (100_000, Duration::from_secs(3)) };
+    run(async {
+        let tasks = options.sizes(&[tasks]).into_iter().max().unwrap_or(tasks);
+        let population = Population::start(options, tasks).await?;
+        let task_ids = population.control.tasks(SERVICE, "RUNNING").await.map_err(status_message)?;
+        let task_ids: Vec<String> = task_ids.into_iter().filter_map(|view| Some(view.task?.id)).collect();
+        let bench = Bench { population, task_ids, duration };
+        let mut measures = Vec::new();
+        let is_selected =
+            |operation: &&Operation| options.calls.is_empty() || options.calls.contains(operation);
+        for operation in
+            Operation::value_variants().iter().copied().filter(|operation| is_selected(&operation))
+        {
+            for surface in [Surface::Aws, Surface::Grpc].repeat(options.rounds()) {
+                measures.extend(bench.measure(operation, surface).await?);
+            }
+        }
+        bench.population.masters.stop().await?;
+        Ok(medians(measures))
+    })
+}
+
+struct Bench {
+    population: Population,
+    /// IDs of the tasks to query.
+    task_ids: Vec<String>,
+    duration: Duration,
+}
+
+impl Bench {
+    async fn measure(&self, operation: Operation, surface: Surface) -> anyhow::Result<Vec<Measure>> {
+        let surface_name = match surface {
+            Surface::Aws => "AWS",
+            Surface::Grpc => "gRPC",
+        };
+        let name = |suffix: &str| format!("{operation:?}{suffix}: {surface_name}");
+        let (mut measures, mut best) = (Vec::new(), (0.0, 1));
+        for count in CLIENTS {
+            self.population.settle().await?;
+            let masters = self.population.masters.processes();
+            let cpu_time = || masters.iter().map(|pid| cpu_time_s(*pid)).sum::<Result<f64, _>>();
+            let clients = self.clients(operation, surface, count).await?;
+            let before = cpu_time()?;
+            let Sample { per_second, p50_ms, p99_ms, .. } = saturate(clients, self.duration).await?;
+            // Includes the warm-up, which adds a quarter to the measured period.
+            let calls = per_second * self.duration.as_secs_f64() * 1.25;
+            let results = [
+                Measure::new(name(""), per_second, "/s"),
+                Measure::new(name(", p50"), p50_ms, "ms"),
+                Measure::new(name(", p99"), p99_ms, "ms"),
+                Measure::new(name(", CPU time of all masters"), (cpu_time()? - before) * 1e3 / calls, "ms"),
+            ];
+            measures.extend(results.into_iter().map(|measure| measure.with_size(count, CLIENTS_COUNTED)));
+            if per_second > best.0 {
+                best = (per_second, count);
+            }
+        }
+        if operation != Operation::RunTask {
+            let clients = self.clients(operation, surface, best.1).await?;
+            let half = pace(clients, best.0 / 2.0, self.duration).await?;
+            measures
+                .push(Measure::new(name(" at half of peak rate, p99"), half.p99_ms, "ms").with_target(5.0));
+        }
+        Ok(measures)
+    }
+
+    async fn clients(
+        &self,
+        operation: Operation,
+        surface: Surface,
+        count: u32,
+    ) -> anyhow::Result<Vec<Client>> {
+        let access = self.population.masters.access()?;
+        let mut clients = Vec::new();
+        for (number, task) in (0..count as usize).zip(self.task_ids.iter().cycle()) {
+            clients.push(match surface {
+                Surface::Aws => {
+                    Client::Aws(Box::new(aws::Client::connect(&access, number, operation, task).await?))
+                }
+                Surface::Grpc => {
+                    let addresses = self.population.masters.addresses();
+                    let address = &addresses[number % addresses.len()];
+                    Client::Grpc(grpc::Client::connect(address, operation, task).await?)
+                }
+            });
+        }
+        Ok(clients)
+    }
+}

@@ -1,0 +1,154 @@
+//! Serves the metadata listeners: each container's until the container exits, and the host's for as long as
+//! the agent runs.
+
+use super::routes::router;
+use super::state::{ActiveListener, Endpoint, Owner, view};
+use crate::clock::wall_ms;
+use crate::engine::Views;
+use crate::error::AgentError;
+use crate::names;
+use axum::Router;
+use barque_host::metadata_listener::HostMetadataListener;
+use barque_runtime::{ContainerId, MetadataListener, RuntimeEvent};
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+/// Interval for closing unused listeners. Closing one late is harmless.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A listener that is being served.
+struct Served {
+    server: AbortHandle,
+    is_shared: bool,
+    opened_at_ms: u64,
+}
+
+/// Serves each listener until its container exits or the agent stops.
+pub(crate) async fn serve(
+    endpoint: Arc<Endpoint>,
+    mut host_listener: Option<HostMetadataListener>,
+    mut incoming: mpsc::Receiver<MetadataListener>,
+    stop: CancellationToken,
+) -> Result<(), AgentError> {
+    let mut events = endpoint.runtime.events();
+    let mut served: BTreeMap<ContainerId, Served> = BTreeMap::new();
+    let mut servers = JoinSet::new();
+    // The rest of `host_listener`, with its firewall monitor, lives until this function returns.
+    if let Some(host_listener) = &mut host_listener {
+        let addresses = endpoint.address.into_iter().collect();
+        let open = open(&endpoint, Owner::Host, std::mem::take(&mut host_listener.listeners), addresses);
+        servers.spawn(open.map_err(|error| {
+            AgentError::Internal(format!("failed to serve the host metadata listener: {error}"))
+        })?);
+    }
+    // Delay the first sweep, because a starting agent receives listeners shortly before it has loaded their
+    // tasks.
+    let mut sweeps = tokio::time::interval_at(tokio::time::Instant::now() + SWEEP_INTERVAL, SWEEP_INTERVAL);
+    loop {
+        // Poll listeners before events. Otherwise the exit of a short-lived container could be handled before
+        // its listener, which would then stay open.
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return Ok(()),
+            Some(listener) = incoming.recv() => {
+                let (container, is_shared) = (listener.container.clone(), listener.is_shared);
+                // A listener that cannot be served affects only its container.
+                let Ok(open) = open_with_dns(&endpoint, listener) else { continue };
+                let server = servers.spawn(open);
+                let opened = Served { server, is_shared, opened_at_ms: wall_ms() };
+                if let Some(previous) = served.insert(container, opened) {
+                    previous.server.abort();
+                }
+            }
+            event = events.recv() => match event {
+                Some(RuntimeEvent::Exited { id, at_ms, .. }) => {
+                    // An exit may be reported late, after the container has restarted with a new listener.
+                    if served.get(&id).is_some_and(|listener| !listener.is_shared && listener.opened_at_ms <= at_ms)
+                        && let Some(listener) = served.remove(&id)
+                    {
+                        listener.server.abort();
+                    }
+                }
+                // The next sweep handles any missed exits.
+                Some(RuntimeEvent::Lagged) => {}
+                None => return Err(AgentError::Internal("the runtime's event stream ended".to_owned())),
+            },
+            _ = sweeps.tick() => sweep(&endpoint.views, &mut served),
+            Some(_) = servers.join_next() => {}
+        }
+    }
+}
+
+/// Closes the listeners whose containers have all exited.
+fn sweep(views: &Views, served: &mut BTreeMap<ContainerId, Served>) {
+    let is_used = |id: &ContainerId, is_shared: bool| {
+        let Some(view) = view(views, &id.task) else { return false };
+        let mut containers = view.containers.iter();
+        containers.any(|container| (is_shared || container.name == id.name) && !container.has_ended)
+    };
+    served.retain(|id, listener| {
+        let keep = is_used(id, listener.is_shared);
+        if !keep {
+            listener.server.abort();
+        }
+        keep
+    });
+}
+
+fn open_with_dns(
+    endpoint: &Arc<Endpoint>,
+    listener: MetadataListener,
+) -> io::Result<impl Future<Output = ()> + use<>> {
+    let dns = listener.dns.map(|sockets| names::open(&endpoint.names, sockets)).transpose()?;
+    let owner = if listener.is_shared {
+        Owner::TaskOf(listener.container)
+    } else {
+        Owner::Container(listener.container)
+    };
+    let open = open(endpoint, owner, listener.listeners, listener.addresses)?;
+    Ok(async move {
+        // The DNS server ends only on a socket error, which affects only this container.
+        let dns = async {
+            if let Some(dns) = dns {
+                dns.await;
+            }
+        };
+        tokio::join!(open, dns);
+    })
+}
+
+/// Registers a listener so that other containers of the task can find its addresses, and returns its router.
+pub(super) fn register_router(endpoint: &Arc<Endpoint>, owner: Owner, addresses: Vec<Ipv4Addr>) -> Router {
+    let (rates, earlier) = Default::default();
+    let listener = Arc::new(ActiveListener {
+        endpoint: Arc::clone(endpoint),
+        owner,
+        addresses,
+        rate_limiter: rates,
+        previous_samples: earlier,
+    });
+    endpoint.listeners.register(&listener);
+    router(listener)
+}
+
+fn open(
+    endpoint: &Arc<Endpoint>,
+    owner: Owner,
+    listeners: Vec<TcpListener>,
+    addresses: Vec<Ipv4Addr>,
+) -> io::Result<impl Future<Output = ()> + use<>> {
+    let listeners = listeners.into_iter().map(tokio::net::TcpListener::from_std);
+    let listeners = listeners.collect::<io::Result<Vec<_>>>()?;
+    let router = register_router(endpoint, owner, addresses);
+    Ok(async move {
+        join_all(listeners.into_iter().map(|listener| axum::serve(listener, router.clone()).into_future()))
+            .await;
+    })
+}

@@ -1,0 +1,197 @@
+//! Runs tasks, with one worker per task, driven by assignments from the masters and events from the runtime.
+//!
+//! ```text
+//! session --updates-> supervisor --> worker per task: TaskRun::step -> actions -> runtime
+//! runtime --events--------^                |  '-- facts <-------------------------'
+//!                                          v
+//!                          checkpoint (before) outbox -> session
+//! ```
+//!
+//! **Invariants**
+//! - A worker persists a task's stop before reporting it.
+//! - A container that belongs to no checkpointed task is kept until a COMPLETE set shows that its task is not
+//!   assigned here.
+//! - Concurrent pulls and starts are limited across all tasks.
+
+mod execute;
+mod pulls;
+mod spec;
+mod supervisor;
+mod view;
+mod worker;
+
+pub(crate) use spec::{container_id, each_port, uses_dns_port};
+pub(crate) use supervisor::{Command, Supervisor};
+pub(crate) use view::{ContainerView, TaskView, Views};
+
+use crate::checkpoint::{Checkpoint, StateLocation, TaskState};
+use crate::clock::{Clock, LastContact};
+use crate::config::{AgentConfig, AwsLogs};
+use crate::endpoint::{EndpointLocator, MetadataFiles};
+use crate::firelens::LogRouters;
+use crate::gpu::Gpu;
+use crate::log_delivery::{LogDeliveries, is_agent_driver, transport_driver};
+use crate::outbox::Outbox;
+use crate::policy::TaskPolicy;
+use crate::registry::RegistryAuth;
+use crate::role::RoleCredentials;
+use crate::secret::Secrets;
+use barque_log_driver::DRIVERS;
+use barque_model::{ContainerDefinition, Scope, TaskId};
+use barque_proto::agent::v1::TaskUsage;
+use barque_runtime::{PullBehavior, Runtime, SecurityGroups, TaskNetwork};
+use barque_task_engine::Settings;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+
+/// State shared by all workers of an agent.
+pub(crate) struct Shared {
+    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) checkpoint: Checkpoint,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) clock: Clock,
+    pub(crate) last_contact: LastContact,
+    /// Whether some task must stop when contact with the masters is lost. If so, the agent persists the time
+    /// of last contact.
+    pub(crate) is_fenced: AtomicBool,
+    settings: Settings,
+    /// Maximum extra delay before a stopped task is cleaned up, in milliseconds.
+    cleanup_jitter_ms: u64,
+    pub(crate) pull_behavior: PullBehavior,
+    task_pids_max: u32,
+    pub(crate) pulls: pulls::PullLimiter,
+    pub(crate) starts: Semaphore,
+    /// The region and account, once received from a master.
+    pub(crate) scope: Mutex<Scope>,
+    pub(crate) views: Views,
+    /// Points containers at the metadata endpoint, if it is available.
+    locator: Option<Arc<EndpointLocator>>,
+    /// Container metadata files, if the operator enabled them.
+    pub(crate) metadata_files: Option<MetadataFiles>,
+    /// The GPUs available to tasks.
+    pub(crate) gpus: Vec<Gpu>,
+    /// The host's restrictions on tasks.
+    pub(crate) policy: Arc<TaskPolicy>,
+    pub(crate) secrets: Arc<Secrets>,
+    /// Credentials by role.
+    pub(crate) roles: BTreeMap<String, RoleCredentials>,
+    pub(crate) registry_auth: RegistryAuth,
+    pub(crate) aws_logs: AwsLogs,
+    pub(crate) log_deliveries: Arc<LogDeliveries>,
+    /// Support for log router containers, if available.
+    pub(crate) log_routers: Option<LogRouters>,
+    /// Log drivers that the agent implements because the runtime lacks them.
+    agent_log_drivers: Vec<&'static str>,
+    /// The path of a nearly full disk, if any.
+    pub(crate) full_disk: watch::Sender<Option<PathBuf>>,
+    /// Resource usage to report to the masters.
+    pub(crate) usage: watch::Sender<Vec<TaskUsage>>,
+    /// The task network, once received from a master.
+    pub(crate) task_network: watch::Sender<Option<TaskNetwork>>,
+    /// The security group rules, once received from a master.
+    pub(crate) security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
+    /// Cancelled once a master accepts this incarnation. Workers wait until then, because the host may be a
+    /// clone.
+    pub(crate) admitted: CancellationToken,
+    pub(crate) stop: CancellationToken,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        config: &AgentConfig,
+        runtime: Arc<dyn Runtime>,
+        checkpoint: Checkpoint,
+        (scope, last_contact, log_deliveries): (Scope, LastContact, LogDeliveries),
+        (locator, metadata_files): (Option<Arc<EndpointLocator>>, Option<MetadataFiles>),
+        stop: CancellationToken,
+    ) -> Self {
+        let mut policy = config.tasks.clone();
+        if let StateLocation::Directory(state_dir) = &config.state {
+            policy.denied_paths.push(state_dir.clone());
+        }
+        let capabilities = runtime.capabilities();
+        let agent_log_drivers =
+            DRIVERS.into_iter().filter(|driver| is_agent_driver(driver, &capabilities)).collect();
+        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            runtime,
+            checkpoint,
+            outbox: Arc::default(),
+            clock: Clock::start(),
+            last_contact,
+            is_fenced: AtomicBool::new(false),
+            settings: Settings {
+                stop_timeout_ms: ms(config.stop_timeout),
+                create_deadline_ms: ms(config.create_timeout),
+                start_deadline_ms: ms(config.start_timeout),
+                pull_deadline_ms: ms(config.pull_timeout),
+                cleanup_wait_ms: ms(config.cleanup.task_wait),
+                ..Settings::default()
+            },
+            cleanup_jitter_ms: ms(config.cleanup.task_wait_jitter),
+            pull_behavior: config.pull_behavior,
+            task_pids_max: config.task_pids_max,
+            pulls: pulls::PullLimiter::new(config.pulls_max),
+            starts: Semaphore::new(config.starts_max.max(1)),
+            scope: Mutex::new(scope),
+            views: Views::default(),
+            locator,
+            metadata_files,
+            gpus: config.gpus.clone(),
+            policy: Arc::new(policy),
+            secrets: Arc::new(config.secrets.clone()),
+            roles: config.roles.clone(),
+            registry_auth: config.registry_auth.clone(),
+            aws_logs: config.aws_logs.clone(),
+            log_deliveries: Arc::new(log_deliveries),
+            log_routers: LogRouters::new(config),
+            agent_log_drivers,
+            full_disk: watch::Sender::new(None),
+            usage: watch::Sender::default(),
+            task_network: watch::Sender::new(None),
+            security_groups: watch::Sender::new(None),
+            admitted: CancellationToken::new(),
+            stop,
+        }
+    }
+
+    /// Returns the settings for a task. The cleanup jitter is derived from the random task ID, so it is
+    /// stable across agent restarts.
+    fn settings_for(&self, task: TaskId) -> Settings {
+        let jitter_ms = task.0 % (u128::from(self.cleanup_jitter_ms) + 1);
+        let cleanup_wait_ms =
+            self.settings.cleanup_wait_ms.saturating_add(u64::try_from(jitter_ms).unwrap_or(u64::MAX));
+        Settings { cleanup_wait_ms, ..self.settings }
+    }
+
+    /// Returns whether the agent delivers the logs of containers that use this log driver.
+    pub(crate) fn handles_log_driver(&self, driver: &str) -> bool {
+        self.agent_log_drivers.contains(&driver)
+    }
+
+    /// Starts log delivery for a newly created container, if the agent is responsible for it.
+    fn deliver_log(&self, state: &Arc<TaskState>, container: &ContainerDefinition) {
+        let driver = container.log_configuration.as_ref().map(|log| transport_driver(log.driver));
+        if driver.is_some_and(|driver| self.handles_log_driver(driver)) {
+            self.log_deliveries.register(state, &container.name);
+        }
+    }
+
+    /// Adds the metadata endpoint's variables to a container's environment, if the endpoint is available.
+    fn add_endpoint_variables(
+        &self,
+        environment: &mut BTreeMap<String, String>,
+        state: &TaskState,
+        container: &str,
+    ) {
+        if let Some(locator) = &self.locator {
+            let role = state.task.overrides.task_role(&state.definition.spec);
+            locator.add_to(environment, (state, container), &self.scope.lock(), !role.is_empty());
+        }
+    }
+}

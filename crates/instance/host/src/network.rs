@@ -1,0 +1,41 @@
+//! Container networking: a bridge, one veth pair per container, and address allocation.
+//!
+//! A network namespace is created with a container's init process and destroyed with it, along with its
+//! interfaces, so there is nothing to clean up. Published ports are forwarded by the shim's proxy
+//! (`shim::proxy`).
+//!
+//! The containers of an `awsvpc` task share one namespace, which their shim holds. The masters assign its
+//! address. It is attached to a separate bridge with all such tasks on this host, whichever agent started
+//! them, and `overlay` connects that bridge to other hosts. The namespace lives as long as the shim, so a
+//! stopped task is explicitly disconnected from the bridge.
+//!
+//! ```text
+//! task --+   namespace of the bridge (`switch`)   +-- machine: uplink to the host (`outbound`)
+//! task --+-- every packet between two ports ----- +
+//! task --+   passes through its rules (`filter`)  +-- others: VXLAN to other hosts (`overlay`)
+//! ```
+
+mod bridge;
+mod config;
+mod filter;
+mod firewall;
+mod interface;
+mod lease;
+mod outbound;
+mod overlay;
+pub(crate) mod redirect;
+mod switch;
+mod tasks;
+#[cfg(test)]
+mod testing;
+
+pub use bridge::Bridge;
+
+pub use config::BridgeConfig;
+
+pub use filter::probe as guards;
+pub(crate) use firewall::RuleGroup;
+pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};
+pub use lease::Leases;
+pub use outbound::probe_masquerade;
+pub use tasks::{Attachment, TaskNetworks};

@@ -1,0 +1,352 @@
+//! Derives access requests (action, resource and condition keys) from a call.
+
+use super::Attempt;
+use super::resource::{NameResolver, Resource};
+use super::role;
+use super::rule::{Conversion, Effect, Field, ResourceType};
+use crate::error::OperationError;
+use crate::{Operations, resolve};
+use barque_model::id::ServiceKey;
+use barque_model::{AccountSettingName, Scope, Timestamp, limits};
+use barque_policy::{ConditionValue, RequestContext};
+use barque_state::{Command, State};
+use serde_json::Value;
+
+/// One action on one resource, to be evaluated against policies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AccessRequest {
+    pub(crate) action: String,
+    /// The resource ARN, or `None` if the action has no resource.
+    pub(crate) resource: Option<String>,
+    /// An alternative ARN of the same resource. A deny for either ARN denies the request; otherwise an allow
+    /// for either is sufficient.
+    pub(crate) alias: Option<String>,
+    pub(crate) facts: RequestContext,
+}
+
+const PASS_ROLE: &str = "iam:PassRole";
+const TAG_RESOURCE: &str = "ecs:TagResource";
+/// Maximum size of a call's condition keys, and of the names in one field; larger than any valid input. Every
+/// access request holds a copy, and requests are built even for callers with no permissions.
+const FACTS_BYTES_MAX: usize = 128 * 1024;
+/// Maximum access requests per call. Valid calls (100 resources, or tasks on 10 instances with all their
+/// roles) need far fewer.
+const REQUESTS_MAX: usize = 1000;
+/// The service principal that roles are passed to.
+const TASKS_SERVICE_PRINCIPAL: &str = "ecs-tasks.amazonaws.com";
+
+/// Returns all access requests that must be allowed for the call to proceed. `now` is the time of the call.
+///
+/// # Errors
+///
+/// Returns `InvalidParameterException` if the input exceeds the limits of every operation.
+pub(crate) fn access_requests(
+    operations: &Operations,
+    state: &State,
+    attempt: &Attempt<'_>,
+    now: Timestamp,
+) -> Result<Vec<AccessRequest>, OperationError> {
+    let rule = attempt.rule;
+    let names = names(operations, state, attempt);
+    let facts = facts(&names, attempt, now)?;
+    let mut questions = Vec::new();
+    for (noun, path) in rule.resources {
+        let is_role = matches!(noun, ResourceType::Role | ResourceType::RolesOf);
+        for resource in find(&names, *noun, &texts(attempt.input, path))? {
+            let mut facts = facts.clone();
+            add_resource_facts(&mut facts, &names, attempt, &resource);
+            questions.push(if is_role {
+                pass_role_request(resource, facts)
+            } else {
+                let (action, resource) = (rule.action.to_owned(), Some(resource.arn));
+                AccessRequest { action, resource, alias: None, facts }
+            });
+        }
+    }
+    if rule.resources.is_empty() {
+        let mut facts = facts;
+        let cluster = names.cluster.as_ref().filter(|_| rule.is_in_cluster);
+        facts.extend(
+            cluster.map(|name| ("ecs:cluster".to_owned(), ConditionValue::One(names.scope.cluster(name)))),
+        );
+        questions.push(AccessRequest { action: rule.action.to_owned(), resource: None, alias: None, facts });
+    }
+    if has_tags(attempt) && requires_tag_authorization(operations, state, attempt) {
+        questions.extend(questions.first().map(|created| tag_request(&names, created.clone())));
+    }
+    expand_per_value(&names, attempt, questions)
+}
+
+/// Builds the `iam:PassRole` request for a role.
+fn pass_role_request(role: Resource, mut facts: RequestContext) -> AccessRequest {
+    facts.insert("iam:PassedToService".to_owned(), ConditionValue::One(TASKS_SERVICE_PRINCIPAL.to_owned()));
+    let (action, Resource { arn, alias, .. }) = (PASS_ROLE.to_owned(), role);
+    AccessRequest { action, resource: Some(arn), alias, facts }
+}
+
+/// Returns the condition keys for the call's `iam:PassRole` checks.
+///
+/// # Errors
+///
+/// Same as [`access_requests`].
+pub(super) fn pass_role_facts(
+    operations: &Operations,
+    state: &State,
+    attempt: &Attempt<'_>,
+    now: Timestamp,
+) -> Result<RequestContext, OperationError> {
+    let names = names(operations, state, attempt);
+    let mut facts = facts(&names, attempt, now)?;
+    add_resource_facts(&mut facts, &names, attempt, &Resource::role(names.scope, ""));
+    Ok(facts)
+}
+
+/// Builds an `iam:PassRole` request for each role that `command` assigns to tasks.
+pub(super) fn pass_role_requests(
+    scope: &Scope,
+    state: &State,
+    command: &Command,
+    facts: &RequestContext,
+) -> Vec<AccessRequest> {
+    let roles = role::assigned_by(state, command);
+    roles.iter().map(|role| pass_role_request(Resource::role(scope, role), facts.clone())).collect()
+}
+
+/// Returns the ARNs of the resources that a call targets or changes, in order, excluding passed roles.
+pub(super) fn target_arns(operations: &Operations, state: &State, attempt: &Attempt<'_>) -> Vec<String> {
+    let names = names(operations, state, attempt);
+    let rule = attempt.rule;
+    let field_target = |field: &Field| match field.conversion {
+        Conversion::Each(noun) => Some((noun, field.path)),
+        Conversion::Text
+        | Conversion::List
+        | Conversion::Arn(_)
+        | Conversion::Arns(_)
+        | Conversion::ContainerOf(_)
+        | Conversion::With(_) => None,
+    };
+    let targets = rule
+        .resources
+        .iter()
+        .chain(rule.audit_resources)
+        .copied()
+        .chain(rule.fields.iter().filter_map(field_target));
+    let mut subjects: Vec<String> = Vec::new();
+    for (noun, path) in
+        targets.filter(|(noun, _)| !matches!(noun, ResourceType::Role | ResourceType::RolesOf))
+    {
+        let found = find(&names, noun, &texts(attempt.input, path)).unwrap_or_default();
+        let new = found.into_iter().map(|resource| resource.arn).filter(|arn| !subjects.contains(arn));
+        let new: Vec<String> = new.collect();
+        subjects.extend(new);
+    }
+    subjects
+}
+
+fn names<'s>(operations: &'s Operations, state: &'s State, attempt: &Attempt<'_>) -> NameResolver<'s> {
+    let scope = operations.scope();
+    let named = attempt.vocabulary.clusters.iter().flat_map(|path| texts(attempt.input, path)).next();
+    let cluster = scope.parse_cluster(named.as_deref()).ok();
+    let service = texts(attempt.input, "service").into_iter().next().and_then(|text| {
+        let cluster = cluster.clone()?;
+        let found = resolve::service(state, scope, &cluster, &text).map(|service| service.key.clone());
+        found.ok().or_else(|| Some(ServiceKey { name: scope.parse_service(&cluster, &text).ok()?, cluster }))
+    });
+    NameResolver { state, scope, cluster, service }
+}
+
+/// Resolves names to resources, rejecting more names than any operation accepts.
+fn find(
+    names: &NameResolver<'_>,
+    noun: ResourceType,
+    texts: &[String],
+) -> Result<Vec<Resource>, OperationError> {
+    if texts.len() > limits::DESCRIBE_MAX {
+        let message = format!("A request cannot specify more than {} resources.", limits::DESCRIBE_MAX);
+        return Err(OperationError::invalid(message));
+    }
+    check_size(texts.iter().map(String::len).sum(), FACTS_BYTES_MAX)?;
+    if texts.is_empty() && !matches!(noun, ResourceType::Role | ResourceType::RolesOf) {
+        return Ok(names.find(noun, None));
+    }
+    Ok(texts.iter().flat_map(|text| names.find(noun, Some(text))).collect())
+}
+
+/// Returns the condition keys that do not depend on the resource.
+fn facts(
+    names: &NameResolver<'_>,
+    attempt: &Attempt<'_>,
+    now: Timestamp,
+) -> Result<RequestContext, OperationError> {
+    let mut facts = RequestContext::new();
+    let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
+    insert("aws:RequestedRegion", names.scope.region.clone());
+    insert("aws:ResourceAccount", names.scope.account.clone());
+    insert("aws:SecureTransport", attempt.requester.is_tls.to_string());
+    insert("aws:EpochTime", (now.0 / 1000).to_string());
+    if let Ok(now) = jiff::Timestamp::from_second(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX)) {
+        insert("aws:CurrentTime", now.to_string());
+    }
+    if let Some(source) = attempt.requester.source {
+        insert("aws:SourceIp", source.to_canonical().to_string());
+    }
+    let mut tag_keys = Vec::new();
+    for path in attempt.vocabulary.tags {
+        for tag in items(attempt.input, path) {
+            let Some(key) = tag["key"].as_str() else { continue };
+            let value = tag["value"].as_str().unwrap_or_default().to_owned();
+            facts.insert(format!("aws:RequestTag/{key}"), ConditionValue::One(value));
+            tag_keys.push(key.to_owned());
+        }
+    }
+    tag_keys.extend(attempt.vocabulary.tag_keys.iter().flat_map(|path| texts(attempt.input, path)));
+    if !tag_keys.is_empty() {
+        facts.insert("aws:TagKeys".to_owned(), ConditionValue::Many(tag_keys));
+    }
+    for field in attempt.vocabulary.fields.iter().chain(attempt.rule.fields) {
+        let (items, mut texts) = (items(attempt.input, field.path), texts(attempt.input, field.path));
+        if let (Conversion::ContainerOf(task), []) = (field.conversion, texts.as_slice()) {
+            texts
+                .extend(self::texts(attempt.input, task).first().and_then(|task| names.only_container(task)));
+        }
+        if items.is_empty() && texts.is_empty() {
+            continue;
+        }
+        let arns = |noun| -> Result<Vec<String>, OperationError> {
+            let found = if texts.is_empty() { Vec::new() } else { find(names, noun, &texts)? };
+            Ok(found.into_iter().map(|resource| resource.arn).collect())
+        };
+        let fact = match field.conversion {
+            Conversion::Text | Conversion::ContainerOf(_) => {
+                texts.into_iter().next().map(ConditionValue::One)
+            }
+            Conversion::List => Some(texts).filter(|texts| !texts.is_empty()).map(ConditionValue::Many),
+            Conversion::Arn(noun) => arns(noun)?.into_iter().next().map(ConditionValue::One),
+            Conversion::Arns(noun) => {
+                Some(arns(noun)?).filter(|arns| !arns.is_empty()).map(ConditionValue::Many)
+            }
+            Conversion::With(read) => read(&items),
+            // `expand_per_value` creates one request per value.
+            Conversion::Each(_) => None,
+        };
+        facts.extend(fact.map(|fact| (field.key.to_owned(), fact)));
+    }
+    let length = |fact: &ConditionValue| match fact {
+        ConditionValue::One(text) => text.len(),
+        ConditionValue::Many(texts) => texts.iter().map(String::len).sum(),
+    };
+    check_size(facts.iter().map(|(key, fact)| key.len() + length(fact)).sum(), FACTS_BYTES_MAX)?;
+    Ok(facts)
+}
+
+fn check_size(size: usize, size_max: usize) -> Result<(), OperationError> {
+    if size <= size_max {
+        return Ok(());
+    }
+    Err(OperationError::invalid("The request is larger than any operation accepts."))
+}
+
+/// Adds the condition keys that derive from `resource`.
+fn add_resource_facts(
+    facts: &mut RequestContext,
+    names: &NameResolver<'_>,
+    attempt: &Attempt<'_>,
+    resource: &Resource,
+) {
+    for tag in &resource.tags {
+        for service in ["aws", "ecs", "iam"] {
+            facts
+                .insert(format!("{service}:ResourceTag/{}", tag.key), ConditionValue::One(tag.value.clone()));
+        }
+    }
+    let cluster = resource.cluster.as_ref().or(names.cluster.as_ref()).filter(|_| attempt.rule.is_in_cluster);
+    facts.extend(
+        cluster.map(|name| ("ecs:cluster".to_owned(), ConditionValue::One(names.scope.cluster(name)))),
+    );
+    let service = resource.service.as_ref().map(|key| names.scope.service(key));
+    facts.extend(service.map(|arn| ("ecs:service".to_owned(), ConditionValue::One(arn))));
+}
+
+fn has_tags(attempt: &Attempt<'_>) -> bool {
+    let tags = attempt.vocabulary.tags.iter().flat_map(|path| items(attempt.input, path));
+    tags.into_iter().any(|tag| tag["key"].is_string())
+}
+
+/// Returns whether tagging on creation requires `ecs:TagResource` (the `tagResourceAuthorization` setting).
+fn requires_tag_authorization(operations: &Operations, state: &State, attempt: &Attempt<'_>) -> bool {
+    let action = attempt.rule.action;
+    let creates =
+        attempt.rule.effect == Effect::Changes && action.starts_with("ecs:") && action != TAG_RESOURCE;
+    let principal = attempt.requester.principal.arn(operations.scope());
+    let name = AccountSettingName::TagResourceAuthorization;
+    creates && operations.effective_setting(state, name, &principal) == "on"
+}
+
+/// Builds the `ecs:TagResource` request for a resource that is being created.
+fn tag_request(names: &NameResolver<'_>, created: AccessRequest) -> AccessRequest {
+    let noun = match created.action.as_str() {
+        "ecs:RunTask" | "ecs:StartTask" => Some(ResourceType::Task),
+        "ecs:RegisterContainerInstance" => Some(ResourceType::Instance),
+        _ => None,
+    };
+    let tagged = noun.and_then(|noun| names.find(noun, None).pop()).map(|resource| resource.arn);
+    let name = created.action.split(':').next_back().unwrap_or_default().to_owned();
+    let mut facts = created.facts;
+    facts.insert("ecs:CreateAction".to_owned(), ConditionValue::One(name));
+    AccessRequest {
+        action: TAG_RESOURCE.to_owned(),
+        resource: tagged.or(created.resource),
+        alias: None,
+        facts,
+    }
+}
+
+/// Duplicates the requests for each value of a single-valued condition key that has several values in the
+/// call.
+fn expand_per_value(
+    names: &NameResolver<'_>,
+    attempt: &Attempt<'_>,
+    mut requests: Vec<AccessRequest>,
+) -> Result<Vec<AccessRequest>, OperationError> {
+    for field in attempt.vocabulary.fields.iter().chain(attempt.rule.fields) {
+        let Conversion::Each(noun) = field.conversion else { continue };
+        let texts = texts(attempt.input, field.path);
+        let values = if texts.is_empty() { Vec::new() } else { find(names, noun, &texts)? };
+        if values.is_empty() {
+            continue;
+        }
+        check_size(values.len() * requests.len(), REQUESTS_MAX)?;
+        let with_value = |request: &AccessRequest, value: &Resource| {
+            let mut request = request.clone();
+            request.facts.insert(field.key.to_owned(), ConditionValue::One(value.arn.clone()));
+            request
+        };
+        let all =
+            values.iter().flat_map(|value| requests.iter().map(move |request| with_value(request, value)));
+        requests = all.collect();
+    }
+    Ok(requests)
+}
+
+/// Returns the values at a dotted path, flattening arrays.
+pub(super) fn items<'v>(value: &'v Value, path: &str) -> Vec<&'v Value> {
+    if let Value::Array(items) = value {
+        return items.iter().flat_map(|item| self::items(item, path)).collect();
+    }
+    if path.is_empty() {
+        return if value.is_null() { Vec::new() } else { vec![value] };
+    }
+    let (name, rest) = path.split_once('.').unwrap_or((path, ""));
+    value.get(name).map(|value| items(value, rest)).unwrap_or_default()
+}
+
+/// Returns the scalars at a path as strings. Empty strings are treated as absent.
+fn texts(value: &Value, path: &str) -> Vec<String> {
+    let text = |value: &Value| match value {
+        Value::String(text) if text.is_empty() => None,
+        Value::String(text) => Some(text.clone()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    };
+    items(value, path).into_iter().filter_map(text).collect()
+}
