@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::scratch::{self, Scratch, Tree};
 
 /// The oldest commit from which a rolling upgrade is supported.
-pub const PINNED: &str = "c701160c0271b3c1072eadabbd191f2e6c4b5932";
+pub const PINNED: &str = "cb3d4f953817edb39a877198526c60b2bb4954c8";
 
 /// The version given to a commit that declares the current version: `barque upgrade` selects agents by their version.
 const RELABELED_VERSION: &str = "0.0.9";
@@ -48,7 +48,7 @@ pub fn build(root: &Path, revision: &str) -> io::Result<PathBuf> {
     let current = fs::read_to_string(root.join("Cargo.toml"))?;
     let manifest = tree.entry("Cargo.toml".into()).or_default();
     *manifest = adapt_manifest(&String::from_utf8_lossy(manifest), &current).into_bytes();
-    let hack_dir = format!("crates/{HACK}/");
+    let hack_dir = format!("crates/dev/{HACK}/");
     tree.extend(scratch::read_checkout(root)?.into_iter().filter(|(path, _)| path.starts_with(&hack_dir)));
     scratch.sync(&tree)?;
     scratch.build(&["barque", HACK], false)?;
