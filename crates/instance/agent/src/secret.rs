@@ -142,7 +142,7 @@ impl Secrets {
         // A secret's ARN ends with a random suffix that may be omitted, so try the full name first.
         let is_secret = reference.contains(":secretsmanager:");
         let base_name = name.len().checked_sub(RANDOM_SUFFIX_LENGTH).filter(|_| is_secret);
-        let base_name = base_name.and_then(|end| name.get(..end));
+        let base_name = base_name.and_then(|end| name.get(..=end)?.strip_suffix('-'));
         let value = lookup(name).or_else(|| base_name.and_then(lookup)).ok_or_else(not_found)?;
         if key.is_empty() {
             return Ok(value.clone());
@@ -232,6 +232,14 @@ mod tests {
         check(&all, &[], "A=own BY_ARN=s3cret BY_NAME=s3cret BY_SHORT_ARN=long PARAMETER=k PORT=5 USER=u");
         let missing = "unable to pull secrets: secret unknown was not found on this container instance";
         check(&[("NONE", "unknown")], &[], &format!("CannotCreateContainerError: {missing}"));
+    }
+
+    #[test]
+    fn does_not_resolve_missing_secret_to_a_prefix_of_its_name() {
+        let secrets =
+            Secrets { values: [("db".to_owned(), "other".to_owned())].into(), ..Secrets::default() };
+        let result = secrets.value("arn:aws:secretsmanager:us-east-1:000000000000:secret:dbreplica");
+        assert!(matches!(result, Err(SecretError::NotFound(_))), "{result:?}");
     }
 
     #[test]
