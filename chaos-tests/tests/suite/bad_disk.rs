@@ -39,8 +39,8 @@ async fn leader_halts_on_failed_sync_without_losing_writes() {
     let failing = machine_named(&mut machines, &leader);
     failing.faults.fail_next_sync();
     let log = failing.wait_for_exit().await;
-    assert!(log.contains("this master has stopped: cannot write the log in"), "{log}");
-    assert!(log.contains("the disk has failed a sync"), "{log}");
+    assert!(log.contains("the master halted: failed to write the log in"), "{log}");
+    assert!(log.contains("a disk sync failed"), "{log}");
     writers.wait_for_writes(WRITES).await;
     failing.start();
     writers.stop().await;
@@ -108,7 +108,7 @@ async fn acknowledged_writes_survive_torn_record() {
         }
         assert_all_have_writes(&installation, &acknowledged).await;
         torn +=
-            machines.iter().filter(|machine| machine.log_tail().contains("cutting a torn record")).count();
+            machines.iter().filter(|machine| machine.log_tail().contains("truncating a torn record")).count();
     }
     assert!(torn > 0, "no record was torn");
 }

@@ -150,7 +150,7 @@ fn error_messages(installation: &Installation) {
             &["image", "load", "/dev/null"],
             if installation.runtime().is_real() { "archive" } else { "does not support loading images" },
         ),
-        (&["run", "--image", &installation.image(), "--port", "http"], "is not a port"),
+        (&["run", "--image", &installation.image(), "--port", "http"], "is not a valid port"),
     ] {
         let output = failure(installation, arguments);
         assert!(output.starts_with("barque: ") && output.contains(expected), "{arguments:?}: {output}");

@@ -201,11 +201,11 @@ async fn check_host_network_metadata(installation: &Installation, api: &Api, oth
         (&"main".into(), &"host".into())
     );
     let guessed = format!("{}0000000000", url.split_at(url.len() - 10).0);
-    assert!(guest(installation, &task, &["ask", &guessed]).contains("no container of this id"));
+    assert!(guest(installation, &task, &["ask", &guessed]).contains("no container with this ID"));
     // A container with its own network namespace uses a different metadata listener.
     let path = &url[url.find("/v4/").unwrap()..];
     let elsewhere = format!("http://169.254.170.2{path}");
-    assert!(guest(installation, other, &["ask", &elsewhere]).contains("no container of this id"));
+    assert!(guest(installation, other, &["ask", &elsewhere]).contains("no container with this ID"));
 }
 
 /// Waits for the agent's introspection API, as scripts do. An agent that started while another held the port

@@ -114,14 +114,14 @@ fn error_messages(installation: &Installation, task: &str) {
     let remote_path = |path: &str| format!("{task}:{path}");
     let file = installation.scratch_dir().join("one").display().to_string();
     for (from, to, expected) in [
-        (remote_path("/none"), "x".into(), "/none is not there"),
-        (file.clone(), remote_path("/none/one"), "none is not there"),
+        (remote_path("/none"), "x".into(), "/none does not exist"),
+        (file.clone(), remote_path("/none/one"), "none does not exist"),
         (file.clone(), remote_path("/none/"), "does not exist; create it first"),
         (file.clone(), format!("{task}/nobody:/"), "its containers are: main"),
         ("/none".into(), remote_path("/"), "cannot read /none"),
         (remote_path("/new0"), file.clone(), "cannot overwrite file"),
-        (remote_path("/"), remote_path("/"), "copy to here first"),
-        (file.clone(), file, "neither end is in a container"),
+        (remote_path("/"), remote_path("/"), "copy to a local path first"),
+        (file.clone(), file, "neither path is in a container"),
     ] {
         let output = failure(installation, &["cp", &from, &to]);
         assert!(output.contains(expected), "{from} {to}: {output}");

@@ -285,7 +285,7 @@ async fn emptied_master_does_not_vote_and_rejoins() {
     wait_until_caught_up(&second_api, &behind_api).await;
     wait::until("the emptied master is a voter again", TIMEOUT, async || {
         let output = first.full_log() + &third.full_log();
-        if output.contains("has its vote back") { Ok(()) } else { Err(output) }
+        if output.contains("has caught up and is a voter again") { Ok(()) } else { Err(output) }
     })
     .await;
     first.kill();
@@ -303,7 +303,7 @@ async fn rejects_removal_of_live_master_while_another_is_down() {
     processes::kill_now(installation.master(&dead).pid);
     for name in [&live, &leader] {
         let error = command_line::failure(&installation, &["master", "rm", name]);
-        assert!(error.contains(&format!("no answer from {dead}")), "{error}");
+        assert!(error.contains(&format!("no response from {dead}")), "{error}");
     }
     let api = Api::new(&installation.master(&live).grpc);
     assert_replicates(&api, &api, "after-the-refusals").await;

@@ -114,7 +114,7 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
     report::figure("three agents updated in two waves", started.elapsed());
     let output = String::from_utf8_lossy(&updated.stdout).into_owned();
     assert!(
-        updated.status.success() && output.matches("0.1.0 -> 0.1.7, 2 tasks run on").count() == 3,
+        updated.status.success() && output.matches("0.1.0 -> 0.1.7, 2 tasks kept running").count() == 3,
         "{updated:?}"
     );
     assert_eq!(inst.containers(), containers);
@@ -133,7 +133,7 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
     }
     let repeated = update(&next, "3");
     assert_eq!(
-        String::from_utf8_lossy(&repeated.stdout).matches("this very program already").count(),
+        String::from_utf8_lossy(&repeated.stdout).matches("already running this binary").count(),
         3,
         "{repeated:?}"
     );
@@ -145,9 +145,13 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
     fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
     let stopped = update(&broken, "1");
     let output = String::from_utf8_lossy(&stopped.stderr).into_owned();
-    assert!(!stopped.status.success() && output.contains("stopped, with 2 agents not yet asked"), "{output}");
     assert!(
-        output.contains("agent-1: it goes on with 0.1.7") && output.contains("before it reached a master"),
+        !stopped.status.success() && output.contains("update aborted with 2 agents remaining"),
+        "{output}"
+    );
+    assert!(
+        output.contains("agent-1: the agent is still running 0.1.7")
+            && output.contains("before it reached a master"),
         "{output}"
     );
     let rejected = update(Path::new("/dev/null"), "1");
@@ -155,7 +159,7 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
 
     // Roll back to the masters' binary.
     let rollback = text(inst, &["instance", "update-agent", "agent-1"]);
-    assert!(rollback.contains("0.1.7 -> 0.1.0, 2 tasks run on"), "{rollback}");
+    assert!(rollback.contains("0.1.7 -> 0.1.0, 2 tasks kept running"), "{rollback}");
     assert_eq!(inst.containers(), containers);
     workload::steady(&api, "web", TASKS).await;
     assert!(failure(inst, &["instance", "update-agent", "nope"]).contains("barque instance ls"));

@@ -71,7 +71,7 @@ async fn assert_task_environment(runtime: Runtime) {
     let credentials = document(credentials);
     assert_eq!(credentials["RoleArn"], ROLE);
     assert_eq!(credentials["AccessKeyId"], json!(installation.file().access_key_id));
-    assert!(rejected.contains("no container of this id"), "{rejected}");
+    assert!(rejected.contains("no container with this ID"), "{rejected}");
 
     // A task without a role has no credentials URI.
     let plain = run(&installation, &api, "plain", "").await;
@@ -115,7 +115,7 @@ fn check_task_isolation(installation: &Installation, task: &str, other: &str) {
         let uri = command_line::text(installation, &variable);
         let path = uri.trim().trim_start_matches("http://169.254.170.2");
         let rejected = fetch(installation, task, &[&format!("http://169.254.170.2{path}")]);
-        assert!(rejected.concat().contains("no container of this id"), "{name}: {rejected:?}");
+        assert!(rejected.concat().contains("no container with this ID"), "{name}: {rejected:?}");
     }
 }
 

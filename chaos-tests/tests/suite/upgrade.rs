@@ -117,7 +117,8 @@ async fn rolling_upgrade(old: &Path) {
     assert_eq!(versions(inst, &new).matches(&format!("{from} -> {to}")).count(), 3);
     let output = text(inst, &["upgrade", "--binary", &new, "master-2"]);
     assert!(
-        output.contains(&format!("master-2  {from} -> {to}")) && output.contains("2 masters are not"),
+        output.contains(&format!("master-2  {from} -> {to}"))
+            && output.contains("2 masters do not run release"),
         "{output}"
     );
     assert!(writer.take_acknowledged() > 0, "masters of two releases accept writes together");
@@ -136,13 +137,13 @@ async fn rolling_upgrade(old: &Path) {
         inst,
         &["upgrade", "--skip-agents", "--binary", &broken_binary(inst.scratch_dir()), "master-3"],
     );
-    assert!(stopped.contains(&format!("master-3 goes on with {from}")), "{stopped}");
+    assert!(stopped.contains(&format!("master-3 is still running {from}")), "{stopped}");
 
     // Upgrade everything by following the runbook.
     writer.take_acknowledged();
     let output = Operator::new(inst).follow("**To another release.**");
-    assert_eq!(output.matches(&format!("{from} -> {to}, 1 tasks run on")).count(), 3, "{output}");
-    assert!(output.contains(&format!("all masters are of release {to}")), "{output}");
+    assert_eq!(output.matches(&format!("{from} -> {to}, 1 tasks kept running")).count(), 3, "{output}");
+    assert!(output.contains(&format!("all masters run release {to}")), "{output}");
     assert_eq!(api.status().await.unwrap().feature_level, *levels.end());
     assert!(writer.take_acknowledged() > 0);
     report::figure(
@@ -176,13 +177,13 @@ async fn finalize(installation: &Installation, old: &str, old_level: u32) {
     let add = [&["master", "add", "--non-voter"][..], &fourth.arguments()].concat();
     if old_level < NON_VOTERS {
         let add_error = failure(installation, &add);
-        assert!(add_error.contains("need feature level 2, and 1 is in force"), "{add_error}");
+        assert!(add_error.contains("require feature level 2, but the active level is 1"), "{add_error}");
     }
     let output = Operator::new(installation).follow("**Back, or for good.**");
-    assert!(output.contains(&format!("feature level {} is in force", FEATURE_LEVEL.end())), "{output}");
+    assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
     text(installation, &add);
     let promote_error = failure(installation, &["master", "promote", "master-4"]);
-    assert!(promote_error.contains("never votes"), "{promote_error}");
+    assert!(promote_error.contains("is a permanent non-voter"), "{promote_error}");
     let events = json(installation, &["events", "master-4"]).to_string();
     assert!(events.contains("master master-4 is a member, without a vote"), "{events}");
     if old_level < *FEATURE_LEVEL.end() {

@@ -29,7 +29,7 @@ impl Operations {
                 let members = self.replica().consensus().status().members;
                 if members.values().any(|member| member.name == parsed.name()) {
                     let message = format!(
-                        "Master {} is still a member. Remove it first with `barque master remove`.",
+                        "Master {} is still a member. Remove it first with `barque master rm`.",
                         parsed.name()
                     );
                     return Err(OperationError::invalid(message));

@@ -208,7 +208,7 @@ async fn writes_and_reads_files_and_discards_partial_archive() {
             assert_eq!(collect_frames(from).await.1, StreamEnd::default());
         } else {
             drop(to);
-            assert!(collect_frames(from).await.1.error.contains("broke off"));
+            assert!(collect_frames(from).await.1.error.contains("the archive is truncated"));
         }
     }
     let (from, _to) = fixture.control.open(files("/word", Action::Look)).await;
@@ -220,7 +220,7 @@ async fn writes_and_reads_files_and_discards_partial_archive() {
     let (from, _to) = fixture.control.open(files("/none", Action::Look)).await;
     assert_eq!(collect_frames(from).await, (vec![], StreamEnd::default()));
     let (from, _to) = fixture.control.open(files("/none", Action::Read)).await;
-    assert_eq!(collect_frames(from).await.1.error, "/none is not there");
+    assert_eq!(collect_frames(from).await.1.error, "/none does not exist");
 }
 
 fn port(port: u32) -> StreamRequest {
