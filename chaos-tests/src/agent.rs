@@ -62,7 +62,7 @@ impl Agent {
         let lines = lines.map(|line| line.replace("agent-1", name));
         let config = lines.chain([settings.tables.to_owned()]).collect::<Vec<_>>().join("\n");
         let file = dir.join(format!("{name}.toml"));
-        fs::write(&file, config).expect("the socket should bind");
+        fs::write(&file, config).expect("the file should be writable");
         Self::run_with(&file, &settings.environment)
     }
 
@@ -81,7 +81,7 @@ impl Agent {
              instances = {count}\ncpu_units = 1024\nmemory_mib = 1024\n"
         );
         let file = dir.join("fleet.toml");
-        fs::write(&file, config).expect("the socket should bind");
+        fs::write(&file, config).expect("the file should be writable");
         Self::run(&file)
     }
 

@@ -75,8 +75,8 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
     let dir = installation.scratch_dir();
     for (object, text) in ENVIRONMENT_FILES {
         let file = dir.join("environment").join(object);
-        std::fs::create_dir_all(file.with_file_name("")).expect("the socket should bind");
-        std::fs::write(file, text).expect("the socket should bind");
+        std::fs::create_dir_all(file.with_file_name("")).expect("the directory should be created");
+        std::fs::write(file, text).expect("the file should be writable");
     }
     for archive in [image::archive(dir), image::full_archive(dir)] {
         command_line::text(&installation, &["image", "load", &archive.display().to_string()]);

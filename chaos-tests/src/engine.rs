@@ -47,7 +47,7 @@ impl Engine {
             .expect("a temporary directory should be created");
         let mut engine = Self { dir, live_restore, daemon: None };
         let program = engine.gpu_runtime();
-        fs::write(&program, GPU_RUNTIME).expect("the socket should bind");
+        fs::write(&program, GPU_RUNTIME).expect("the file should be writable");
         fs::set_permissions(program, fs::Permissions::from_mode(0o755))
             .expect("the script should be made executable");
         engine.restart().await;
@@ -79,8 +79,8 @@ impl Engine {
     pub fn install_volume_plugin(&self) {
         let plugin_dir = self.dir.path().join("plugin");
         let program = plugin_dir.join("rootfs").join(image::PROGRAM.trim_start_matches('/'));
-        fs::create_dir_all(plugin_dir.join("rootfs")).expect("the socket should bind");
-        fs::write(&program, image::program()).expect("the socket should bind");
+        fs::create_dir_all(plugin_dir.join("rootfs")).expect("the directory should be created");
+        fs::write(&program, image::program()).expect("the file should be writable");
         fs::set_permissions(program, fs::Permissions::from_mode(0o755))
             .expect("the plugin should be made executable");
         let config = json!({
@@ -90,7 +90,7 @@ impl Engine {
             "network": { "type": "none" },
             "linux": { "capabilities": [] },
         });
-        fs::write(plugin_dir.join("config.json"), config.to_string()).expect("the socket should bind");
+        fs::write(plugin_dir.join("config.json"), config.to_string()).expect("the file should be writable");
         let _ = self.docker(&["plugin", "create", VOLUME_PLUGIN, &plugin_dir.display().to_string()]);
         let _ = self.docker(&["plugin", "enable", VOLUME_PLUGIN]);
         let enabled = self.docker(&["plugin", "ls", "--filter", "enabled=true", "--format", "{{.Name}}"]);
@@ -143,7 +143,7 @@ impl Engine {
             let _ = fs::remove_file(path(pid_file));
         }
         let output =
-            File::options().create(true).append(true).open(path("log")).expect("the socket should bind");
+            File::options().create(true).append(true).open(path("log")).expect("the file should open");
         // Uses a separate network namespace, because a daemon with `--bridge=none` removes the host daemon's
         // bridge.
         let mut command = Command::new("unshare");

@@ -17,7 +17,7 @@ use std::process::Command;
 /// Compiles a program or library from a single C source.
 fn compile(source: &str, arguments: &[&str]) -> Vec<u8> {
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
-    std::fs::write(dir.path().join("source.c"), source).expect("the socket should bind");
+    std::fs::write(dir.path().join("source.c"), source).expect("the file should be writable");
     let mut command = Command::new("cc");
     command.args(["-O1", "-Wall", "-o", "made", "source.c"]).args(arguments).current_dir(dir.path());
     let output = command.output_with_timeout().expect("cc should be installed, because Rust links with it");

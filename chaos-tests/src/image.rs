@@ -64,7 +64,8 @@ pub fn full_archive(dir: &Path) -> PathBuf {
     ];
     let config = json!({ "Entrypoint": [PROGRAM], "Cmd": ["variable", "FROM_IMAGE"], "WorkingDir": "/data",
         "Env": ["FROM_IMAGE=yes"], "Volumes": { "/declared": {} }, "StopSignal": "SIGUSR2" });
-    std::fs::write(&path, build_archive(&full_name(dir), &config, &files)).expect("the socket should bind");
+    std::fs::write(&path, build_archive(&full_name(dir), &config, &files))
+        .expect("the file should be writable");
     path
 }
 
@@ -85,7 +86,7 @@ struct Entry {
 pub fn archive(dir: &Path) -> PathBuf {
     let path = dir.join("guest.tar.gz");
     let config = json!({ "Entrypoint": [PROGRAM], "Cmd": ["serve", "80"], "WorkingDir": "/" });
-    std::fs::write(&path, build_archive(&name(dir), &config, &[])).expect("the socket should bind");
+    std::fs::write(&path, build_archive(&name(dir), &config, &[])).expect("the file should be writable");
     path
 }
 
@@ -126,7 +127,7 @@ fn compile() -> Vec<u8> {
         ("router.c", include_str!("guest/router.c")),
     ];
     for (name, text) in sources {
-        std::fs::write(dir.path().join(name), text).expect("the socket should bind");
+        std::fs::write(dir.path().join(name), text).expect("the file should be writable");
     }
     let program = dir.path().join("guest");
     let output = Command::new("cc")

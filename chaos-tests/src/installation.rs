@@ -140,20 +140,20 @@ impl Installation {
         let ports = PortBlock::reserve(dir.path());
         if options.runtime == Runtime::Docker {
             // This marker makes the cleanup code query the Docker daemon.
-            fs::create_dir(dir.path().join("docker")).expect("the socket should bind");
+            fs::create_dir(dir.path().join("docker")).expect("the directory should be created");
         }
         let switch = options.switched.then(|| Switch::start(dir.path()));
         let mut installation =
             Self { options, dev: None, ports, switch, dir, executable, docker_host, _slot: slot };
         installation.route_to_masters();
         if !options.secrets.is_empty() {
-            fs::create_dir(installation.data_dir()).expect("the socket should bind");
+            fs::create_dir(installation.data_dir()).expect("the directory should be created");
             let file = installation.data_dir().join("secrets.toml");
             let secrets = options.secrets.replace("@DIR", &installation.dir.path().display().to_string());
-            fs::write(file, secrets).expect("the socket should bind");
+            fs::write(file, secrets).expect("the file should be writable");
         }
         if let Some((user, executable)) = installation.other_user() {
-            fs::copy(binary::path(), executable).expect("the socket should bind");
+            fs::copy(binary::path(), executable).expect("the file should be copied");
             chown(installation.dir.path(), Some(user), Some(user)).expect("chown should succeed as root");
         }
         installation.restart().await;
@@ -180,7 +180,7 @@ impl Installation {
         assert!(self.dev.is_none(), "barque dev is already running");
         // A killed `barque dev` leaves a stale file.
         let stale = fs::read(self.file_path()).ok();
-        let output = File::create(self.dir.path().join("dev.out")).expect("the socket should bind");
+        let output = File::create(self.dir.path().join("dev.out")).expect("the file should be created");
         let mut command = self.dev_command();
         command
             .stdin(Stdio::null())

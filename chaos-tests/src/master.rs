@@ -102,7 +102,7 @@ impl Master {
     ) -> Self {
         let address = |kind: u16| format!("127.0.0.1:{}", installation.ports().extra(3 * number + kind));
         let dir = installation.scratch_dir().join(name);
-        fs::create_dir_all(&dir).expect("the socket should bind");
+        fs::create_dir_all(&dir).expect("the directory should be created");
         let mut master = Self {
             name: name.into(),
             zone: zone.into(),
@@ -125,7 +125,7 @@ impl Master {
                 installation.switch().forward(name, processes::port_of(address));
             }
         }
-        fs::write(&master.config, config + &extra(&member_toml)).expect("the socket should bind");
+        fs::write(&master.config, config + &extra(&member_toml)).expect("the file should be writable");
         master.run();
         master
     }
@@ -184,7 +184,7 @@ impl Master {
     }
 
     fn run(&mut self) {
-        let log = File::options().create(true).append(true).open(&self.log).expect("the socket should bind");
+        let log = File::options().create(true).append(true).open(&self.log).expect("the file should open");
         let mut command = Command::new(binary::path());
         command.arg("server").arg("--config").arg(&self.config).stdin(Stdio::null());
         command.envs(self.environment.iter().cloned());

@@ -51,7 +51,7 @@ impl Disk {
         // copy of the image instead.
         let copy = self.image.with_extension("copy");
         run_checked(Command::new("cp").arg("--sparse=always").args([&self.image, &copy]));
-        fs::rename(&copy, &self.image).expect("the socket should bind");
+        fs::rename(&copy, &self.image).expect("the file should be renamed");
         self.mount();
     }
 
@@ -107,7 +107,7 @@ impl Drop for Disk {
 pub fn cut_power<'a>(disks: impl IntoIterator<Item = &'a Disk>) {
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let program = dir.path().join("power");
-    fs::write(&program, &*POWER_CUT_HELPER).expect("the socket should bind");
+    fs::write(&program, &*POWER_CUT_HELPER).expect("the file should be writable");
     fs::set_permissions(&program, Permissions::from_mode(0o700))
         .expect("the helper should be made executable");
     run_checked(Command::new(&program).args(disks.into_iter().map(|disk| &disk.mount_point)));

@@ -13,11 +13,17 @@ static LIBRARY: LazyLock<Vec<u8>> =
 /// Slots of the control file, in the order that `preload.c` expects.
 #[derive(Clone, Copy)]
 enum Slot {
+    /// Number of sync calls so far.
     Syncs,
+    /// The nth sync from now fails; 0 disables the fault.
     SyncFailsIn,
+    /// Delay added to each sync.
     SyncTakesMs,
+    /// The process is killed halfway through the nth write from now; 0 disables the fault.
     WriteTearsIn,
+    /// Delay added to each host name lookup.
     LookupTakesMs,
+    /// Wall clock offset in seconds; may be negative.
     ClockAheadS,
 }
 
@@ -41,10 +47,10 @@ impl Faults {
     pub fn new(dir: &Path, name: &str, target_dir: &Path) -> Self {
         let (file, library) = (dir.join(format!("{name}.faults")), dir.join("faults.so"));
         if !library.exists() {
-            std::fs::write(&library, &*LIBRARY).expect("the socket should bind");
+            std::fs::write(&library, &*LIBRARY).expect("the file should be writable");
         }
         std::fs::write(&file, [0; size_of::<i64>() * (Slot::ClockAheadS as usize + 1)])
-            .expect("the socket should bind");
+            .expect("the file should be writable");
         let control =
             File::options().read(true).write(true).open(&file).expect("the control file should open");
         Self { control, file, library, target_dir: target_dir.to_owned() }

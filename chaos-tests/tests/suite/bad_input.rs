@@ -19,7 +19,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Longer than the batching interval of the audit trail.
+/// A duration longer than the batching interval of the audit trail.
 const AUDIT_SETTLE_TIME: Duration = Duration::from_millis(500);
 /// Number of concurrent calls in bulk tests.
 const CALL_CONCURRENCY: usize = 8;

@@ -16,7 +16,7 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
-/// Long enough for a rejection. Some of these calls would otherwise never end.
+/// Timeout for calls that should be rejected. Some of these calls would otherwise never end.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Codec that passes bytes through unchanged, to imitate a broken client.

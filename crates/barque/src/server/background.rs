@@ -16,7 +16,8 @@ const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Retry backoff while the other masters are unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
-/// Follows revocations, writes the audit trail and creates the first administrator. Never returns.
+/// Watches for certificate revocations and writes the audit trail. Also creates the first administrator,
+/// unless an administrator key is configured (`has_key`). Never returns.
 pub(super) async fn run(operations: &Operations, security: &Security, has_key: bool) -> Infallible {
     let bootstrap = async {
         if !has_key {
@@ -29,8 +30,8 @@ pub(super) async fn run(operations: &Operations, security: &Security, has_key: b
     std::future::pending().await
 }
 
-/// Runs one-time startup work: passing an update trial and raising the feature level of a new cluster. Never
-/// returns.
+/// Runs one-time startup work: reports that a self-update has passed its trial run once a quorum is
+/// reachable, and raises the feature level of a new cluster. Never returns.
 pub(super) async fn run_startup(operations: &Operations, is_new: bool, is_on_trial: bool) -> Infallible {
     let pass_trial = async {
         if is_on_trial {
@@ -82,7 +83,7 @@ pub(super) fn join_auditor(operations: Operations) -> AuditHook {
     })
 }
 
-/// Returns the authentication layer of the gRPC port. Mutating calls that it rejects are recorded in the
+/// Returns the authorization layer of the gRPC port. Mutating calls that it rejects are recorded in the
 /// audit trail.
 pub(super) fn gate(operations: Operations) -> AuthorizationLayer {
     AuthorizationLayer::with_denial_hook(Arc::new(move |peer, path, rejection| {

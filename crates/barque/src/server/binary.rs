@@ -1,10 +1,10 @@
 //! Self-update of the master's binary.
 //!
-//! ```text
-//! update arrives -> validated next to the installed binary -> this master stops, re-execs itself and runs the new binary as a trial
-//!     it reaches the other masters: it is installed, the old binary is kept as *.previous, and this process execs it
-//!     it does not:                  it is removed, and the current binary resumes as the master
-//! ```
+//! 1. The master validates the new binary, which is staged next to the installed one.
+//! 2. The master stops, re-executes itself and starts the new binary for a trial run.
+//! 3. If the trial run reaches the other masters, this process installs and executes the new binary, and
+//!    keeps the old one as `*.previous`. Otherwise it removes the new binary and resumes as the master.
+//!
 //! A process that has run a master holds its files and ports until it exits. Re-executing the current binary
 //! releases them for the trial.
 

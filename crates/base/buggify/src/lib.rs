@@ -1,9 +1,9 @@
 //! Forces rare but legal behaviour in simulations.
 //!
 //! A batch of one, a leader that denies leadership and a retry with the maximum backoff are all legal, but
-//! bugs that depend on them would rarely show in production. Code that has such a choice calls [`buggify!`].
-//! Simulations enable the `switches` feature; in other builds the macro is a constant and the compiler
-//! removes the branch.
+//! bugs that depend on them would rarely show in production. Code that has such a choice calls [`buggify!`]
+//! with a [`Point`] that names the behaviour. Simulations enable the `switches` feature; in other builds the
+//! macro is a constant and the compiler removes the branch.
 //!
 //! ```
 //! let limit = if barque_buggify::buggify!(WritesOneChange) { 1 } else { 1024 };
@@ -73,15 +73,15 @@ points! {
     /// the log is read one entry at a time
     ReadsOneEntry,
     /// a worker queue has capacity for one job
-    NarrowQueue,
+    ShrinksWorkerQueue,
     /// snapshots are taken eight times as often
     SnapshotsOften,
     /// a proposal is forwarded without batching
     ForwardsOne,
     /// a forwarded proposal times out immediately
-    GivesUpEarly,
+    ForwardTimesOut,
     /// a leader denies leadership
-    DeniesLeading,
+    DeniesLeadership,
     /// a leader reports a proposal's outcome as unknown
     ReportsUnknownOutcome,
     /// a leader transfers leadership unnecessarily

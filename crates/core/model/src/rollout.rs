@@ -17,16 +17,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 /// Maximum bake time of a stage, in minutes: one day.
-const WAIT_MINUTES_MAX: u32 = 1440;
+const BAKE_MINUTES_MAX: u32 = 1440;
 
 /// Maximum timeout of a lifecycle hook, in minutes: two weeks.
-const PAUSE_MINUTES_MAX: u32 = 20_160;
+const HOOK_TIMEOUT_MINUTES_MAX: u32 = 20_160;
 
 /// Milliseconds in a minute.
 const MINUTE_MS: u64 = 60_000;
 
 /// How long a deployment may stay in one stage beyond its bake time. ECS allows one day per stage.
-pub const STAGE_MS_MAX: u64 = WAIT_MINUTES_MAX as u64 * MINUTE_MS;
+pub const STAGE_MS_MAX: u64 = BAKE_MINUTES_MAX as u64 * MINUTE_MS;
 
 /// How a service's deployments are rolled out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +76,8 @@ impl EarlySuccess {
     }
 }
 
-/// The steps of LINEAR and the first one of CANARY. BLUE_GREEN has one step.
+/// Size and interval of traffic shifts. LINEAR applies them to every step and CANARY only to the first.
+/// BLUE_GREEN shifts all traffic in one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Steps {
     /// Share of traffic shifted per step.
@@ -187,10 +188,10 @@ impl Rollout {
                 "The daemon scheduling strategy supports only the ROLLING deployment strategy.",
             ));
         }
-        if self.bake_minutes.max(self.steps.bake_minutes) > WAIT_MINUTES_MAX {
+        if self.bake_minutes.max(self.steps.bake_minutes) > BAKE_MINUTES_MAX {
             return Err(Invalid::parameter("A deployment can bake for at most 1440 minutes at once."));
         }
-        if self.hooks.iter().any(|hook| !(1..=PAUSE_MINUTES_MAX).contains(&hook.timeout_minutes)) {
+        if self.hooks.iter().any(|hook| !(1..=HOOK_TIMEOUT_MINUTES_MAX).contains(&hook.timeout_minutes)) {
             return Err(Invalid::parameter("A PAUSE hook must time out after 1 to 20160 minutes."));
         }
         let smallest = match self.strategy {

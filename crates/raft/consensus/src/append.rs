@@ -43,7 +43,7 @@ impl Core {
         commands: Vec<Bytes>,
         expected: LeaderId,
     ) -> Submission {
-        if buggify!(DeniesLeading) {
+        if buggify!(DeniesLeadership) {
             return Submission::Rejected(None);
         }
         let (mut submitted, mut combined, now) = (Vec::with_capacity(commands.len()), None, Instant::now());

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tonic::{Code, Status};
 
-/// Long enough for a killed process to release the lock. A running process never will.
+/// How long to wait for a killed process to release the lock. A running process never releases it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A dead member fails much sooner, through the connect timeout or the keepalive. A slow name server must not
 /// be mistaken for one.

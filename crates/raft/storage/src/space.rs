@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Enough for a snapshot, which allows log compaction, and for many agent reports.
+/// This size fits a snapshot, which allows log compaction, and many agent reports.
 const RESERVE_BYTES_MAX: u64 = 64 << 20;
 /// The reserve takes at most this fraction (1/N) of a small disk.
 const RESERVE_SHARE: u64 = 16;

@@ -139,7 +139,7 @@ impl<J> Worker<J> {
         queue_capacity: usize,
         work: impl FnOnce(Receiver<J>) -> W,
     ) -> io::Result<Self> {
-        let (jobs, receiver) = mpsc::channel(if buggify!(NarrowQueue) { 1 } else { queue_capacity });
+        let (jobs, receiver) = mpsc::channel(if buggify!(ShrinksWorkerQueue) { 1 } else { queue_capacity });
         let thread = workers.start(name, Box::pin(work(receiver)))?;
         Ok(Self { name, jobs: Some(jobs), thread })
     }

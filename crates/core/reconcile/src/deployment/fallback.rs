@@ -1,9 +1,9 @@
-//! The working revision of a rolling deployment.
+//! Selects the fallback of a rolling deployment: the last revision known to work.
 //!
 //! Until the primary deployment has taken over, the tasks of earlier deployments are *stand-ins*. A stand-in
-//! that exits, fails its health check or is drained is replaced by a task of the working revision, the
-//! *fallback*, regardless of how the new tasks fare. The fallback stays in the service's deployment list for
-//! that time, even without tasks.
+//! that exits, fails its health check or is drained is replaced by a task of the *fallback*, whether or not
+//! the new tasks are healthy. The fallback stays in the service's deployment list for that time, even without
+//! tasks.
 
 use super::early;
 use crate::census::{Census, MemberStatus, count, deployment_of};
@@ -58,10 +58,12 @@ pub(crate) fn count_before(state: &State, service: &Service) -> u32 {
     count(tasks.filter(|task| task.times.created_at < began_at && outlived(task, began_at)))
 }
 
+/// Returns when the current deployment started.
 fn began_at(service: &Service) -> Timestamp {
     service.history.first().map(|record| record.created_at).unwrap_or_default()
 }
 
+/// Returns whether the task had not begun to stop before `time`.
 fn outlived(task: &Task, time: Timestamp) -> bool {
     task.times.stopping_at.is_none_or(|at| at >= time)
 }

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tonic::Status;
 use tonic::transport::Channel;
 
-const CLIENT_PORTS_FROM: u16 = 27_200;
-const PEER_PORTS_FROM: u16 = 27_210;
+const CLIENT_PORT_BASE: u16 = 27_200;
+const PEER_PORT_BASE: u16 = 27_210;
 const MEMBERS: u16 = 3;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -72,8 +72,8 @@ impl Members {
     pub(super) fn start(&mut self, member: usize) -> anyhow::Result<()> {
         let number = u16::try_from(member).unwrap_or(u16::MAX);
         let name = |number: u16| format!("member-{number}");
-        let client = format!("http://127.0.0.1:{}", CLIENT_PORTS_FROM + number);
-        let peer = |number: u16| format!("http://127.0.0.1:{}", PEER_PORTS_FROM + number);
+        let client = format!("http://127.0.0.1:{}", CLIENT_PORT_BASE + number);
+        let peer = |number: u16| format!("http://127.0.0.1:{}", PEER_PORT_BASE + number);
         let initial_cluster: Vec<String> =
             (0..MEMBERS).map(|number| format!("{}={}", name(number), peer(number))).collect();
         let mut command = Command::new("etcd");
@@ -96,7 +96,7 @@ impl Members {
     }
 
     pub(super) fn addresses(&self) -> Vec<String> {
-        (0..MEMBERS).map(|number| format!("http://127.0.0.1:{}", CLIENT_PORTS_FROM + number)).collect()
+        (0..MEMBERS).map(|number| format!("http://127.0.0.1:{}", CLIENT_PORT_BASE + number)).collect()
     }
 
     pub(super) async fn leader(&self) -> Option<usize> {

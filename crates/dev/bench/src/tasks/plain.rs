@@ -5,8 +5,8 @@ use crate::subprocess::run_command;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Returns the seconds needed to start each count of containers. Earlier containers keep running, as they do
-/// with services.
+/// Starts one batch of containers per entry of `counts` and returns the seconds that each batch took. Earlier
+/// batches keep running, as they do with services.
 pub(super) async fn start(counts: &[u32]) -> anyhow::Result<Vec<f64>> {
     let (mut names, mut elapsed_s) = (Vec::new(), Vec::new());
     for count in counts {

@@ -18,7 +18,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// Enough for a few hundred tasks of a few kilobytes each.
+/// This size fits a few hundred tasks of a few kilobytes each.
 const CACHE_BYTES: u64 = 8 * 1024 * 1024;
 /// Delay between write attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Enough for sled to open its files and write the first changes.
+/// Space needed for sled to open its files and write the first changes.
 const RESERVED_BYTES: u64 = 2 * 1024 * 1024;
 
 /// Reserves the space in a file next to `dir`. Succeeds if it is already reserved.

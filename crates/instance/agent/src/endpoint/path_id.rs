@@ -28,17 +28,17 @@ impl PathSecret {
 
     /// Returns the container's path ID: the task ID followed by hex digits, as with Amazon's agent.
     pub(super) fn id_of(&self, container: &ContainerId) -> String {
-        let mark = self.mac(container).finalize().into_bytes();
-        format!("{}-{}", container.task.0, hex::encode(&mark[..MAC_BYTES]))
+        let tag = self.mac(container).finalize().into_bytes();
+        format!("{}-{}", container.task.0, hex::encode(&tag[..MAC_BYTES]))
     }
 
     /// Returns whether `id` is the container's path ID. The MAC is compared in constant time.
     pub(super) fn is_id_of(&self, container: &ContainerId, id: &str) -> bool {
-        let Some((task, mark)) = id.split_once('-') else { return false };
-        let mark = hex::decode(mark).unwrap_or_default();
+        let Some((task, tag)) = id.split_once('-') else { return false };
+        let tag = hex::decode(tag).unwrap_or_default();
         task == container.task.0
-            && mark.len() == MAC_BYTES
-            && self.mac(container).verify_truncated_left(&mark).is_ok()
+            && tag.len() == MAC_BYTES
+            && self.mac(container).verify_truncated_left(&tag).is_ok()
     }
 
     fn mac(&self, container: &ContainerId) -> Hmac<Sha256> {

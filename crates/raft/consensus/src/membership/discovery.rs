@@ -24,7 +24,8 @@ use tonic::Status;
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A member or leader is probed after this much silence. A needless probe costs one small call.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
-/// Covers name resolution and a TLS handshake over a slow link. Peers are probed independently, so a slow one delays no other.
+/// Timeout of a probe, including name resolution and a TLS handshake over a slow link. Peers are probed
+/// concurrently, so a slow peer does not delay the others.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The state of probing.
@@ -32,7 +33,7 @@ pub(crate) struct Discovery {
     /// This node as it is configured.
     pub(super) configured: Node,
     sole_founder_delay: Duration,
-    /// The configured Raft addresses of the founders.
+    /// The configured Raft addresses of the founders (the initial members of the cluster).
     founders: Mutex<BTreeMap<u64, String>>,
     /// Members that have probed this node since it last probed them, with the Raft address that each announced.
     announced: Mutex<BTreeMap<u64, String>>,
@@ -44,9 +45,11 @@ pub(crate) struct Discovery {
 /// A peer's response to a probe.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
-    /// The peer's configured name and addresses, with the ID of its actual directory.
+    /// The peer's configured name and addresses, with the ID of the data directory that it is using.
     pub(super) node: Node,
     pub(super) has_log: bool,
+    /// Whether a committed membership has recorded the peer's directory ID, or the directory held a member's
+    /// data before it had an ID.
     pub(super) is_established: bool,
     /// The address at which the peer responded.
     pub(super) reached_at: String,
@@ -65,7 +68,7 @@ impl Discovery {
     }
 
     /// Starts the next probe round immediately.
-    pub(crate) fn probe_soon(&self) {
+    pub(crate) fn probe_now(&self) {
         self.wake.notify_one();
     }
 

@@ -174,7 +174,7 @@ impl Core {
             Ok(Some(Edit::new(members).set(id, node)))
         });
         added.await?;
-        self.discovery.probe_soon();
+        self.discovery.probe_now();
         self.wait_until_caught_up(id).await
     }
 

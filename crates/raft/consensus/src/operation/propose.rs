@@ -219,7 +219,7 @@ async fn forward(core: &Core, leader: LeaderId, commands: Vec<Bytes>) -> Result<
     let command = commands.next().unwrap_or_default();
     let expected = Some(wire::leadership(&leader));
     let mut request = Request::new(proto::ProposeRequest { command, expected, more: commands.collect() });
-    request.set_timeout(if buggify!(GivesUpEarly) {
+    request.set_timeout(if buggify!(ForwardTimesOut) {
         Duration::from_millis(1)
     } else {
         core.timing.call_timeout()

@@ -32,7 +32,7 @@ cases! {
 }
 
 fn open(directory: &Path) -> OwnedFd {
-    File::open(directory).expect("the socket should bind").into()
+    File::open(directory).expect("the directory should open").into()
 }
 
 impl Fixture {
