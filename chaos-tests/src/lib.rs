@@ -22,7 +22,7 @@
 //!   [`switch`] injects network faults.
 //! - [`history`] records client operations during faults and checks their consistency.
 //! - [`scenarios`] runs the scenarios for the README's claims; [`conformance`] runs the cases in
-//!   `/chaos-tests/conformance`; [`runbook`] runs the procedures in `/deploy/README.md`.
+//!   `/chaos-tests/conformance`; [`runbook`] runs the procedures in `/deploy/docs`.
 //! - [`image`] builds the test image; [`need`] checks prerequisites; [`report`] prints measurements;
 //!   [`terminal`] drives a pseudo-terminal.
 

@@ -36,7 +36,9 @@ pub fn for_containers() -> (String, Vec<(String, String)>) {
     (program, directories)
 }
 
-fn command(file: &DevFile, endpoint: &str) -> Command {
+/// Returns a Python command whose environment directs AWS clients to `endpoint`.
+#[must_use]
+pub fn command(file: &DevFile, endpoint: &str) -> Command {
     let mut command = Command::new(program());
     command
         .env("AWS_ENDPOINT_URL", endpoint)

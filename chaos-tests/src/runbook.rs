@@ -1,4 +1,4 @@
-//! Executes the runbooks in `/deploy/README.md` verbatim, as on the host of `master-1`.
+//! Executes the procedures in `/deploy/docs` verbatim, as on the host of `master-1`.
 
 use crate::command_timeout::CommandTimeout;
 use crate::master::Master;
@@ -7,7 +7,11 @@ use crate::{Installation, binary, command_line, processes};
 use std::net::TcpStream;
 use std::process::Command;
 
-const README: &str = include_str!("../../deploy/README.md");
+const PAGES: [&str; 3] = [
+    include_str!("../../deploy/docs/how-to/back-up.md"),
+    include_str!("../../deploy/docs/how-to/upgrade.md"),
+    include_str!("../../deploy/docs/runbooks/quorum-loss.md"),
+];
 
 /// Runs runbook commands, emulating systemd and the standard paths.
 #[derive(Debug)]
@@ -24,15 +28,17 @@ impl<'a> Operator<'a> {
         Self { installation, server: None }
     }
 
-    /// Runs the commands in the first code block after `title` and returns their output.
+    /// Runs the commands in the first code block of the section `title` and returns their output.
     ///
     /// # Panics
     ///
     /// Panics if the runbook does not exist or a command fails.
     pub fn follow(&mut self, title: &str) -> String {
-        let block = README.split_once(title).and_then(|(_, rest)| rest.split("```").nth(1));
-        let lines =
-            block.expect("the README should contain this runbook").lines().filter(|line| !line.is_empty());
+        let heading = format!("\n## {title}\n");
+        let section = PAGES.iter().find_map(|page| page.split_once(&heading)?.1.split("\n## ").next());
+        let block = section.and_then(|section| section.split("```").nth(1));
+        // The first line names the block's language.
+        let lines = block.expect("a page should contain this runbook").lines().skip(1);
         lines.map(|line| self.execute(line)).collect()
     }
 

@@ -93,7 +93,7 @@ async fn recovers_from_sole_survivor_without_stopping_tasks() {
     drop(third);
     // The data of master-3 is kept, so that it can reappear later.
     let mut operator = Operator::new(&installation);
-    assert!(operator.follow("**A majority is gone, one is left.**").contains("master-3"));
+    assert!(operator.follow("Recover from a surviving master").contains("master-3"));
 
     let tasks_after: Vec<String> =
         workload::steady(&first, "web", 2).await.iter().map(workload::id).collect();
@@ -145,9 +145,9 @@ async fn restores_old_backup_under_running_agents() {
     change_config(inst, |config| config + &backup);
     processes::kill_now(inst.master("master-1").pid);
     let mut operator = Operator::new(inst);
-    operator.follow("## Backups");
+    operator.follow("Create the backup key");
     let (kept, ended) = (run(inst), run(inst));
-    let dry_run = operator.follow("**Now, and for certain.**");
+    let dry_run = operator.follow("Create and verify a backup");
     let listed = json(inst, &["backup", "ls"]);
     let backup_name = listed["backups"][0]["name"].as_str().unwrap();
     assert!(dry_run.contains(&format!("{backup_name}, created by master-1")), "{dry_run}\n{listed}");
@@ -171,7 +171,7 @@ async fn restores_old_backup_under_running_agents() {
     let mut wrong_key = master_command(inst, &["restore", backup_name, "--dry-run"]);
     wrong_key.env("BARQUE_BACKUP_KEY", "open");
     assert!(run_failing(wrong_key).contains("encrypted with another key"));
-    operator.follow("**All are gone.**");
+    operator.follow("Restore from a backup");
     assert!(run_failing(master_command(inst, &["restore"])).contains("is not empty"));
 
     // The task is RUNNING in the backup, but the agent reports that it has stopped.

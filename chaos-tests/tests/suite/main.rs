@@ -39,4 +39,5 @@ mod scenarios;
 mod stories;
 mod surroundings;
 mod tls;
+mod tutorial;
 mod upgrade;

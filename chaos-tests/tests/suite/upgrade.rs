@@ -141,7 +141,7 @@ async fn rolling_upgrade(old: &Path) {
 
     // Upgrade everything by following the runbook.
     writer.take_acknowledged();
-    let output = Operator::new(inst).follow("**To another release.**");
+    let output = Operator::new(inst).follow("Upgrade the installation");
     assert_eq!(output.matches(&format!("{from} -> {to}, 1 tasks kept running")).count(), 3, "{output}");
     assert!(output.contains(&format!("all masters run release {to}")), "{output}");
     assert_eq!(api.status().await.unwrap().feature_level, *levels.end());
@@ -179,7 +179,7 @@ async fn finalize(installation: &Installation, old: &str, old_level: u32) {
         let add_error = failure(installation, &add);
         assert!(add_error.contains("require feature level 2, but the active level is 1"), "{add_error}");
     }
-    let output = Operator::new(installation).follow("**Back, or for good.**");
+    let output = Operator::new(installation).follow("Finalize the upgrade");
     assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
     text(installation, &add);
     let promote_error = failure(installation, &["master", "promote", "master-4"]);

@@ -35,7 +35,7 @@ pub(crate) struct DoctorOptions {
     output: Output,
 }
 
-/// Configuration file locations: the environment variable, and the default path from `deploy/README.md`.
+/// Configuration file locations: the environment variable, and the default path from the installation guide.
 const CONFIGURATIONS: [(&str, &str); 2] =
     [("BARQUE_AGENT_CONFIG", "/etc/barque/agent.toml"), ("BARQUE_SERVER_CONFIG", "/etc/barque/server.toml")];
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// Configuration directory that the runbook uses.
+/// Configuration directory that the installation guide uses.
 const CONFIG_DIR: &str = "/etc/barque";
 
 /// Keys, in any table of a master's or an agent's configuration, whose values are private files or directories.

@@ -29,7 +29,7 @@ pub(super) async fn check(host: &Host, configured: Option<(&Path, &AgentFile)>) 
     findings.push(host.time_sync());
     if config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent)) {
         let found = format!("{} is a copy of another agent's directory", config.data_dir.display());
-        let advice = "see \"Copied agents and lost directories\" in the runbook".to_owned();
+        let advice = "see deploy/docs/runbooks/agent-data-directory.md".to_owned();
         findings.push(Finding::failure("data_dir", found, advice));
     }
     if configured.is_some() {

@@ -6,6 +6,7 @@ pub mod docs;
 pub mod errors;
 pub mod files;
 pub mod manifest;
+pub mod markdown;
 pub mod purity;
 pub mod size;
 mod source_file;
@@ -25,8 +26,9 @@ pub use source_file::SourceFile;
 pub type Rule = fn(&SourceFile) -> Vec<Finding>;
 
 /// All single-file rules, with their names.
-pub const RULES: [(&str, Rule); 14] = [
+pub const RULES: [(&str, Rule); 15] = [
     ("size", size::check),
+    ("page-length", markdown::check_length),
     ("header", docs::check_header),
     ("unfinished", words::check_unfinished),
     ("trailing-space", words::check_trailing_space),
@@ -99,6 +101,7 @@ pub fn check_files(files: &[SourceFile]) -> Vec<Finding> {
     findings.extend(docs::check_map(files));
     findings.extend(files::check_reachable(files));
     findings.extend(deploy::check(files));
+    findings.extend(markdown::check_links(files));
     findings.extend(test_references::check(files));
     findings
 }

@@ -36,7 +36,7 @@
 //!
 //! **Not here**: user namespaces for an agent that is root (containers' root is the host's root, without most of its
 //! capabilities), control groups that systemd has delegated to a user, ranges of further ids (`newuidmap`), and a way
-//! out without root. `deploy/ISOLATION.md` describes how containers are confined.
+//! out without root. `deploy/docs/concepts/isolation.md` describes how containers are confined.
 //!
 //! Map: [`OciConfig`], [`OciRuntime`], [`probe`]; `host` what the runtime knows; `volumes` and `names` what containers have of each other; `shim` the process, `zygote` who forks it; `protocol` what the two say; `layout` what is on
 //! disk; `process` the kernel's side; `prepare` how a request is decided; `cdi` what comes with GPUs; `recovery` containers without a shim, `orphans` shims without a directory; `images` the clean-up; `access` files and ports of running containers.

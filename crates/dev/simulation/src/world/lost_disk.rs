@@ -129,7 +129,7 @@ impl World {
 
     /// Returns whether all other masters have applied a write requested after this one stopped, and therefore
     /// everything that it helped to commit. An earlier rollback can lose writes undetectably; see
-    /// `deploy/README.md`.
+    /// `deploy/docs/runbooks/master-disk-loss.md`.
     fn is_redundant(&self, master: u64, requested: &BTreeMap<Family, u32>) -> bool {
         let is_later = |(family, revision): &(Family, u32)| {
             requested.get(family).is_some_and(|before| revision > before)

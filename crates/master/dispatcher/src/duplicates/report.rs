@@ -15,7 +15,7 @@ pub(crate) fn report_rejected(inner: &Arc<Inner>, instance: InstanceId, origin: 
 /// Reports two agents that masters cannot distinguish.
 pub(crate) fn report_conflict(inner: &Arc<Inner>, instance: InstanceId) {
     let detail = "two agents keep replacing each other's session; shut down the cloned machine, then follow \
-                  \"Copied agents and lost directories\" in the runbook";
+                  deploy/docs/runbooks/agent-data-directory.md";
     report(inner, instance, detail);
 }
 
