@@ -44,7 +44,7 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
     rejection_for(None, &plain);
     let agent = file.agents[0].data_dir.join("identity.pem");
     let output = rejection_for(Some(&agent), &file.grpc[0]);
-    assert!(output.contains("it is for an operator"), "{output}");
+    assert!(output.contains("the caller must be an operator"), "{output}");
 
     check_expired_certificate_renewal(inst, task).await;
     check_master_join_token(inst).await;
