@@ -1,7 +1,7 @@
 //! The conformance suite, which checks the [`Runtime`](barque_runtime::Runtime) contract against every
 //! runtime.
 //!
-//! `cargo test -p barque-runtime --test conformance [-- FILTER]...` runs the cases whose `runtime/case` name
+//! `cargo test -p barque-runtime-conformance [-- FILTER]...` runs the cases whose `runtime/case` name
 //! contains every FILTER. It prints one summary line per runtime (`N passed, N failed, N skipped`) and the
 //! reason for every skip. A runtime that is unavailable on this host is skipped entirely, unless its
 //! requirement is listed in the comma-separated `BARQUE_REQUIRE` (`root`, `rootless`, `docker`, `cc`,
