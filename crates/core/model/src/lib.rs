@@ -21,6 +21,23 @@
 //!   [`status`].
 //! - Accounts and access: [`account_setting`], [`user`], [`revocation`], [`audit`].
 //! - Validation: [`limits`], [`error`] (invalid input), [`failure`] (partial failures).
+//!
+//! # Examples
+//! Build an ARN and parse it back. Like ECS, the parsers accept either a name or an ARN.
+//!
+//! ```
+//! use barque_model::{ClusterName, Scope};
+//!
+//! let scope = Scope { region: "us-east-1".into(), account: "123456789012".into() };
+//! let name = ClusterName::new("prod")?;
+//! let arn = scope.cluster(&name);
+//!
+//! assert_eq!(arn, "arn:aws:ecs:us-east-1:123456789012:cluster/prod");
+//! assert_eq!(scope.parse_cluster(Some(&arn))?, name);
+//! assert_eq!(scope.parse_cluster(Some("prod"))?, name);
+//! assert!(ClusterName::new("no spaces").is_err());
+//! # Ok::<(), barque_model::Invalid>(())
+//! ```
 #![no_std]
 #![warn(missing_docs)]
 

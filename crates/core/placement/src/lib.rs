@@ -30,6 +30,44 @@
 //!   feasible instances and `seed` for ties.
 //! - Indexed search: `search`, backed by `index`, `membership` and `order`.
 //! - Devices: [`devices`] such as GPUs, and [`fragmentation`] to keep them usable.
+//!
+//! # Examples
+//! Place three tasks of 512 MiB on an instance that has enough memory for two.
+//!
+//! ```
+//! use barque_model::task_definition::TaskDefinitionSpec;
+//! use barque_model::{ContainerDefinition, Family};
+//! use barque_placement::{Candidate, Request, View, place};
+//! # use barque_model::{ClusterName, ContainerInstance, InstanceId, InstanceStatus, Resources, Timestamp};
+//! # let instance = std::sync::Arc::new(ContainerInstance {
+//! #     id: InstanceId(1),
+//! #     cluster: ClusterName::new("default").unwrap(),
+//! #     name: "host-1".into(),
+//! #     status: InstanceStatus::Active,
+//! #     connected: true,
+//! #     connectivity_changed_at: Timestamp(0),
+//! #     registered: Resources { cpu_units: 1024, memory_mib: 1024 },
+//! #     reserved_ports: Vec::new(),
+//! #     devices: Vec::new(),
+//! #     attributes: Vec::new(),
+//! #     agent_version: String::new(),
+//! #     runtime_version: String::new(),
+//! #     registered_at: Timestamp(0),
+//! #     version: 1,
+//! #     tags: Vec::new(),
+//! # });
+//!
+//! let container = ContainerDefinition { memory_mib: Some(512), ..ContainerDefinition::default() };
+//! let spec = TaskDefinitionSpec::new(Family::new("web").unwrap(), vec![container]);
+//! let request = Request::new(&spec, "family:web", 3).unwrap();
+//!
+//! let mut view = View::new([Candidate::empty(instance)]);
+//! let seed = 7;
+//! let placement = place(&request, &mut view, seed);
+//!
+//! assert_eq!(placement.placed.len(), 2);
+//! assert_eq!(placement.unplaced.unwrap().count, 1);
+//! ```
 #![no_std]
 #![warn(missing_docs)]
 

@@ -54,6 +54,20 @@
 //! `expr` defines the syntax tree and its canonical text; `lexer`, `vocabulary` and `parser` build it; `eval`
 //! and `subject` evaluate it; `version`, `date` and `pattern` are the typed arguments; `error` reports parse
 //! errors.
+//!
+//! # Examples
+//! Keyword and symbolic operators parse to the same expression, and its canonical text round-trips.
+//!
+//! ```
+//! use barque_query::{parse, parse_canonical};
+//!
+//! let expr = parse("attribute:stack equals prod and runningTasksCount less_than 5")?;
+//!
+//! assert_eq!(expr, parse("attribute:stack == prod && runningTasksCount < 5")?);
+//! assert_eq!(parse_canonical(&expr.to_string())?, expr);
+//! assert!(parse("runningTasksCount < many").is_err());
+//! # Ok::<(), barque_query::ParseError>(())
+//! ```
 #![no_std]
 
 extern crate alloc;

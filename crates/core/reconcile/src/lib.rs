@@ -40,6 +40,27 @@
 //! - Other concerns: `rebalance`, `drain`, `close`, `cleanup`, and `message` for service event texts.
 //! - Support: [`view`] builds placement views, `view_cache` caches them, `workload` describes GPU demand, and
 //!   `wake` maps events to services.
+//!
+//! # Examples
+//! Plan a new service and apply the commands. The next plan is empty.
+//!
+//! ```
+//! use barque_reconcile::plan;
+//! use barque_state::builder::Builder;
+//!
+//! let mut cluster = Builder::new("default");
+//! let instance = cluster.instance(1, "us-east-1a", 2048, 4096);
+//! let web = cluster.definition("web", 256, 512, &[]);
+//! let service = cluster.service("site", &web, 2);
+//!
+//! let seed = 7;
+//! for command in plan(cluster.state(), &service, cluster.now(), seed).commands {
+//!     cluster.accept(command);
+//! }
+//!
+//! assert_eq!(cluster.state().assigned_to(instance).count(), 2);
+//! assert!(plan(cluster.state(), &service, cluster.now(), seed).is_empty());
+//! ```
 #![no_std]
 #![warn(missing_docs)]
 

@@ -31,6 +31,32 @@
 //! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
 //! - Support: [`health`] of tasks, the masters' [`clock`], [`Capture`] for snapshots, and [`builder`] for
 //!   test states.
+//!
+//! # Examples
+//! A request that is in the log twice takes effect once.
+//!
+//! ```
+//! use barque_model::{ClusterName, Timestamp};
+//! use barque_state::command::CreateCluster;
+//! use barque_state::{Command, Entry, RequestId, State};
+//!
+//! let name = ClusterName::new("prod").unwrap();
+//! let entry = Entry {
+//!     index: 1,
+//!     proposed_at: Timestamp(1_000),
+//!     request: RequestId(42),
+//!     principal: "admin".into(),
+//!     calls: Vec::new(),
+//!     command: Command::CreateCluster(CreateCluster { name, tags: Vec::new() }),
+//! };
+//!
+//! let mut state = State::default();
+//! let first = state.apply(&entry);
+//! assert!(first.outcome.is_ok() && !first.events.is_empty());
+//!
+//! let retry = state.apply(&Entry { index: 2, ..entry });
+//! assert!(retry.outcome.is_ok() && retry.events.is_empty());
+//! ```
 #![no_std]
 #![warn(missing_docs)]
 

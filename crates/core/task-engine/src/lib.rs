@@ -1,33 +1,54 @@
-//! The life of one task on its machine, as a pure step function.
+//! The lifecycle of one task on its host, as a pure state machine.
 //!
 //! ```text
-//! facts --observe--> TaskRun --step(now)--> actions + when to look again
-//!                       \--report()--> what the masters are told
+//! facts --observe--> TaskRun --step(now)--> actions + next wake-up time
+//!                       \--report()--> status report for the masters
 //! ```
 //!
-//! The agent keeps one [`TaskRun`] for each task. It carries out the actions of a [`Step`], tells the engine what became of
-//! them as [`Fact`]s, and steps again at the latest at `wake_at`. What of a run must survive the agent is its [`Progress`]:
-//! plain data. After a restart [`TaskRun::resume`] makes a run of it and [`TaskRun::adopt`] compares it with what the
-//! runtime has.
+//! The agent keeps one [`TaskRun`] per task. It executes the actions of a [`Step`], passes their results to the
+//! engine as [`Fact`]s, and steps again no later than `wake_at`. [`Progress`] is the part of a run that the agent
+//! persists. After a restart, [`TaskRun::resume`] rebuilds the run from it and [`TaskRun::adopt`] reconciles the
+//! run with the runtime's containers.
 //!
 //! ```text
-//! sandbox, pulls (all at once) -> create -> start (dependsOn) -> RUNNING
-//!      any failure -> Task failed to start \            / an essential container ends, or a stop is wanted
-//!                                           v          v
-//!            STOPPING: SIGTERM in reverse order, stop time-out, SIGKILL -> (DEPROVISIONING) -> STOPPED -> cleaned up
+//! sandbox, pulls (concurrent) -> create -> start (dependsOn) -> RUNNING
+//!    any failure -> Task failed to start \            / an essential container exits, or a stop is requested
+//!                                         v          v
+//!    STOPPING: SIGTERM in reverse order, stop timeout, SIGKILL -> (DEPROVISIONING) -> STOPPED -> cleaned up
 //! ```
 //!
 //! **Invariants**
-//! - No container is started twice: not by a second step, not by a second fact, not after a restart.
-//! - STOPPED is final, and status never moves back.
-//! - An action under way is not issued again; every action has a deadline, so a hanging runtime is reported.
-//! - A task is STOPPED only when none of its containers can be running. What cannot be killed stays STOPPING, and says why.
+//! - No container is started twice, despite repeated steps, duplicate facts or agent restarts.
+//! - STOPPED is final, and the status never regresses.
+//! - An action in flight is not issued again. Every action has a deadline, so a hanging runtime is reported.
+//! - A task is STOPPED only when none of its containers can be running. A task with a container that cannot be
+//!   killed stays STOPPING and reports the reason.
 //! - The same facts at the same times give the same steps.
 //!
-//! **Not here**: Docker, clocks, disks and the network (`barque-agent`); which tasks there should be (`barque-state`).
+//! **Not here**: Docker, clocks, disks and the network (`barque-agent`); the desired state (`barque-state`).
 //!
-//! Map: [`run`] the memory of one task, [`fact`] and [`action`] its two sides, `observe` and `adopt` what facts change,
-//! `step` what to do next with `graph`, `health`, `restart`, `stop` and `retry`, `report` what is told, [`settings`] the numbers.
+//! **Modules**
+//! - State, input and output: [`run`], [`settings`], [`fact`], [`action`], `report`.
+//! - Applying facts: `observe`, `adopt`.
+//! - Choosing actions: `step`, using `graph`, `health`, `restart`, `stop` and `retry`.
+//!
+//! # Examples
+//! A container is created once its sandbox and its image are ready.
+//!
+//! ```
+//! use barque_model::{ContainerDefinition, TaskId, Timestamp};
+//! use barque_task_engine::{Action, Fact, Settings, TaskRun};
+//!
+//! let web = ContainerDefinition { name: "web".into(), image: "nginx".into(), ..Default::default() };
+//! let mut run = TaskRun::new(TaskId(1), vec![web], Settings::default());
+//! let now = Timestamp(0);
+//! assert_eq!(run.step(now).actions, [Action::CreateSandbox, Action::Pull { image: "nginx".into() }]);
+//!
+//! run.observe(Fact::SandboxCreated, now);
+//! let image_digest = "sha256:4c0f".into();
+//! run.observe(Fact::Pulled { image: "nginx".into(), image_digest, is_from_registry: true }, now);
+//! assert_eq!(run.step(now).actions, [Action::Create { container: "web".into() }]);
+//! ```
 #![no_std]
 #![warn(missing_docs)]
 
