@@ -1,6 +1,6 @@
 //! A test installation: `barque dev` in a temporary directory.
 
-use crate::options::{CUSTOM_SCOPE, NOBODY, Options, Runtime};
+use crate::options::{CUSTOM_SCOPE, Options, Runtime, UNPRIVILEGED_ID};
 use crate::ports::PortBlock;
 use crate::processes::{self, Process};
 use crate::slots::Slot;
@@ -248,7 +248,8 @@ impl Installation {
 
     /// Returns the UID to run as, if it differs from the test's, and a binary path that this user can access.
     fn other_user(&self) -> Option<(u32, PathBuf)> {
-        (self.options.unprivileged && geteuid().is_root()).then(|| (NOBODY, self.dir.path().join("barque")))
+        (self.options.unprivileged && geteuid().is_root())
+            .then(|| (UNPRIVILEGED_ID, self.dir.path().join("barque")))
     }
 
     /// Returns the output of `barque dev`.

@@ -1,7 +1,7 @@
 //! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
 //! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python` and `programs`.
 
-use crate::options::{NOBODY, Runtime};
+use crate::options::{Runtime, UNPRIVILEGED_ID};
 use crate::report;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -30,7 +30,7 @@ pub fn user_namespaces() -> bool {
     require("userns", "unprivileged user namespaces are unavailable", || {
         let mut command = Command::new("unshare");
         if nix::unistd::geteuid().is_root() {
-            command.uid(NOBODY).gid(NOBODY);
+            command.uid(UNPRIVILEGED_ID).gid(UNPRIVILEGED_ID);
         }
         command.args(["--user", "--map-root-user", "--mount", "--net", "true"]).current_dir("/");
         command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success())

@@ -1,7 +1,7 @@
 //! Options of a test installation.
 
-/// UID of the unprivileged user `nobody`.
-pub const NOBODY: u32 = 65_534;
+/// The UID and GID of the conventional unprivileged account.
+pub const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// Non-default region and account, for installations that use a custom scope.
 pub const CUSTOM_SCOPE: [&str; 2] = ["eu-west-1", "123456789012"];

@@ -46,8 +46,8 @@ pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
     .await;
     let mut reference: Option<Vec<Entry>> = None;
     for master in masters {
-        let tell = async || read_from(master, after_index, &sentinel).await;
-        match (&reference, wait::until("a master streams its log", TIMEOUT, tell).await) {
+        let read_log = async || read_from(master, after_index, &sentinel).await;
+        match (&reference, wait::until("a master streams its log", TIMEOUT, read_log).await) {
             (Some(reference), Some(entries)) => {
                 assert!(*reference == entries, "two masters report different logs")
             }

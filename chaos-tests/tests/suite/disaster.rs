@@ -252,8 +252,8 @@ async fn backs_up_to_s3_and_requires_passphrase() {
     let mut master = Master::restart(inst, "master-1");
     wait_until_unlocked(inst, "first of all").await;
     let api = Api::first(inst);
-    let mut spec = workload::definition("guest", "keeper", &["say"]);
-    spec.containers[0].environment.insert("PASSWORD".into(), "planted-where-nobody-looks".into());
+    let mut spec = workload::definition("guest", "retained", &["say"]);
+    spec.containers[0].environment.insert("PASSWORD".into(), "planted-secret-marker".into());
     wait::until("the master serves requests", TIMEOUT, async || {
         let request = RegisterTaskDefinitionRequest { spec: Some(spec.clone()) };
         api.task_definitions().register_task_definition(request).await.map_err(|status| status.to_string())
@@ -300,7 +300,7 @@ async fn backs_up_to_s3_and_requires_passphrase() {
     let data_dir = inst.master("master-1").data_dir;
     let cluster_id = api.status().await.unwrap().cluster_id;
     assert!(contains_bytes(&data_dir, cluster_id.as_bytes()), "the search finds unencrypted data");
-    assert!(!contains_bytes(&data_dir, b"planted-where-nobody-looks"));
+    assert!(!contains_bytes(&data_dir, b"planted-secret-marker"));
     drop(master);
 
     fs::rename(&data_dir, inst.scratch_dir().join("lost")).unwrap();

@@ -151,8 +151,8 @@ async fn merges_logs_of_service_tasks() {
     assert_eq!(command_line::text(&installation, &["logs", &container]), "serving on 80\n");
     let pair = command_line::text(&installation, &["logs", &tasks[0], &tasks[1], "--tail", "1"]);
     assert_eq!(pair.lines().count(), 2, "{pair}");
-    let rejection = command_line::failure(&installation, &["logs", &format!("{}/nobody", tasks[0])]);
-    assert!(rejection.contains("has no container nobody; its containers are: main"), "{rejection}");
+    let rejection = command_line::failure(&installation, &["logs", &format!("{}/missing", tasks[0])]);
+    assert!(rejection.contains("has no container missing; its containers are: main"), "{rejection}");
 
     check_follow_adds_new_task(&installation, &api).await;
 }

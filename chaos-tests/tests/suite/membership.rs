@@ -107,8 +107,8 @@ async fn transfers_leadership_to_named_master() {
         assert_eq!(api::leader(&installation).await, *to);
         assert_replicates(&first, &first, &format!("term-{number}")).await;
     }
-    let error = command_line::failure(&installation, &["master", "lead", "nobody"]);
-    assert!(error.contains("nobody"), "{error}");
+    let error = command_line::failure(&installation, &["master", "lead", "missing"]);
+    assert!(error.contains("missing"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -116,8 +116,8 @@ async fn rejects_invalid_membership_changes() {
     let installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     let before = members(&installation);
     for arguments in [
-        &["master", "promote", "nobody"][..],
-        &["master", "rm", "nobody"],
+        &["master", "promote", "missing"][..],
+        &["master", "rm", "missing"],
         // The last master cannot be removed.
         &["master", "rm", "master-1"],
         // Names cannot be reused.

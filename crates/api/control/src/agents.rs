@@ -1,6 +1,6 @@
 //! RPCs that agents make on behalf of their own tasks.
 
-use barque_identity::{Caller as Shown, Peer};
+use barque_identity::{Caller as TlsCaller, Peer};
 use barque_model::{InstanceId, Invalid, Task, TaskId};
 use barque_operations::task_protection::protected_until;
 use barque_operations::{Caller, Consistency, Described, ErrorKind, OperationError};
@@ -84,7 +84,7 @@ impl Api {
 /// Checks that an authenticated caller is this instance's agent. Passes if the listener does not authenticate
 /// callers.
 fn check_agent_identity(extensions: &Extensions, instance: &str) -> Result<(), Status> {
-    if let Some(Shown::Authenticated(identity)) = extensions.get::<Peer>().map(|peer| &peer.caller)
+    if let Some(TlsCaller::Authenticated(identity)) = extensions.get::<Peer>().map(|peer| &peer.caller)
         && identity.name() != instance
     {
         return Err(Status::permission_denied(format!("{identity} is not the agent of instance {instance}")));

@@ -15,7 +15,7 @@ use std::str::FromStr as _;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use barque_identity::{Caller as Shown, Peer};
+use barque_identity::{Caller as TlsCaller, Peer};
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use futures::FutureExt as _;
@@ -85,7 +85,7 @@ pub(crate) async fn verify(
     let host = header(header::HOST.as_str()).unwrap_or_default().to_owned();
     let peer = parts.extensions.get::<Peer>();
     // Agents proxy their containers' requests over their own authenticated TLS connections.
-    let is_from_agent = peer.is_some_and(|peer| matches!(peer.caller, Shown::Authenticated(_)));
+    let is_from_agent = peer.is_some_and(|peer| matches!(peer.caller, TlsCaller::Authenticated(_)));
     let is_encrypted = is_from_agent || parts.extensions.get::<OverTls>().is_some();
     let is_tls = is_encrypted || header("x-forwarded-proto") == Some("https");
     let source = peer.and_then(|peer| peer.address).map(|address| address.ip());

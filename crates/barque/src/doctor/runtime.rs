@@ -111,7 +111,7 @@ fn firewall(status: io::Result<FirewallStatus>) -> Finding {
 /// is placed on this host.
 pub(super) fn security_groups() -> Finding {
     let about = "security groups";
-    match network::guards() {
+    match network::probe_security_groups() {
         Ok(()) => Finding::ok(about, "supported by the kernel"),
         Err(reason) => {
             let found = format!("{reason}: awsvpc tasks will not be placed on this host");

@@ -1,4 +1,4 @@
-//! What the log, snapshots and the agent protocol hold, as values of the model and back.
+//! Encodes and decodes Raft log entries and snapshots.
 //!
 //! ```text
 //! Command --encode_entry--> bytes in the Raft log --decode_entry--> Entry --State::apply-->
@@ -6,18 +6,18 @@
 //! ```
 //!
 //! **Invariants**
-//! - What encodes, decodes: no value of the model encodes to bytes that this crate refuses. Otherwise one accepted
-//!   call could halt every master.
-//! - What is not understood is an error and never passed over: an unknown command, word, message or field
-//!   ([`barque_model_codec::DecodeError::needs_upgrade`]). A master that met one in its log must stop: to skip it would be to diverge.
-//! - One value has one encoding, and bytes that were ever written keep their meaning (`tests/golden`).
-//! - No input panics.
+//! - Every encoded value can be decoded. Otherwise one accepted request could halt every master.
+//! - An unknown command, enum value, message or field is an error
+//!   ([`barque_model_codec::DecodeError::needs_upgrade`]). A master that finds one in its log must stop, because
+//!   skipping it would make its state diverge.
+//! - Each value has one encoding, and the meaning of persisted bytes never changes (`tests/golden`).
+//! - No input causes a panic.
 //!
-//! **Not here**: what commands do (`barque-state`), who may propose what and when, beyond the table of
+//! **Not here**: applying commands (`barque-state`); deciding which commands may be proposed, beyond the table in
 //! [`feature_level`]; checksums, compression and files (`barque-storage`).
 //!
-//! Map: [`entry`] and `command/` encode the log; [`snapshot`], `rejection` and `request` encode snapshots. The model types
-//! inside both are converted by `barque-model-codec`.
+//! **Modules**: [`entry`] and `command` encode the log; [`snapshot`], `rejection` and `request` encode snapshots.
+//! `barque-model-codec` converts the model types inside both.
 
 mod command;
 pub mod entry;

@@ -1,24 +1,26 @@
-//! Trees of files as tar archives: read and written below a root that nothing leads out of.
+//! Packs and unpacks file trees as tar archives, confined to a root directory.
 //!
 //! ```text
-//! files of a container --pack--> pieces of an archive ~~> unpack --> files of a person, and back
+//! container files --pack--> archive chunks ~~> unpack --> local files, and the reverse
 //! ```
 //!
-//! Containers change their files while others read and write them, and an archive may say anything. So no path is gone twice: the
-//! kernel resolves each below an open directory, and what was looked at is what is opened.
+//! Archives are untrusted, and a container can modify its files during a copy. To prevent time-of-check to
+//! time-of-use races, the kernel resolves each path once, beneath an open directory.
 //!
 //! **Invariants**
-//! - Whatever links and names there are: nothing outside of the root is read or written, and nothing that the kernel makes up as it is
-//!   asked (`/proc`, `/sys`), for whoever copies may have more rights than the container.
-//! - A file is replaced whole or not at all.
-//! - An archive that broke off is never taken for a whole one.
-//! - Whatever an archive says about a file before it comes, only so much of it gets into memory.
+//! - No link or name gives access to files outside the root or on kernel pseudo file systems (`/proc`, `/sys`),
+//!   because the copying process may have more privileges than the container.
+//! - Files are replaced atomically.
+//! - A truncated archive is always detected.
+//! - The memory used for the metadata of a tar entry is bounded.
 //!
-//! **Not here**: layers of images, which hide files of others (`barque-image`); hard links, which are packed as files of their own;
-//! extended attributes; sockets, which no archive knows.
+//! **Not here**: image layers and their whiteouts (`barque-image`); hard links, which are packed as separate files;
+//! extended attributes; sockets, which tar cannot represent.
 //!
-//! Map: [`path`] what is where, [`pack`](mod@pack) and [`unpack`](mod@unpack) the two ways, [`archive`] what travels between them,
-//! `entries` what is in one that anybody may have written, [`durable`] atomic replacement of a single file.
+//! **Modules**
+//! - [`pack`](mod@pack) and [`unpack`](mod@unpack) copy files, and [`archive`] streams the archive between them.
+//! - [`path`] resolves paths, `kernel` detects pseudo file systems, and `entries` parses untrusted archives.
+//! - [`durable`] replaces a single file atomically.
 
 pub mod archive;
 pub mod durable;

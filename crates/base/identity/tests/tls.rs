@@ -150,7 +150,7 @@ async fn accepts_only_valid_certificates_from_own_ca() {
         an agent: gRPC true, Raft false
         an operator whose certificate has expired: gRPC false, Raft false
         an operator of another installation: gRPC false, Raft false
-        somebody without TLS: gRPC false, Raft false
+        a client without TLS: gRPC false, Raft false
     "#]]
     .assert_eq(&table);
 }

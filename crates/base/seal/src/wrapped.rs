@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn unwraps_only_with_correct_secret() {
         let key = DataKey::generate();
-        for secret in ["short", "a phrase that is longer than anybody would guess"] {
+        for secret in ["short", "a passphrase that is far too long to be guessed"] {
             let wrapped = WrappedKey::new(&key, secret.as_bytes());
             assert_eq!(wrapped.open(secret.as_bytes()).as_ref(), Ok(&key));
             assert_eq!(wrapped.open(b"another"), Err(SealError::Unreadable));

@@ -24,8 +24,8 @@ pub struct Candidate {
     /// Number of tasks that are not STOPPED. `runningTasksCount` compares this, including pending tasks, so
     /// that a burst cannot exceed a limit that each task satisfies individually.
     pub task_count: u32,
-    /// Its tasks by group: all groups in a kept view, else at least those that the request asks for
-    /// ([`Request::required_groups`](crate::Request::required_groups)).
+    /// The instance's tasks by group. An indexed view has all groups; other views have at least
+    /// [`Request::required_groups`](crate::Request::required_groups).
     pub groups: BTreeMap<String, GroupCount>,
 }
 

@@ -1,23 +1,23 @@
-//! Turns AWS's published service models into the shapes the gateway speaks.
+//! Generates the gateway's request and response types from AWS's published service models.
 //!
 //! ```text
 //! service-2.json(.gz) --reduce--> crates/api/gateway/model/<service>.json --render--> .../service/<service>/shapes.rs
-//!   (botocore, not kept)            (facts only, committed)                         (committed, @generated)
+//!  (botocore, not kept)                 (committed)                                    (committed, generated)
 //! ```
 //!
 //! # Invariants
-//! - The reduced table carries facts only: names, types, members, limits, patterns, enumerations, errors. No sentence of
-//!   the model's documentation passes through [`reduce`], because its types have no place for one.
-//! - [`render`] is a function of the reduced table: the same table gives the same bytes, which a test compares with the
-//!   committed file.
-//! - Every operation of the service is named in the table with its declared errors; shapes are kept for served ones only.
+//! - The reduced table contains only names, types, members, limits, patterns, enumerations and errors. [`reduce`]
+//!   drops the model's documentation, for which the table has no field.
+//! - [`render`] is deterministic, and a test compares its output with the committed file.
+//! - The table lists every operation of the service with its declared errors, but has shapes only for the served
+//!   operations.
 //!
 //! # Not here
-//! How a request is checked against the table (`barque-gateway`, `validate`), and what an operation does.
+//! Request validation (`barque-gateway`, `validate`) and the implementation of operations.
 //!
-//! # Map
-//! [`services`] which services and operations are served, [`table`] the reduced table, [`reduce`] model to table,
-//! [`render`] table to Rust, [`name`] identifiers.
+//! # Modules
+//! [`services`] lists the served operations, [`table`] defines the reduced table, [`reduce`] builds it from a
+//! model, [`render`] generates Rust from it, and [`name`] converts identifiers.
 
 pub mod name;
 pub mod reduce;
@@ -39,7 +39,7 @@ pub enum Error {
     /// A file is not the JSON this step expects.
     #[error("{path}: {source}")]
     Json { path: PathBuf, source: serde_json::Error },
-    /// The model names something that it does not define, or an operation that Barque claims to serve is not in it.
+    /// The model references an undefined shape, or lacks an operation that Barque serves.
     #[error("the model of {service} lacks {what}")]
     Missing { service: &'static str, what: String },
     /// No service of this name is generated.
@@ -47,8 +47,8 @@ pub enum Error {
     UnknownService(String),
 }
 
-/// Writes the Rust of every service again from the committed tables. `root` is the workspace's root.
-/// Returns the files that changed.
+/// Regenerates the code of every service from the committed tables in the workspace at `root`. Returns the
+/// files that changed.
 pub fn render_all(root: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut changed = Vec::new();
     for service in SERVICES {
@@ -70,8 +70,8 @@ pub fn render_one(root: &Path, service: &'static Service) -> Result<String, Erro
     render::render(service, &table)
 }
 
-/// Reduces the published model at `model` (`service-2.json`, gzipped or not) to the committed table of service `name`.
-/// Only needed when AWS's model moves on, or when an operation is added to [`SERVICES`].
+/// Reduces the published model at `model` (`service-2.json`, optionally gzipped) to the committed table of
+/// service `name`. Needed only when AWS updates the model or an operation is added to [`SERVICES`].
 pub fn reduce_file(root: &Path, name: &str, model: &Path) -> Result<PathBuf, Error> {
     let service =
         SERVICES.iter().find(|s| s.name == name).ok_or_else(|| Error::UnknownService(name.to_owned()))?;

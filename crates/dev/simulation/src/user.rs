@@ -21,7 +21,7 @@ use crate::system;
 
 /// The cluster that all services run in.
 pub(crate) const CLUSTER: &str = "default";
-pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/somebody";
+pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/simulated";
 /// Each service's name, family and maximum desired count. Tasks of the last two need an instance of their
 /// own, because of a static port or `distinctInstance`, and their deployments need a spare one.
 const SERVICES: [(&str, &str, u64); 4] =

@@ -1,27 +1,34 @@
-//! The logic world: masters, agents and containers in one thread, in virtual time, with everything going wrong.
+//! Deterministic logic simulation: masters, agents and containers on one thread, in virtual time, under fault
+//! injection.
 //!
 //! ```text
-//! seed -> faults of this world, users, chance
-//!   log --> replicas of the state --> leader: reconcile, placement --> log
-//!              |                         ^ who is alive
-//!              '--> sessions <--> agents: fence, task-engine --> runtimes (the truth about containers)
-//! safety (faults) --> everything is mended --> within a minute all that is desired is so
+//! seed -> fault schedule, user requests and all randomness
+//!   log --> state replicas --> leader: reconcile, placement --> log
+//!            |                    ^ liveness
+//!            '--> sessions <--> agents: fence, task-engine --> runtimes (ground truth of containers)
+//! safety checks under faults --> all faults are repaired --> the system must converge within a minute
 //! ```
 //!
-//! Real are the state, placement, reconciliation, the life of tasks, what a session tells, what an agent follows, who counts
-//! as lost, what watchers are told, and the encoding of snapshots. Played are Raft (one log that a majority can write), the network, disks, clocks
-//! and containers.
+//! The simulation runs the production code for the state, placement, reconciliation, the task lifecycle,
+//! assignments, heartbeat timeouts, watches and snapshot encoding. It models Raft (as one log that a quorum can
+//! append to), the network, disks, clocks and containers.
 //!
 //! **Invariants**
-//! - A seed gives the same world, bit for bit, on every machine: [`Outcome::digest`] is a fold of all that happened.
-//! - What must hold is checked after every step, under its name ([`Violation::invariant`](barque_seed_runner::Violation::invariant)).
+//! - A seed reproduces a run bit for bit on every host, and [`Outcome::digest`] hashes everything that happened.
+//! - Invariants are checked after every step, and a violation is reported by name
+//!   ([`Violation::invariant`](barque_seed_runner::Violation::invariant)).
 //!
-//! **Not here**: Raft, gRPC and disks under faults (their own crates' tests, `chaos-tests`); real containers (`runtime`).
+//! **Not here**: Raft, gRPC and disks under faults (their own crates' tests, `chaos-tests`); real containers
+//! (`barque-runtime`).
 //!
-//! Map: `world` time and events, `fault` what may go wrong, `log` and `master` the control plane, `driver` its leader,
-//! `agent` and `machine` the other side, `ledger` what must hold of the log and `oracle` of machines, `guarantees` what users of services rely on,
-//! `user` and `watch` people. The defects that
-//! must be found here are in `chaos-tests/mutants`, and what the code does seldom, and here often, in `barque-buggify`.
+//! **Modules**
+//! - `world` drives time and events; `fault` schedules faults.
+//! - `log`, `master` and `driver` are the control plane; `agent` and `machine` are the instances.
+//! - `user` and `watch` generate requests.
+//! - `ledger`, `oracle` and `guarantees` check the invariants of the log, machines and services.
+//!
+//! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
+//! code paths frequent.
 
 mod agent;
 mod driver;

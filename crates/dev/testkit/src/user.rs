@@ -18,7 +18,7 @@ use barque_state::command::{
 };
 use barque_state::{Command, State};
 
-pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/somebody";
+pub(crate) const USER: &str = "arn:aws:iam::000000000000:user/simulated";
 
 /// Pairs of minimum healthy percent and maximum percent that users choose from.
 pub(crate) const CONFIGURATIONS: [(u32, u32); 6] =

@@ -89,11 +89,12 @@ impl Agent {
             tasks,
             last_contact: heard,
             log_positions: delivered,
-            metadata_endpoint: door,
+            metadata_endpoint,
         } = checkpoint.read()?;
         let restored = (naming::scope(&identity), LastContact::resume(heard), LogDeliveries::new(delivered));
         let endpoint_setup =
-            EndpointSetup::prepare(&config, &checkpoint, &door, runtime.metadata_listeners()).await?;
+            EndpointSetup::prepare(&config, &checkpoint, &metadata_endpoint, runtime.metadata_listeners())
+                .await?;
         let view = Arc::new(Mutex::new(SessionView { identity: identity.clone(), master: None }));
         let directions = endpoint_setup.as_ref().map(|endpoint_setup| Arc::clone(&endpoint_setup.directions));
         let hello = hello(&config, runtime.as_ref(), directions.as_deref());

@@ -37,7 +37,7 @@ const IDENTITY: &[u8] = b"identity";
 /// Key of the time of last contact with a master, in milliseconds of the boot clock.
 const LAST_CONTACT: &[u8] = b"heard";
 /// Key of the metadata endpoint's settings.
-const METADATA_ENDPOINT: &[u8] = b"door";
+const METADATA_ENDPOINT: &[u8] = b"door"; // vocabulary: a stored key
 const TASK_PREFIX: &[u8] = b"task/";
 /// Key prefix of log delivery positions, followed by the task and container.
 const LOG_PREFIX: &[u8] = b"log/";

@@ -1,7 +1,7 @@
 //! The task metadata endpoint, compatible with Amazon's agent. It serves metadata, resource usage and task
 //! role credentials.
 //!
-//! Each container has its own listener (`barque_runtime::Door`), so the listener identifies the caller and no
+//! Each container has its own listener, so the listener identifies the caller and no
 //! container can impersonate another. The path names the container only because Amazon's clients expect it
 //! to. In network mode `awsvpc` the containers of a task share a network namespace and therefore a listener,
 //! and in mode `host` all containers share the host's listener. In those modes the caller is identified by

@@ -1,31 +1,36 @@
-//! The agent of one container instance: keeps a session with a master, runs the tasks it is assigned, reports.
+//! The agent of one container instance: maintains a session with a master, runs the assigned tasks and reports
+//! their status.
 //!
 //! ```text
-//! masters <--session--> Session --orders--> Supervisor --> a worker per task --> Runtime
-//!                          ^                                     |
-//!                          '------------- Outbox <---- reports --'     Checkpoint: who we are, how far tasks are
+//! masters <--session--> Session --assignments--> Supervisor --> one worker per task --> Runtime
+//!                          ^                                          |
+//!                          '------------- Outbox <------ reports -----'    Checkpoint: identity, task progress
 //! ```
 //!
 //! **Invariants**
-//! - Nothing is started twice: not across restarts of the agent, a change of master, or the loss of the checkpoint. What runs
-//!   is found by the runtime's list, and what is found is not started.
-//! - No order older than one already followed is followed: per task and for the instance as a whole, across restarts.
-//! - A report is kept until a master has committed it. A task's end is on the disk before it is reported.
-//! - A copy of a data directory runs nothing (`origin`), and after a reboot no task resumes before a master has accepted the agent.
-//! - When the agent ends, however it ends, containers run on.
-//! - No globals: thousands of agents may run in one process.
+//! - No container is started twice, even after an agent restart, a change of master or the loss of the
+//!   checkpoint. The agent adopts the containers that the runtime lists.
+//! - An assignment older than one already applied is ignored, per task and per instance, across restarts.
+//! - A report is retained until a master has committed it. A task's exit is persisted before it is reported.
+//! - An agent on a copied data directory runs no tasks (`origin`). After a reboot, no task resumes until a master
+//!   has accepted the agent.
+//! - Containers keep running when the agent exits or crashes.
+//! - There is no global state, so thousands of agents can run in one process.
 //!
-//! **Not here**: the life of a task (`barque-task-engine`), what it takes to run a container (`barque-runtime`), what should
-//! run (`barque-state`, told by `barque-dispatcher`).
+//! **Not here**: the task lifecycle (`barque-task-engine`), running containers (`barque-runtime`), and the desired
+//! state (`barque-state`, sent by `barque-dispatcher`).
 //!
-//! Map: `agent` puts the parts together; `session` finds a master and speaks with it; `assignment` decides what to follow;
-//! `engine` carries it out; `outbox` queues status reports; `checkpoint` remembers; `stream` serves logs, images, ways into containers
-//! and what operators want of the machine; `introspection` answers on the machine itself, `endpoint` to the containers;
-//! `task_network` knows the other machines, `security_groups` what may reach tasks; `log_delivery` sends what containers write where it
-//! should go, `firelens` to a container of their task; `cleanup` clears away; `names` answers containers who ask for services; `usage` tells what they use;
-//! `machine`, `gpu` and `clock` ask the kernel; `policy` says what tasks may ask of the machine, `operator` what people may, `secret`
-//! what tasks get from it, `registry` who asks for their images; `binary` is what can come in the place of the agent;
-//! `config` and `error` are what a caller sees.
+//! **Modules**
+//! - Startup: `agent`, `config`, `error`, and `binary` for agent updates.
+//! - Communication with masters: `session`, `session_view`, `assignment`, `outbox`, `stream`, `usage`.
+//! - Tasks: `engine`, `checkpoint`, and `cleanup` for task and image garbage collection.
+//! - Task inputs: `secret`, `environment_file`, `registry`, `role`.
+//! - Networking: `task_network`, `security_groups`, and `names` for DNS service discovery.
+//! - Logs: `log_delivery`, `firelens`.
+//! - Local HTTP APIs: `endpoint` for task metadata, `introspection`, and `naming` for the names that they expose.
+//! - Host detection: `host`, `machine`, `gpu`, `clock`, `origin`.
+//! - Authorization: `policy` for tasks, `operator` for remote operators.
+//! - Testing: [`simulation`] exposes the pure logic to the simulator.
 
 mod agent;
 mod assignment;

@@ -33,7 +33,7 @@ pub use bridge::Bridge;
 
 pub use config::BridgeConfig;
 
-pub use filter::probe as guards;
+pub use filter::probe as probe_security_groups;
 pub(crate) use firewall::RuleGroup;
 pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};
 pub use lease::Leases;

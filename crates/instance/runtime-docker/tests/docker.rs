@@ -168,7 +168,7 @@ async fn containers_have_ecs_names_and_labels() {
     let directory = tempfile::tempdir().expect("directory");
     let config_for = |owner| config(Path::new(ENGINE_SOCKET), owner, directory.path());
     let runtime = DockerRuntime::connect(config_for("labels")).await.expect("connect");
-    let other_owner = DockerRuntime::connect(config_for("stranger")).await.expect("connect");
+    let other_owner = DockerRuntime::connect(config_for("outsider")).await.expect("connect");
     let Some(image) = sleeper_image(&runtime, "labels", directory.path()).await else { return };
     let task = TaskKey(format!("{:031x}a", std::process::id()));
     let spec = container(&task, &image);

@@ -1,45 +1,54 @@
-//! The `oci` runtime: containers with nothing but the kernel.
+//! The `oci` runtime, which runs containers without a daemon.
 //!
 //! ```text
-//! agent ── OciRuntime ──unix socket── shim (one per task, own session) ── first process of each container
-//!              │                        ├─ log files, exit records            (libcontainer)
-//!              └─ images, bridge        └─ port carrier (one per container that publishes ports)
+//! agent ── OciRuntime ──unix socket── shim (one per task, own session) ── init process of each container
+//!              │                        ├─ log files, exit records          (libcontainer)
+//!              └─ images, bridge        └─ port proxy (one per container that publishes ports)
 //! ```
 //!
 //! **Invariants**
-//! - A shim needs nobody: it keeps output, exit codes and ports while the agent is dead. The agent finds it again by
-//!   the records in the task's directory.
-//! - Every record on disk is there whole or not at all, and says who it speaks of by process id *and* start time.
-//! - The end of a container is recorded, then told to every agent that is connected, then synced to disk.
-//! - A container whose shim has died is killed and recorded with exit code -1: nobody reads its output, and nobody
-//!   can learn how it ends.
-//! - No interface, mount, address or layer is held by more than a directory that exists: whatever dies, the next start
-//!   or the next taker clears up.
-//! - Who the agent is decides how tasks run: as root with root's means, else each in a user namespace. Nothing runs
-//!   another program of root to get around that.
+//! - A shim is independent of the agent: it keeps capturing output, recording exit codes and serving ports while
+//!   the agent is down. The agent reconnects using the records in the task's directory.
+//! - Records are written atomically, and identify a process by PID *and* start time.
+//! - A container's exit is recorded, then sent to every connected agent, then synced to disk.
+//! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit status
+//!   can no longer be collected.
+//! - Every interface, mount, address and layer is owned by a directory. After a crash, the next start or the next
+//!   allocation releases those whose directory is gone.
+//! - Tasks run with root privileges if the agent is root, and otherwise each in a user namespace. No setuid helper
+//!   is used.
 //!
-//! # Without root
+//! # Rootless mode
+//!
 //! ```text
-//! agent ──unix socket── shim: root in the task's user namespace, in the network of the host
-//!                         ├─ first processes: namespaces below the shim's
-//!                         └─ port carriers: sockets of the host, but in the task's network, where its bridge is
+//! agent ──unix socket── shim: root in the task's user namespace, in the host's network namespace
+//!                         ├─ init processes: namespaces nested in the shim's
+//!                         └─ port proxies: hold host sockets, but run in the task's network namespace
 //! ```
-//! - **Users**: the namespace has one user and one group, the agent's own. Files of an image all belong to it. A container
-//!   that is to run as `web` (1000) appears as 1000 and has the same files; further groups are left out. Programs that
-//!   change to another user inside fail, and so does `chown`.
-//! - **Limits** on CPU and memory are not enforced: control groups are root's. Processes are bounded for the containers of
-//!   a task together (`RLIMIT_NPROC` of the namespace), and no end is known to be for memory.
-//! - **Network**: published ports work, from 1024 on; `host` and `none` work. Behind the bridge there is no way out: not
-//!   to the world, to this machine or to another task.
-//! - **Privileged** containers are refused, and not advertised.
-//! - It needs user namespaces for plain users, and overlayfs, `/proc` and `/sys` in them (Linux 5.14): [`probe`] tries.
 //!
-//! **Not here**: user namespaces for an agent that is root (containers' root is the host's root, without most of its
-//! capabilities), control groups that systemd has delegated to a user, ranges of further ids (`newuidmap`), and a way
-//! out without root. `deploy/docs/concepts/isolation.md` describes how containers are confined.
+//! - **Users**: the namespace maps only the agent's user and group, which own all files of an image. A container
+//!   configured to run as `web` (1000) appears as 1000 and has the same files; supplementary groups are omitted.
+//!   Switching to another user inside the container fails, as does `chown`.
+//! - **Limits** on CPU and memory are not enforced, because cgroups require root. The process limit applies to all
+//!   containers of a task together (`RLIMIT_NPROC` of the namespace), and OOM kills are not detected.
+//! - **Network**: published ports from 1024 up work, as do the modes `host` and `none`. A container on the bridge
+//!   cannot connect to the internet, the host or another task.
+//! - **Privileged** containers are rejected, and the capability is not advertised.
+//! - The kernel must allow unprivileged user namespaces, with overlayfs, `/proc` and `/sys` mounts in them
+//!   (Linux 5.14). [`probe`] checks this.
 //!
-//! Map: [`OciConfig`], [`OciRuntime`], [`probe`]; `host` what the runtime knows; `volumes` and `names` what containers have of each other; `shim` the process, `zygote` who forks it; `protocol` what the two say; `layout` what is on
-//! disk; `process` the kernel's side; `prepare` how a request is decided; `cdi` what comes with GPUs; `recovery` containers without a shim, `orphans` shims without a directory; `images` the clean-up; `access` files and ports of running containers.
+//! **Not here**: user namespaces for an agent that is root (root in a container is the host's root, without most of
+//! its capabilities), cgroups delegated by systemd, subordinate ID ranges (`newuidmap`), and outbound networking in
+//! rootless mode. `deploy/ISOLATION.md` describes how containers are confined.
+//!
+//! **Modules**
+//! - Entry points: [`OciConfig`], [`OciRuntime`], [`probe`].
+//! - State: `host` in memory, `layout` and `logfile` on disk, `images` for image garbage collection.
+//! - Container setup: `prepare`, `volumes`, `names`, `etc_files`, and `cdi` for GPUs.
+//! - Shims: `shim` is the process, `zygote` forks it, and `client` calls it using `protocol`.
+//! - Running containers: `exec`, and `access` for files and ports.
+//! - Recovery: `recovery` for containers without a shim, `orphans` for shims without a directory.
+//! - System interfaces: `process`, `signal`, `descriptor`.
 
 mod cdi;
 

@@ -60,7 +60,7 @@ mod tests {
             image_id: String::new(),
             network: Network::None,
             ip: None,
-            cgroup: "/barque-test/of-nobody".to_owned(),
+            cgroup: "/barque-test/of-missing".to_owned(),
             volumes: Vec::new(),
             ports: Vec::new(),
             stop_signal: 0,

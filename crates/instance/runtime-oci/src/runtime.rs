@@ -131,7 +131,7 @@ impl Runtime for OciRuntime {
     fn capabilities(&self) -> Vec<String> {
         let mut capabilities = capability::common_capabilities(17..=41);
         let is_root = !is_rootless();
-        if is_root && !super::shim::guards_devices(&self.host.cgroups) {
+        if is_root && !super::shim::supports_device_filter(&self.host.cgroups) {
             // Device access could not be restricted.
             capabilities.retain(|name| *name != capability::barque("devices"));
         }

@@ -41,7 +41,7 @@ mod userns;
 mod volume;
 mod zygote;
 
-pub(crate) use device_filter::is_supported as guards_devices;
+pub(crate) use device_filter::is_supported as supports_device_filter;
 pub(crate) use dial::{DIAL, EXIT_REFUSED};
 pub(crate) use probe::PROBE;
 pub(crate) use zygote::ZYGOTE;
@@ -73,12 +73,14 @@ pub(crate) const TASK_DIR: &str = "--task-dir";
 /// The message that a shim sends to its parent once it is serving.
 const READY: &[u8] = b"ready";
 
-/// The whole life of a shim; `args` are those after the program's own name for this command: `--task-dir DIR`, or `--zygote TASKS_DIR` to fork many, or
-/// `--probe` to try whether one can live here without root, or `--dial` to connect to a port. The program must know this command by the same words when
-/// it is run again: without root, it is.
+/// Runs the shim command. `args` follow the subcommand's name: `--task-dir DIR` runs one shim, `--zygote
+/// TASKS_DIR` forks shims on request, `--probe` checks rootless support, and `--dial` connects to a port.
 ///
-/// Must be called before the process has any other thread. Returns as soon as the shim serves (exit code 0) or has
-/// failed (1, the reason on standard error); the shim itself goes on in a session of its own.
+/// The binary must accept the same subcommand when it is re-executed, which happens in rootless mode. Call this
+/// before the process starts any other thread.
+///
+/// Returns exit code 0 once the shim is serving in its own session, or 1 after printing the error to standard
+/// error.
 pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut args: Vec<OsString> = args.into_iter().collect();
     if let [flag, dial_args @ ..] = args.as_slice()

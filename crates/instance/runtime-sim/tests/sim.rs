@@ -125,7 +125,7 @@ async fn external_kill_publishes_exit() {
 async fn lost_exits_appear_only_in_list() {
     let runtime = SimRuntime::new(config("i-1"));
     let mut events = runtime.events();
-    let (lost, reported) = (spec("lost", &["serve"]), spec("told", &["serve"]));
+    let (lost, reported) = (spec("lost", &["serve"]), spec("reported", &["serve"]));
     run(&runtime, &lost).await;
     run(&runtime, &reported).await;
     runtime.world().lose_events("i-1", true);

@@ -1,19 +1,19 @@
-//! Container runtimes: what it takes to run the containers of a task on this machine.
+//! The interface between the agent and container runtimes.
 //!
-//! [`Runtime`] is the one door. Three implementations stand behind it: `oci` (no daemon, one small shim process
-//! per task; as root, or without in user namespaces), `docker` (a Docker Engine) and `sim` (no containers at all: seeded timings and failures, for
-//! fleets of thousands and for tests). One conformance suite runs against all of them.
+//! [`Runtime`] has three implementations: `oci` (no daemon, one shim process per task; as root or rootless),
+//! `docker` (a Docker Engine) and `sim` (simulated containers with seeded timings and failures, for tests and
+//! large fleets). One conformance suite runs against all of them.
 //!
 //! **Invariants**
-//! - Every call is idempotent per identity: creating, starting or removing what already is so succeeds.
-//! - A container outlives the process that started it: after a restart [`Runtime::list`] finds it again, with its
-//!   exit code if it has ended meanwhile.
-//! - An exit is reported by [`RuntimeEvent::Exited`] at least once, and [`Runtime::list`] always tells the truth.
-//! - No call waits without a bound.
+//! - Every call is idempotent per ID: repeating a create, start or remove succeeds.
+//! - A container outlives the process that started it. After a restart, [`Runtime::list`] returns it, with its exit
+//!   code if it has exited in the meantime.
+//! - [`RuntimeEvent::Exited`] reports each exit at least once, and [`Runtime::list`] is authoritative.
+//! - No call blocks indefinitely.
 //!
-//! **Not here**: the implementations (`barque-runtime-oci`, `barque-runtime-docker`, `barque-runtime-sim`), the image store
-//! (`barque-image`), host networking and cgroups (`barque-host`), when to start or stop anything (`barque-task-engine`), what the control plane knows
-//! (`barque-agent`).
+//! **Not here**: the implementations (`barque-runtime-oci`, `barque-runtime-docker`, `barque-runtime-sim`), the
+//! image store (`barque-image`), host networking and cgroups (`barque-host`), deciding when to start or stop
+//! containers (`barque-task-engine`), and communication with the control plane (`barque-agent`).
 
 pub mod capability;
 mod disk;

@@ -84,6 +84,6 @@ async fn poll(replica: &Replica, source: &dyn AlarmSource) {
 /// alarm's state must be known before a deployment starts.
 fn guard_alarms(state: &State) -> BTreeSet<String> {
     let active = state.services().filter(|service| service.status == ServiceStatus::Active);
-    let guards = active.map(|service| &service.deployment_configuration.rollout.alarms);
-    guards.filter(|guard| guard.enable).flat_map(|guard| guard.names.iter().cloned()).collect()
+    let configurations = active.map(|service| &service.deployment_configuration.rollout.alarms);
+    configurations.filter(|alarms| alarms.enable).flat_map(|alarms| alarms.names.iter().cloned()).collect()
 }

@@ -5,7 +5,7 @@ use crate::error::OperationError;
 use crate::task::TaskView;
 use crate::{Consistency, Operations, resolve};
 use barque_model::{Resources, ServiceName, TaskId};
-use barque_proto::agent::v1::TaskUsage as Told;
+use barque_proto::agent::v1::TaskUsage as ReportedUsage;
 use barque_reconcile::{Reservation, reservation};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ pub struct ResourceUsage {
 }
 
 impl ResourceUsage {
-    fn from_report(report: &Told) -> Self {
+    fn from_report(report: &ReportedUsage) -> Self {
         let mut used = Self::default();
         for container in &report.containers {
             used.cpu_units += u64::from(container.cpu_thousandths) * UNITS_PER_CPU / 1000;

@@ -2,8 +2,8 @@
 
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::{ContainerExecRequest, InputEnd, StreamFrame};
-use barque_proto::control::v1::exec_request::Message as Said;
-use barque_proto::control::v1::exec_response::Message as Answer;
+use barque_proto::control::v1::exec_request::Message as ClientMessage;
+use barque_proto::control::v1::exec_response::Message as Reply;
 use barque_proto::control::v1::{ExecOpen, ExecRequest, ExecResponse};
 use futures::StreamExt;
 use tokio::sync::mpsc;
@@ -19,7 +19,7 @@ pub(crate) async fn open(api: &Api, request: Request<Streaming<ExecRequest>>) ->
     let permit = api.admit_stream()?;
     let caller = api.caller().clone();
     let mut inbound = request.into_inner();
-    let Some(Said::Open(open_message)) = first_message(&mut inbound).await?.message else {
+    let Some(ClientMessage::Open(open_message)) = first_message(&mut inbound).await?.message else {
         return Err(invalid("the first message must be `open`"));
     };
     let ExecOpen { cluster, task, container, command, tty, columns, rows } = open_message;
@@ -41,8 +41,8 @@ async fn next(state: State) -> Option<(Result<ExecResponse, Status>, State)> {
     let mut duplex = state?;
     let respond = |message| Ok(ExecResponse { message: Some(message) });
     match duplex.next().await {
-        Ok(Frame::Output(output)) => Some((respond(Answer::Output(output)), Some(duplex))),
-        Ok(Frame::End(end)) => Some((respond(Answer::End(end)), None)),
+        Ok(Frame::Output(output)) => Some((respond(Reply::Output(output)), Some(duplex))),
+        Ok(Frame::End(end)) => Some((respond(Reply::End(end)), None)),
         Ok(_) => Some((Err(unexpected_frame()), None)),
         Err(error) => Some((Err(error), None)),
     }
@@ -57,17 +57,17 @@ async fn forward(
     let mut ended = false;
     while let Some(ExecRequest { message }) = inbound.message().await? {
         let sent = match message {
-            Some(Said::Input(_) | Said::InputEnd(_)) if ended => {
+            Some(ClientMessage::Input(_) | ClientMessage::InputEnd(_)) if ended => {
                 return Err(invalid("received input after the end of input"));
             }
-            Some(Said::Input(input)) => send_input(&to_agent, input).await,
-            Some(Said::InputEnd(end)) => {
+            Some(ClientMessage::Input(input)) => send_input(&to_agent, input).await,
+            Some(ClientMessage::InputEnd(end)) => {
                 ended = true;
                 to_agent.send(frame(Frame::InputEnd(end))).await.is_ok()
             }
-            Some(Said::Resize(resize)) => to_agent.send(frame(Frame::Resize(resize))).await.is_ok(),
-            Some(Said::Signal(signal)) => to_agent.send(frame(Frame::Signal(signal))).await.is_ok(),
-            Some(Said::Open(_)) => return Err(invalid("`open` is only valid as the first message")),
+            Some(ClientMessage::Resize(resize)) => to_agent.send(frame(Frame::Resize(resize))).await.is_ok(),
+            Some(ClientMessage::Signal(signal)) => to_agent.send(frame(Frame::Signal(signal))).await.is_ok(),
+            Some(ClientMessage::Open(_)) => return Err(invalid("`open` is only valid as the first message")),
             None => return Err(invalid("unknown message type; the client may be newer than this master")),
         };
         if !sent {

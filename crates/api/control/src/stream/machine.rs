@@ -8,7 +8,7 @@ use barque_operations::{Consistency, ErrorKind, OperationError};
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::control::v1::run_command_response::Message as Answer;
+use barque_proto::control::v1::run_command_response::Message as Reply;
 use barque_proto::control::v1::{
     RunCommandRequest, RunCommandResponse, UpdateAgentRequest, UpdateAgentResponse,
 };
@@ -69,8 +69,8 @@ async fn next(state: State) -> Option<(Result<RunCommandResponse, Status>, State
     let (mut agent, permit) = state?;
     let respond = |message| Ok(RunCommandResponse { message: Some(message) });
     match agent.from_agent.recv().await.map(|frame| frame.frame) {
-        Some(Some(Frame::Output(output))) => Some((respond(Answer::Output(output)), Some((agent, permit)))),
-        Some(Some(Frame::End(end))) => Some((respond(Answer::End(end)), None)),
+        Some(Some(Frame::Output(output))) => Some((respond(Reply::Output(output)), Some((agent, permit)))),
+        Some(Some(Frame::End(end))) => Some((respond(Reply::End(end)), None)),
         None => Some((Err(connection_lost()), None)),
         Some(_) => Some((Err(unexpected_frame()), None)),
     }

@@ -2,7 +2,7 @@
 
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::{InputEnd, PortForwardRequest, StreamFrame};
-use barque_proto::control::v1::connect_port_response::Message as Answer;
+use barque_proto::control::v1::connect_port_response::Message as Reply;
 use barque_proto::control::v1::{ConnectPortRequest, ConnectPortResponse};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -40,8 +40,8 @@ type State = Option<Duplex>;
 async fn next(state: State) -> Option<(Result<ConnectPortResponse, Status>, State)> {
     let mut duplex = state?;
     let message = match duplex.next().await {
-        Ok(Frame::Output(output)) => Ok(Answer::Output(output.data)),
-        Ok(Frame::OutputEnd(end)) => Ok(Answer::OutputEnd(end)),
+        Ok(Frame::Output(output)) => Ok(Reply::Output(output.data)),
+        Ok(Frame::OutputEnd(end)) => Ok(Reply::OutputEnd(end)),
         Ok(Frame::End(end)) if end.error.is_empty() => return None,
         Ok(Frame::End(end)) => Err(agent_error(end)),
         Ok(_) => Err(unexpected_frame()),

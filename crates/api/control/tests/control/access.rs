@@ -8,7 +8,7 @@ use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{CertificateAuthority, Clients, Identity, Role, Security};
 use barque_operations::Caller;
 use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::exec_request::Message as Say;
+use barque_proto::control::v1::exec_request::Message as ClientMessage;
 use barque_proto::control::v1::identities_client::IdentitiesClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::users_client::UsersClient;
@@ -120,7 +120,7 @@ async fn revokes_and_lists_identities() {
     assert_eq!(revoke("agent/machine-1").await.unwrap(), format!("agent/{INSTANCE}"));
     expect!["m1 is one of the masters: take it out first, with `barque master remove`."]
         .assert_eq(&revoke("master/m1").await.unwrap_err());
-    expect!["'ann' is nobody: write operator/NAME, agent/ID or master/NAME"]
+    expect!["invalid identity 'ann': expected operator/NAME, agent/ID or master/NAME"]
         .assert_eq(&revoke("ann").await.unwrap_err());
     let listed =
         identities.list_revocations(ListRevocationsRequest { stale: false }).await.unwrap().into_inner();
@@ -145,10 +145,10 @@ async fn stream_ends_when_permission_is_revoked() {
     assert!(next(&mut lines).await.unwrap().is_some());
     let open = ExecOpen { task: task.id, command: vec!["echo".into()], ..Default::default() };
     let (sender, receiver) = tokio::sync::mpsc::channel(4);
-    sender.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
+    sender.send(ExecRequest { message: Some(ClientMessage::Open(open)) }).await.unwrap();
     let responses = ann.exec(tokio_stream::wrappers::ReceiverStream::new(receiver)).await;
     let mut responses = responses.unwrap().into_inner();
-    sender.send(ExecRequest { message: Some(Say::Input("hello".into())) }).await.unwrap();
+    sender.send(ExecRequest { message: Some(ClientMessage::Input("hello".into())) }).await.unwrap();
     assert!(next(&mut responses).await.unwrap().is_some());
 
     world.operations.change_user_policies(&caller, "ann", &[], &["logs".into()]).await.unwrap();

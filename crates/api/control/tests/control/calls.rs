@@ -353,7 +353,7 @@ async fn security_groups_resolve_by_name() {
     assert_eq!(peers, ["10.0.0.0/8", &*listed[2].id, "0.0.0.0/0"]);
 
     assert_eq!(
-        error_of(groups.change_security_group_rules(change(&["nobody"], &[])).await).0,
+        error_of(groups.change_security_group_rules(change(&["missing"], &[])).await).0,
         Code::InvalidArgument
     );
     assert_eq!(

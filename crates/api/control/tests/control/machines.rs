@@ -2,7 +2,7 @@
 
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action;
-use barque_proto::control::v1::run_command_response::Message as Answer;
+use barque_proto::control::v1::run_command_response::Message as Reply;
 use barque_proto::control::v1::*;
 use bytes::Bytes;
 use tonic::{Code, Status};
@@ -16,8 +16,8 @@ async fn run(world: &World, command: MachineCommand) -> Result<(String, i32), St
     let mut output = Vec::new();
     while let Some(response) = next(&mut responses).await? {
         match response.message.unwrap() {
-            Answer::Output(chunk) => output.extend(chunk.data),
-            Answer::End(end) => return Ok((String::from_utf8(output).unwrap(), end.exit_code)),
+            Reply::Output(chunk) => output.extend(chunk.data),
+            Reply::End(end) => return Ok((String::from_utf8(output).unwrap(), end.exit_code)),
         }
     }
     panic!("stream ended without a final frame");

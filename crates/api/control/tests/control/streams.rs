@@ -4,8 +4,8 @@ use barque_control::STREAMS_MAX;
 use barque_model::InstanceId;
 use barque_proto::agent::v1::{InputEnd, Resize};
 use barque_proto::control::v1::connect_port_response::Message as FromPort;
-use barque_proto::control::v1::exec_request::Message as Say;
-use barque_proto::control::v1::exec_response::Message as Answer;
+use barque_proto::control::v1::exec_request::Message as ClientMessage;
+use barque_proto::control::v1::exec_response::Message as Reply;
 use barque_proto::control::v1::watches_client::WatchesClient;
 use barque_proto::control::v1::*;
 use bytes::Bytes;
@@ -75,21 +75,21 @@ async fn exec(
     world: &World,
     task: &TaskView,
     command: &[&str],
-    inputs: Vec<Say>,
+    inputs: Vec<ClientMessage>,
 ) -> Result<(Vec<u8>, i32), Status> {
     let open = ExecOpen {
         task: task.arn.clone(),
         command: command.iter().map(|word| (*word).to_owned()).collect(),
         ..Default::default()
     };
-    let inputs = std::iter::once(Say::Open(open)).chain(inputs);
+    let inputs = std::iter::once(ClientMessage::Open(open)).chain(inputs);
     let inputs: Vec<ExecRequest> = inputs.map(|input| ExecRequest { message: Some(input) }).collect();
     let mut responses = world.tasks().exec(tokio_stream::iter(inputs)).await?.into_inner();
     let mut output = Vec::new();
     while let Some(response) = next(&mut responses).await? {
         match response.message.unwrap() {
-            Answer::Output(chunk) => output.extend(chunk.data),
-            Answer::End(end) => {
+            Reply::Output(chunk) => output.extend(chunk.data),
+            Reply::End(end) => {
                 assert_eq!(next(&mut responses).await?, None, "no message follows the final frame");
                 return Ok((output, end.exit_code));
             }
@@ -104,10 +104,10 @@ async fn exec_relays_input_and_output() {
     let task = world.task().await;
     let large = Bytes::from(vec![b'x'; 700_000]);
     let inputs = vec![
-        Say::Input(Bytes::from_static(b"hello ")),
-        Say::Resize(Resize { columns: 80, rows: 24 }),
-        Say::Input(large.clone()),
-        Say::InputEnd(InputEnd {}),
+        ClientMessage::Input(Bytes::from_static(b"hello ")),
+        ClientMessage::Resize(Resize { columns: 80, rows: 24 }),
+        ClientMessage::Input(large.clone()),
+        ClientMessage::InputEnd(InputEnd {}),
     ];
     let (output, exit_code) = exec(&world, &task, &["echo"], inputs).await.unwrap();
     assert_eq!(exit_code, 0);
@@ -119,7 +119,7 @@ async fn exec_relays_input_and_output() {
 async fn closing_request_stream_ends_input() {
     let world = World::start().await;
     let task = world.task().await;
-    let inputs = vec![Say::Input(Bytes::from_static(b"bye"))];
+    let inputs = vec![ClientMessage::Input(Bytes::from_static(b"bye"))];
     assert_eq!(exec(&world, &task, &["echo"], inputs).await.unwrap(), (b"bye".to_vec(), 0));
 }
 
@@ -133,9 +133,9 @@ async fn exec_ends_while_input_is_open() {
         command: vec!["count".into(), "a".into(), "b".into()],
         ..Default::default()
     };
-    sender.send(ExecRequest { message: Some(Say::Open(open)) }).await.unwrap();
+    sender.send(ExecRequest { message: Some(ClientMessage::Open(open)) }).await.unwrap();
     let mut responses = world.tasks().exec(ReceiverStream::new(inputs)).await.unwrap().into_inner();
-    let Some(Answer::End(end)) = next(&mut responses).await.unwrap().unwrap().message else {
+    let Some(Reply::End(end)) = next(&mut responses).await.unwrap().unwrap().message else {
         panic!("expected a final frame")
     };
     assert_eq!(end.exit_code, 2);
@@ -147,7 +147,7 @@ async fn exec_ends_while_input_is_open() {
 async fn signals_reach_the_command() {
     let world = World::start().await;
     let task = world.task().await;
-    assert_eq!(exec(&world, &task, &["echo"], vec![Say::Signal(15)]).await.unwrap().1, 143);
+    assert_eq!(exec(&world, &task, &["echo"], vec![ClientMessage::Signal(15)]).await.unwrap().1, 143);
 }
 
 #[tokio::test]
@@ -157,11 +157,12 @@ async fn rejects_exec_protocol_violations() {
     let code = |response: Result<_, Status>| response.unwrap_err().code();
     assert_eq!(code(exec(&world, &task, &["vanish"], vec![]).await), Code::Unavailable);
     assert_eq!(code(exec(&world, &task, &[], vec![]).await), Code::InvalidArgument);
-    let input_after_end = vec![Say::InputEnd(InputEnd {}), Say::Input(Bytes::from_static(b"more"))];
+    let input_after_end =
+        vec![ClientMessage::InputEnd(InputEnd {}), ClientMessage::Input(Bytes::from_static(b"more"))];
     // The echo exits when its input ends, so either its exit or the rejection may arrive first. It must not
     // panic or hang.
     let _ = exec(&world, &task, &["echo"], input_after_end).await;
-    let not_open = ExecRequest { message: Some(Say::Signal(1)) };
+    let not_open = ExecRequest { message: Some(ClientMessage::Signal(1)) };
     let error = world.tasks().exec(tokio_stream::iter([not_open])).await;
     assert_eq!(error.unwrap_err().code(), Code::InvalidArgument);
     let error = world.tasks().exec(tokio_stream::iter([])).await;

@@ -57,7 +57,7 @@ async fn master_with_leader_is_serving() {
         let mut changes = health.watch(check_request(service)).await.unwrap().into_inner();
         assert_eq!(next(&mut changes).await.unwrap().unwrap().status(), ServingStatus::Serving);
     }
-    assert_eq!(health.check(check_request("nobody")).await.unwrap_err().code(), Code::NotFound);
-    let mut unknown = health.watch(check_request("nobody")).await.unwrap().into_inner();
+    assert_eq!(health.check(check_request("missing")).await.unwrap_err().code(), Code::NotFound);
+    let mut unknown = health.watch(check_request("missing")).await.unwrap().into_inner();
     assert_eq!(next(&mut unknown).await.unwrap().unwrap().status(), ServingStatus::ServiceUnknown);
 }

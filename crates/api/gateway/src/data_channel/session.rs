@@ -6,7 +6,7 @@ use std::time::Duration;
 use barque_identity::{CallerPermit, ConnectionSlot};
 use barque_operations::access::{Attempt, Requester};
 use barque_operations::{Caller, Consistency, Operations};
-use barque_proto::agent::v1::stream_frame::Frame as Said;
+use barque_proto::agent::v1::stream_frame::Frame as AgentFrame;
 use barque_proto::agent::v1::{ContainerExecRequest, Resize, StreamFrame};
 use barque_streams::AgentStream;
 use futures::StreamExt as _;
@@ -267,24 +267,24 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             agent_frame = from_agent.recv(), if ended.is_none() && client.delivery.has_capacity() => {
                 idle_deadline = Instant::now() + IDLE_TIMEOUT;
                 match agent_frame.and_then(|agent_frame| agent_frame.frame) {
-                    Some(Said::Output(mut output)) => while !output.data.is_empty() {
+                    Some(AgentFrame::Output(mut output)) => while !output.data.is_empty() {
                         let chunk = output.data.split_to(output.data.len().min(OUTPUT_BYTES_MAX));
                         client.send(payload::OUTPUT, chunk).await?;
                     },
-                    Some(Said::End(end)) => {
+                    Some(AgentFrame::End(end)) => {
                         ended = Some(End { exit_code: Some(end.exit_code), message: end.error });
                     }
                     Some(
-                        Said::Open(_)
-                        | Said::Input(_)
-                        | Said::InputEnd(_)
-                        | Said::Resize(_)
-                        | Said::Signal(_)
-                        | Said::LogLine(_)
-                        | Said::ImageLoaded(_)
-                        | Said::File(_)
-                        | Said::Connected(_)
-                        | Said::OutputEnd(_),
+                        AgentFrame::Open(_)
+                        | AgentFrame::Input(_)
+                        | AgentFrame::InputEnd(_)
+                        | AgentFrame::Resize(_)
+                        | AgentFrame::Signal(_)
+                        | AgentFrame::LogLine(_)
+                        | AgentFrame::ImageLoaded(_)
+                        | AgentFrame::File(_)
+                        | AgentFrame::Connected(_)
+                        | AgentFrame::OutputEnd(_),
                     )
                     | None => ended = Some(End::with_message("The connection to the container was lost.")),
                 }
@@ -309,12 +309,12 @@ fn is_terminate(frame: &Frame) -> bool {
 }
 
 /// Converts a client frame to an agent frame, if it has an equivalent.
-fn input(frame: Frame) -> Option<Said> {
+fn input(frame: Frame) -> Option<AgentFrame> {
     match frame.payload_type {
-        payload::OUTPUT => Some(Said::Input(frame.payload)),
+        payload::OUTPUT => Some(AgentFrame::Input(frame.payload)),
         payload::SIZE => {
             let Size { cols: columns, rows } = serde_json::from_slice(&frame.payload).ok()?;
-            Some(Said::Resize(Resize { columns, rows }))
+            Some(AgentFrame::Resize(Resize { columns, rows }))
         }
         _ => None,
     }

@@ -1,8 +1,11 @@
 //! ECS, API version 2014-11-13.
 //!
-//! One file an operation in `operation/`: which fields it acts on, and decode > `barque-operations` > encode. What is
-//! common to documents of one noun is in [`decode`] (shapes to model) and [`encode`] (model to shapes). Adding an
-//! operation: list it in `barque-shapegen`, generate, add its file, its line in [`operation::table`] and its rule in [`access`].
+//! Each operation has a file in `operation/` that lists its supported fields, decodes the request, calls
+//! `barque-operations` and encodes the response. Conversions that operations share are in [`decode`] (shapes to
+//! model) and [`encode`] (model to shapes).
+//!
+//! To add an operation, list it in `barque-shapegen`, regenerate the shapes, and add its file, its entry in
+//! [`operation::table`] and its rule in [`access`].
 
 mod access;
 mod always_sent;

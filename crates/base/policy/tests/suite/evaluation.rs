@@ -123,7 +123,7 @@ fn multivalued_keys_support_for_all_and_for_any() {
 }
 
 proptest! {
-    /// Empty or absent policies must never mean everything (Nomad's CVE-2023-1296, 1299 and 1782 were of this kind).
+    /// An empty or absent policy must never grant access (see Nomad's CVE-2023-1296, 1299 and 1782).
     #[test]
     fn no_policy_allows_nothing(action in "[a-z]{1,5}:[A-Za-z]{1,20}", resource in "[ -~]{0,60}") {
         prop_assert_ne!(permissions(&[]).decide(&action, Some(&resource), &context(&[])), Allowed);

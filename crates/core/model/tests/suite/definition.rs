@@ -121,7 +121,7 @@ fn validates_volumes_and_mounts() {
             named with its tag: ecs.capability.docker-plugin.rexray/ebs.latest
             autoprovision of a task's own: refused: Invalid 'dockerVolumeConfiguration' of volume 'a': autoprovision is only for the scope 'shared'.
             EFS with IAM in the clear: refused: EFS IAM authorization requires TransitEncryption to be enabled.
-            at launch, for nobody: refused: Volumes [a] are not referenced by any of the containers.
+            at launch, not mounted: refused: Volumes [a] are not referenced by any of the containers.
             from another: barque.capability.volumes-from
             from itself: refused: Invalid 'volumesFrom' setting. Unknown container: 'main'.
             from each other: refused: Invalid 'volumesFrom' setting. Containers must not form a cycle.
@@ -144,7 +144,7 @@ fn validates_settings_against_network_mode() {
                     vec![PortMapping { container_port: 80, host_port: 81, ..PortMapping::default() }];
             }),
             ("links", |spec| spec.containers[0].links = vec!["side:db".into()]),
-            ("link to unknown container", |spec| spec.containers[0].links = vec!["nobody".into()]),
+            ("link to unknown container", |spec| spec.containers[0].links = vec!["missing".into()]),
             ("a range", |spec| {
                 let container_port_range = PortRange::parse("90-99");
                 spec.containers[0].port_mappings =
@@ -189,13 +189,13 @@ fn validates_settings_against_network_mode() {
             awsvpc with links: refused: Links are not supported when networkMode=awsvpc.
             awsvpc with another host port: refused: When networkMode=awsvpc, the host ports and container ports in port mappings must match.
             links: barque.capability.links
-            links to nobody: refused: Invalid 'links' setting. Unknown container: 'nobody'.
+            link to unknown container: refused: Invalid 'links' setting. Unknown container: 'missing'.
             a range: ecs.capability.container-port-range
             ranges that overlap: refused: container port is used multiple times in task
             one name twice: refused: port mapping name is already used: 'web'
             a host that is none: refused: Invalid 'extraHosts' setting for container 'main': 'here' is no address for 'db'.
             the host's kernel: refused: Invalid 'systemControls' setting for container 'main': net.core.somaxconn is not supported when networkMode=host.
-            everybody's kernel: refused: Invalid 'systemControls' setting for container 'main': kernel.panic belongs to no namespace of a container.
+            non-namespaced sysctl: refused: Invalid 'systemControls' setting for container 'main': kernel.panic belongs to no namespace of a container.
             a proxy in bridge mode: refused: APPMESH proxy configuration is only supported in networkMode=awsvpc.
         "#]],
     );

@@ -199,7 +199,7 @@ fn validates_container_dependencies() {
     check(
         &[
             ("start", |spec| spec.containers[0].depends_on = vec![dependency_on("side", Start)]),
-            ("nobody", |spec| spec.containers[0].depends_on = vec![dependency_on("nobody", Start)]),
+            ("missing", |spec| spec.containers[0].depends_on = vec![dependency_on("missing", Start)]),
             ("itself", |spec| spec.containers[0].depends_on = vec![dependency_on("main", Start)]),
             ("circle", |spec| {
                 spec.containers[0].depends_on = vec![dependency_on("side", Start)];
@@ -222,7 +222,7 @@ fn validates_container_dependencies() {
         ],
         expect![[r#"
             start: accepted
-            nobody: ClientException: Cannot depend on container nobody because it does not exist.
+            missing: ClientException: Cannot depend on container missing because it does not exist.
             itself: ClientException: Container dependencies must not form a cycle.
             circle: ClientException: Container dependencies must not form a cycle.
             end of an essential one: ClientException: A dependency container with SUCCESS or COMPLETE condition cannot be an essential container.

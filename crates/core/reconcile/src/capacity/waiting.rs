@@ -50,15 +50,15 @@ impl Batch<'_> {
 fn override_requirements(task: &Task) -> impl Iterator<Item = (&str, bool, &[ResourceRequirement])> {
     let has_env_files =
         |container_override: &'_ ContainerOverride| !container_override.environment_files.is_empty();
-    let wishes = task.overrides.containers.iter();
-    let wishes = wishes.map(move |container_override| {
+    let requests = task.overrides.containers.iter();
+    let requests = requests.map(move |container_override| {
         (
             container_override.name.as_str(),
             has_env_files(container_override),
             container_override.resource_requirements.as_slice(),
         )
     });
-    wishes.filter(|(_, has_files, devices)| *has_files || !devices.is_empty())
+    requests.filter(|(_, has_files, devices)| *has_files || !devices.is_empty())
 }
 
 /// Plans for the waiting tasks. Only one batch per instance group is placed per plan, because its placements

@@ -114,7 +114,7 @@ fn merges_container_reports_over_lifecycle() {
                 ..container(TaskStatus::Stopped)
             };
             let other = ContainerReport { exit_code: Some(0), reason: "Fine".into(), ..ended.clone() };
-            let stray = ContainerReport { name: "nobody".into(), ..ended.clone() };
+            let stray = ContainerReport { name: "missing".into(), ..ended.clone() };
             let mut output = String::new();
             for report in [running.clone(), restarted, ended, running, other, stray] {
                 world.accept(report_command(TaskReport {

@@ -85,8 +85,8 @@ fn rejects_duplicate_names_and_rules() {
                 change("back", &[rule], &[]),
                 change("back", &[rule], &[]),
                 change("front", &[], &[rule]),
-                change("back", &[from_group("nobody")], &[]),
-                change("nobody", &[rule], &[]),
+                change("back", &[from_group("missing")], &[]),
+                change("missing", &[rule], &[]),
                 delete("default"),
             ]
             .map(|command| apply_and_show(world, command))
@@ -103,8 +103,8 @@ fn rejects_duplicate_names_and_rules() {
               SecurityGroupChanged sg-09a46ff9baa276602
             rejected: The specified rule already exists: tcp 80 from sg-0538b8c566e9e4b38
             rejected: The specified rule does not exist in this security group: tcp 80 from sg-0538b8c566e9e4b38
-            rejected: Error retrieving security group information for [sg-01d3b7e9137dffe1e]: The security group 'sg-01d3b7e9137dffe1e' does not exist (ErrorCode: InvalidGroup.NotFound)
-            rejected: Error retrieving security group information for [sg-01d3b7e9137dffe1e]: The security group 'sg-01d3b7e9137dffe1e' does not exist (ErrorCode: InvalidGroup.NotFound)
+            rejected: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
+            rejected: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
             rejected: The security group 'default' cannot be deleted.
         "#]],
     );
@@ -125,7 +125,7 @@ fn restrictive_group_requires_filtering_instance() {
                 start(task_in_group(1, non_filtering, "back")),
                 start(task_in_group(1, filtering, "back")),
                 start(task_in_group(2, non_filtering, "default")),
-                start(task_in_group(3, filtering, "nobody")),
+                start(task_in_group(3, filtering, "missing")),
                 // Rejected: the instance that cannot filter would leave its task reachable.
                 change("default", &[], &[SecurityGroupRule::allow_all(Direction::Ingress)]),
             ];
@@ -137,7 +137,7 @@ fn restrictive_group_requires_filtering_instance() {
               TaskStarted 1
             task 2 PROVISIONING->RUNNING v1
               TaskStarted 2
-            refused 3: Error retrieving security group information for [sg-01d3b7e9137dffe1e]: The security group 'sg-01d3b7e9137dffe1e' does not exist (ErrorCode: InvalidGroup.NotFound)
+            refused 3: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
             rejected: Task 00000000000000000000000000000002 of the security group is on container instance 00000000000000000000000000000002, which cannot filter what reaches it.
         "#]],
     );
@@ -205,10 +205,10 @@ fn rejects_task_set_with_unknown_group() {
                     Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token: None }),
                 )
             };
-            [create_set("nobody"), create_set("default")].concat()
+            [create_set("missing"), create_set("default")].concat()
         },
         expect![[r#"
-            rejected: Error retrieving security group information for [sg-01d3b7e9137dffe1e]: The security group 'sg-01d3b7e9137dffe1e' does not exist (ErrorCode: InvalidGroup.NotFound)
+            rejected: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
             service default/site ACTIVE desired=0 v2
               ServiceUpdated default/site
         "#]],

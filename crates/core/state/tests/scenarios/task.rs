@@ -135,7 +135,7 @@ fn reports_each_task_rejection() {
             let distinct = |number| NewTask { distinct_instance: true, ..new_task(number, &job, i1) };
             let mut foreign = new_task(7, &job, i1);
             foreign.overrides.containers =
-                vec![ContainerOverride { name: "nobody".into(), ..ContainerOverride::default() }];
+                vec![ContainerOverride { name: "missing".into(), ..ContainerOverride::default() }];
             let tasks = vec![
                 new_task(existing.0, &job, i1),
                 new_task(2, &job, InstanceId(9)),
@@ -154,7 +154,7 @@ fn reports_each_task_rejection() {
             refused 3: The agent of container instance 00000000000000000000000000000002 is not connected.
             refused 4: Unable to describe task definition.
             refused 5: Container instance 00000000000000000000000000000001 already has a task of this group.
-            refused 7: Override for container named nobody is not a container in the TaskDefinition.
+            refused 7: Override for container named missing is not a container in the TaskDefinition.
               TaskStarted 6
         "#]],
     );
@@ -279,7 +279,7 @@ fn service_task_requires_accepting_deployment() {
                 ..new_task(number, &web, i1)
             };
             let tasks = vec![
-                service_task(1, "nobody", deployment),
+                service_task(1, "missing", deployment),
                 service_task(2, "site", barque_model::DeploymentId(5)),
                 NewTask { definition: job, ..service_task(3, "site", deployment) },
                 service_task(4, "site", deployment),

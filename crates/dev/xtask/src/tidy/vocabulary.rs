@@ -68,8 +68,8 @@ mod tests {
 
     #[test]
     fn finds_words_in_prose_identifiers_and_paths() {
-        // vocabulary: test input
         let (path, text) =
+            // vocabulary: test input
             ("src/door.rs", "// Nobody reads it.\nconst PATIENCE_MS: u8;\nstruct MetadataDoor;");
         assert_eq!(lines_with_findings(path, text), [0, 1, 2, 3]);
     }

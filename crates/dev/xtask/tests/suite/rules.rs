@@ -290,8 +290,8 @@ fn reports_orphan_files_and_unlisted_crates() {
     bad.push(SourceFile::new("crates/README.md", "| `model` |\n"));
     expect![[r#"
         crates/README.md: its map lacks `a`: add a line for the crate
-        crates/a/src/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
-        crates/a/src/b/orphan.rs: is compiled by nobody: add `mod orphan;` to its parent, or delete the file
+        crates/a/src/orphan.rs: is never compiled: add `mod orphan;` to its parent module, or delete the file
+        crates/a/src/b/orphan.rs: is never compiled: add `mod orphan;` to its parent module, or delete the file
     "#]]
     .assert_eq(&format_findings(&crate_findings(&bad)));
 }

@@ -42,15 +42,15 @@ mod tests {
 
     /// Evaluates a disk of `total_mib` as its free space changes: `!` is nearly full and `,` is low.
     fn classify(total_mib: u64, free_mib: &[u64]) -> String {
-        let judge = DiskThreshold { free_percent_min: 10 };
+        let threshold = DiskThreshold { free_percent_min: 10 };
         let mut full = None;
         let mut evaluate = |free: &u64| {
             let (free_bytes, total_bytes) = (free << 20, total_mib << 20);
             let disk = Disk { path: "/d".into(), free_bytes, total_bytes, has_images: true };
-            full = judge.find_full(std::slice::from_ref(&disk), full.as_deref());
+            full = threshold.find_full(std::slice::from_ref(&disk), full.as_deref());
             match full {
                 Some(_) => '!',
-                None if judge.is_low(&disk) => ',',
+                None if threshold.is_low(&disk) => ',',
                 None => '.',
             }
         };

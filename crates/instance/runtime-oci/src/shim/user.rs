@@ -132,9 +132,9 @@ mod tests {
     #[test]
     fn rejects_unknown_users_and_groups() {
         check(
-            &["nobody", "web:nogroup", "-1", "4294967295", "web:4294967296"],
+            &["missing", "web:nogroup", "-1", "4294967295", "web:4294967296"],
             expect![[r#"
-            "nobody" -> error: unable to find user nobody: no matching entries in the image's passwd file
+            "missing" -> error: unable to find user missing: no matching entries in the image's passwd file
             "web:nogroup" -> error: unable to find group nogroup: no matching entries in the image's group file
             "-1" -> error: unable to find user -1: no matching entries in the image's passwd file
             "4294967295" -> error: unable to find user 4294967295: no matching entries in the image's passwd file

@@ -100,7 +100,7 @@ async fn security_groups_apply_before_container_starts() {
     world.wait_for_line(&spec.id, "listening").await;
     let member = world.start_spec(&container(&member, "friend", &["trap"])).await.pid;
     let outsider = world.task(interface("10.200.2.6")).await;
-    let outsider = world.start_spec(&container(&outsider, "stranger", &["trap"])).await.pid;
+    let outsider = world.start_spec(&container(&outsider, "unrelated", &["trap"])).await.pid;
     assert_eq!(get_from(member, "10.200.2.4").unwrap(), "inside");
     get_from(outsider, "10.200.2.4").unwrap_err();
 
@@ -141,7 +141,7 @@ async fn awsvpc_containers_share_interface() {
 async fn disconnect_releases_task_address() {
     let mut world = World::new().await;
     let client = world.task(interface("10.200.1.4")).await;
-    let client = world.start_spec(&container(&client, "asker", &["trap"])).await.pid;
+    let client = world.start_spec(&container(&client, "client", &["trap"])).await.pid;
     for response in ["first", "second"] {
         let task = world.task(interface("10.200.1.5")).await;
         let spec = container(&task, "web", &["serve", "80", response]);
@@ -820,7 +820,7 @@ async fn failures_have_ecs_error_kinds() {
     let mut no_image = spec.clone();
     no_image.image = "absent:v1".into();
     let mut no_user = spec.clone();
-    no_user.user = "stranger".into();
+    no_user.user = "unknown-user".into();
     let mut no_program = spec.clone();
     no_program.entry_point = vec!["/bin/absent".into()];
     let mut bad_directory = spec.clone();
@@ -830,7 +830,7 @@ async fn failures_have_ecs_error_kinds() {
     let kind = RuntimeErrorKind::CannotCreateContainer;
     for (spec, words) in [
         (&no_image, "absent:v1"),
-        (&no_user, "stranger"),
+        (&no_user, "unknown-user"),
         (&bad_directory, "/proc/self/fd/7"),
         (&bad_name, "escape"),
     ] {

@@ -89,16 +89,21 @@ const UNDER_VERSION_2: &str = "BARQUE_TEST_UNDER_VERSION_2";
 
 /// Set for the subprocess that [`run_unprivileged`] runs.
 const AS_USER: &str = "BARQUE_TEST_AS_USER";
-/// The UID and GID of `nobody`.
-const NOBODY: u32 = 65_534;
+/// The UID and GID of the conventional unprivileged account.
+const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// Reruns the suite as an unprivileged user, in the same network namespace as the root tests. Returns `false`
 /// on failure.
 fn run_unprivileged() -> bool {
     let home = tempfile::tempdir().unwrap();
-    std::os::unix::fs::chown(home.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+    std::os::unix::fs::chown(home.path(), Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();
     rerun(AS_USER, |command| {
-        command.uid(NOBODY).gid(NOBODY).current_dir("/").env("HOME", home.path()).env("TMPDIR", home.path());
+        command
+            .uid(UNPRIVILEGED_ID)
+            .gid(UNPRIVILEGED_ID)
+            .current_dir("/")
+            .env("HOME", home.path())
+            .env("TMPDIR", home.path());
     })
 }
 

@@ -33,8 +33,8 @@ fn root() -> Caller {
     Caller { principal: "root".to_owned() }
 }
 
-fn attempt<'a>(asker: &'a Requester, rule: &'a Rule, input: &'a Value) -> Attempt<'a> {
-    Attempt { requester: asker, rule, vocabulary: &VOCABULARY, input }
+fn attempt<'a>(requester: &'a Requester, rule: &'a Rule, input: &'a Value) -> Attempt<'a> {
+    Attempt { requester, rule, vocabulary: &VOCABULARY, input }
 }
 
 /// Creates the user `ann` with a policy that consists of `statement`.

@@ -8,7 +8,7 @@ use barque_state::{Command, RequestId};
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
-use std::process::Command as Program;
+use std::process::Command as ProcessCommand;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -23,7 +23,7 @@ impl SmallDisk {
         let dir = TempDir::new().expect("a temporary directory");
         let size = format!("size={SIZE_MIB}m");
         let mount =
-            Program::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output();
+            ProcessCommand::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output();
         if mount.is_ok_and(|output| output.status.success()) {
             return Some(Self(dir));
         }
@@ -51,7 +51,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // The master may still write to it for a moment.
-        let _ = Program::new("umount").arg("-l").arg(self.0.path()).output();
+        let _ = ProcessCommand::new("umount").arg("-l").arg(self.0.path()).output();
     }
 }
 

@@ -8,7 +8,7 @@ use crate::core::Core;
 use crate::node::Consensus;
 use crate::state_machine::StateMachine;
 use crate::transport::Lane;
-use barque_proto::raft::v1::TellRequest;
+use barque_proto::raft::v1::SendToLeaderRequest;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -44,7 +44,7 @@ async fn send(core: &Core, message: Bytes, deadline: Duration) -> Result<Bytes, 
     let node =
         core.member(leader).ok_or_else(|| Status::unavailable("the leader is not in the membership"))?;
     let mut client = core.peers.client(leader, &node.raft_addr, Lane::Message)?;
-    let mut request = Request::new(TellRequest { message });
+    let mut request = Request::new(SendToLeaderRequest { message });
     request.set_timeout(deadline);
-    Ok(client.tell(request).await?.into_inner().response)
+    Ok(client.send_to_leader(request).await?.into_inner().response)
 }

@@ -11,7 +11,7 @@ use crate::state_machine::{StateMachine, command};
 use crate::transport::{Lane, never_sent};
 use barque_buggify::buggify;
 use barque_proto::raft::v1 as proto;
-use barque_proto::raft::v1::propose_response::Result as Answer;
+use barque_proto::raft::v1::propose_response::Result as Reply;
 use barque_storage::types::LeaderId;
 use barque_storage::wire;
 use bytes::Bytes;
@@ -192,13 +192,13 @@ async fn forward_all(core: Arc<Core>) {
 }
 
 /// Maps the leader's response to the submission result of the first command and that of the others.
-fn submissions(response: Result<Option<Answer>, Status>) -> (Submission, Submission) {
+fn submissions(response: Result<Option<Reply>, Status>) -> (Submission, Submission) {
     let submission = match response {
-        Ok(Some(Answer::Appended(proto::Empty {}))) => Submission::Accepted,
+        Ok(Some(Reply::Appended(proto::Empty {}))) => Submission::Accepted,
         // A master of an earlier release accepts only one command per call.
-        Ok(Some(Answer::Committed(_))) => return (Submission::Accepted, Submission::Rejected(None)),
-        Ok(Some(Answer::NotLeader(other))) => Submission::Rejected(other.leader_id),
-        Ok(Some(Answer::Unknown(proto::Empty {})) | None) => Submission::Unknown,
+        Ok(Some(Reply::Committed(_))) => return (Submission::Accepted, Submission::Rejected(None)),
+        Ok(Some(Reply::NotLeader(other))) => Submission::Rejected(other.leader_id),
+        Ok(Some(Reply::Unknown(proto::Empty {})) | None) => Submission::Unknown,
         Err(status) if never_sent(&status) => Submission::Rejected(None),
         Err(status) => {
             tracing::debug!(%status, "forwarded proposals have an unknown outcome");
@@ -209,8 +209,8 @@ fn submissions(response: Result<Option<Answer>, Status>) -> (Submission, Submiss
 }
 
 /// Sends commands to the leader in one call.
-async fn forward(core: &Core, leader: LeaderId, commands: Vec<Bytes>) -> Result<Option<Answer>, Status> {
-    let not_leader = Ok(Some(Answer::NotLeader(proto::NotLeader { leader_id: None })));
+async fn forward(core: &Core, leader: LeaderId, commands: Vec<Bytes>) -> Result<Option<Reply>, Status> {
+    let not_leader = Ok(Some(Reply::NotLeader(proto::NotLeader { leader_id: None })));
     let Some(node) = core.member(leader.node_id) else { return not_leader };
     let Ok(mut client) = core.peers.client(leader.node_id, &node.raft_addr, Lane::Forward) else {
         return not_leader;
@@ -236,9 +236,9 @@ mod tests {
 
     #[test]
     fn earlier_release_accepts_only_first_command() {
-        let committed = Answer::Committed(proto::LogId::default());
+        let committed = Reply::Committed(proto::LogId::default());
         assert_eq!(submissions(Ok(Some(committed))), (Submission::Accepted, Submission::Rejected(None)));
-        let taken = Answer::Appended(proto::Empty {});
+        let taken = Reply::Appended(proto::Empty {});
         assert_eq!(submissions(Ok(Some(taken))), (Submission::Accepted, Submission::Accepted));
     }
 

@@ -29,13 +29,13 @@ pub(super) fn read_append_request(
 }
 
 pub(super) fn append_response(result: StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
-    use proto::append_response::Result as Answer;
+    use proto::append_response::Result as Reply;
     let outcome = match result {
         Ok(matching) => {
-            Answer::Accepted(proto::AppendAccepted { matching: wire::log_id_option(matching.as_ref()) })
+            Reply::Accepted(proto::AppendAccepted { matching: wire::log_id_option(matching.as_ref()) })
         }
-        Err(StreamAppendError::Conflict(log_id)) => Answer::Conflict(wire::log_id(&log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(wire::vote(&vote)),
+        Err(StreamAppendError::Conflict(log_id)) => Reply::Conflict(wire::log_id(&log_id)),
+        Err(StreamAppendError::HigherVote(vote)) => Reply::HigherVote(wire::vote(&vote)),
     };
     proto::AppendResponse { result: Some(outcome) }
 }
@@ -43,11 +43,11 @@ pub(super) fn append_response(result: StreamAppendResult<TypeConfig>) -> proto::
 pub(super) fn read_append_response(
     response: proto::AppendResponse,
 ) -> Result<StreamAppendResult<TypeConfig>, Malformed> {
-    use proto::append_response::Result as Answer;
+    use proto::append_response::Result as Reply;
     Ok(match response.result.ok_or(Malformed("append response"))? {
-        Answer::Accepted(accepted) => Ok(wire::read_log_id_option(accepted.matching)?),
-        Answer::Conflict(log_id) => Err(StreamAppendError::Conflict(wire::read_log_id(log_id)?)),
-        Answer::HigherVote(vote) => Err(StreamAppendError::HigherVote(wire::read_vote(Some(vote))?)),
+        Reply::Accepted(accepted) => Ok(wire::read_log_id_option(accepted.matching)?),
+        Reply::Conflict(log_id) => Err(StreamAppendError::Conflict(wire::read_log_id(log_id)?)),
+        Reply::HigherVote(vote) => Err(StreamAppendError::HigherVote(wire::read_vote(Some(vote))?)),
     })
 }
 
@@ -104,12 +104,12 @@ pub(super) fn read_transfer_request(
 pub(super) fn transfer_response(
     response: TransferLeaderResponse<TypeConfig>,
 ) -> proto::TransferLeaderResponse {
-    use proto::transfer_leader_response::Result as Answer;
+    use proto::transfer_leader_response::Result as Reply;
     let outcome = match response {
-        Ok(()) => Answer::Accepted(proto::Empty {}),
-        Err(TransferLeaderError::VoteChanged { actual, .. }) => Answer::VoteChanged(wire::vote(&actual)),
+        Ok(()) => Reply::Accepted(proto::Empty {}),
+        Err(TransferLeaderError::VoteChanged { actual, .. }) => Reply::VoteChanged(wire::vote(&actual)),
         Err(TransferLeaderError::LogNotFlushed { actual, .. }) => {
-            Answer::LogNotFlushed(proto::LogNotFlushed { last_log_id: wire::log_id_option(actual.as_ref()) })
+            Reply::LogNotFlushed(proto::LogNotFlushed { last_log_id: wire::log_id_option(actual.as_ref()) })
         }
     };
     proto::TransferLeaderResponse { result: Some(outcome) }
@@ -119,14 +119,14 @@ pub(super) fn read_transfer_response(
     response: proto::TransferLeaderResponse,
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> Result<TransferLeaderResponse<TypeConfig>, Malformed> {
-    use proto::transfer_leader_response::Result as Answer;
+    use proto::transfer_leader_response::Result as Reply;
     Ok(match response.result.ok_or(Malformed("transfer response"))? {
-        Answer::Accepted(proto::Empty {}) => Ok(()),
-        Answer::VoteChanged(actual) => Err(TransferLeaderError::VoteChanged {
+        Reply::Accepted(proto::Empty {}) => Ok(()),
+        Reply::VoteChanged(actual) => Err(TransferLeaderError::VoteChanged {
             expected: *request.from_leader(),
             actual: wire::read_vote(Some(actual))?,
         }),
-        Answer::LogNotFlushed(actual) => Err(TransferLeaderError::LogNotFlushed {
+        Reply::LogNotFlushed(actual) => Err(TransferLeaderError::LogNotFlushed {
             expected: request.last_log_id().copied(),
             actual: wire::read_log_id_option(actual.last_log_id)?,
         }),

@@ -182,7 +182,7 @@ impl RaftService for Service {
         &self,
         request: Request<proto::ProposeRequest>,
     ) -> Result<Response<proto::ProposeResponse>, Status> {
-        use proto::propose_response::Result as Answer;
+        use proto::propose_response::Result as Reply;
         let proto::ProposeRequest { command, expected, more } = request.into_inner();
         let expected = wire::read_leadership(expected).map_err(malformed)?;
         let commands: Vec<Bytes> = std::iter::once(command).chain(more).collect();
@@ -193,9 +193,9 @@ impl RaftService for Service {
             ));
         }
         let response = match self.core.submit_forwarded(commands, expected).await {
-            Submission::Accepted => Answer::Appended(proto::Empty {}),
-            Submission::Rejected(leader) => Answer::NotLeader(not_leader(leader)),
-            Submission::Unknown => Answer::Unknown(proto::Empty {}),
+            Submission::Accepted => Reply::Appended(proto::Empty {}),
+            Submission::Rejected(leader) => Reply::NotLeader(not_leader(leader)),
+            Submission::Unknown => Reply::Unknown(proto::Empty {}),
         };
         Ok(Response::new(proto::ProposeResponse { result: Some(response) }))
     }
@@ -204,17 +204,17 @@ impl RaftService for Service {
         &self,
         request: Request<proto::ReadIndexRequest>,
     ) -> Result<Response<proto::ReadIndexResponse>, Status> {
-        use proto::read_index_response::Result as Answer;
+        use proto::read_index_response::Result as Reply;
         let proto::ReadIndexRequest { node_id, followed_leader: follows } = request.into_inner();
         if let Ok(follows) = wire::read_leadership(follows)
             && let Some(log_id) = self.core.read_index_for(FollowerRead { node_id, follows }).await
         {
-            let result = Some(Answer::ReadLogId(wire::log_id(&log_id)));
+            let result = Some(Reply::ReadLogId(wire::log_id(&log_id)));
             return Ok(Response::new(proto::ReadIndexResponse { result }));
         }
         let response = match self.core.read_index().await.map_err(stopped)? {
-            Ok(log_id) => Answer::ReadLogId(wire::log_id(&log_id)),
-            Err(leader) => Answer::NotLeader(not_leader(leader)),
+            Ok(log_id) => Reply::ReadLogId(wire::log_id(&log_id)),
+            Err(leader) => Reply::NotLeader(not_leader(leader)),
         };
         Ok(Response::new(proto::ReadIndexResponse { result: Some(response) }))
     }
@@ -226,10 +226,10 @@ impl RaftService for Service {
         Ok(Response::new(self.core.handle_probe(request.into_inner()).await?))
     }
 
-    async fn tell(
+    async fn send_to_leader(
         &self,
-        request: Request<proto::TellRequest>,
-    ) -> Result<Response<proto::TellResponse>, Status> {
+        request: Request<proto::SendToLeaderRequest>,
+    ) -> Result<Response<proto::SendToLeaderResponse>, Status> {
         let (core, message) = (Arc::clone(&self.core), request.into_inner().message);
         let handling = self
             .core
@@ -237,7 +237,7 @@ impl RaftService for Service {
             .spawn(async move { core.message_handler.get().map(|handler| handler(message)) });
         let response = handling.await.map_err(stopped)?;
         let response = response.ok_or_else(|| Status::unavailable("no message handler is registered yet"))?;
-        Ok(Response::new(proto::TellResponse { response }))
+        Ok(Response::new(proto::SendToLeaderResponse { response }))
     }
 
     async fn ping(
@@ -251,15 +251,15 @@ impl RaftService for Service {
         &self,
         request: Request<proto::ChangeMembersRequest>,
     ) -> Result<Response<proto::ChangeMembersResponse>, Status> {
-        use proto::change_members_response::Result as Answer;
+        use proto::change_members_response::Result as Reply;
         let change = request
             .into_inner()
             .change
             .ok_or_else(|| Status::invalid_argument("the request contains no change"))?;
         let response = match self.core.change_members(change).await {
-            Ok(()) => Answer::Done(proto::Empty {}),
-            Err(crate::core::ChangeFailure::NotLeader(leader)) => Answer::NotLeader(not_leader(leader)),
-            Err(crate::core::ChangeFailure::Rejected(reason)) => Answer::Rejected(reason),
+            Ok(()) => Reply::Done(proto::Empty {}),
+            Err(crate::core::ChangeFailure::NotLeader(leader)) => Reply::NotLeader(not_leader(leader)),
+            Err(crate::core::ChangeFailure::Rejected(reason)) => Reply::Rejected(reason),
         };
         Ok(Response::new(proto::ChangeMembersResponse { result: Some(response) }))
     }

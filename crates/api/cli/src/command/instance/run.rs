@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::output::{Output, print, table};
 use crate::selection::{self, Selection};
 use barque_proto::agent::v1::MachineCommand;
-use barque_proto::agent::v1::machine_command::Action as Wanted;
+use barque_proto::agent::v1::machine_command::Action as WireAction;
 use barque_proto::control::v1::machines_client::MachinesClient;
 use barque_proto::control::v1::run_command_response::Message;
 use barque_proto::control::v1::{InstanceView, RunCommandRequest};
@@ -126,9 +126,9 @@ impl Run {
         let input =
             self.input.as_ref().map(|path| std::fs::read(path).map_err(|error| read_error(path, error)));
         let action = match self.action {
-            None | Some(Action::UpdateAgent) => Wanted::Unspecified,
-            Some(Action::PruneImages) => Wanted::PruneImages,
-            Some(Action::CollectLogs) => Wanted::CollectLogs,
+            None | Some(Action::UpdateAgent) => WireAction::Unspecified,
+            Some(Action::PruneImages) => WireAction::PruneImages,
+            Some(Action::CollectLogs) => WireAction::CollectLogs,
         };
         Ok(MachineCommand {
             command: self.command.clone(),

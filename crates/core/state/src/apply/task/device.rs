@@ -23,11 +23,11 @@ pub(super) fn assign(
     definition: &TaskDefinition,
     overrides: &TaskOverride,
 ) -> Result<Vec<DeviceShare>, Rejection> {
-    let mut wishes = device_requests(definition, overrides);
-    if wishes.is_empty() {
+    let mut requests = device_requests(definition, overrides);
+    if requests.is_empty() {
         return Ok(Vec::new());
     }
-    wishes.sort_by_key(|(_, _, thousandths)| Reverse(*thousandths));
+    requests.sort_by_key(|(_, _, thousandths)| Reverse(*thousandths));
     let allocated = state.tasks.usage(instance.id).map(|usage| &usage.devices);
     let remaining = |device| {
         WHOLE_DEVICE
@@ -36,7 +36,7 @@ pub(super) fn assign(
     let mut free: BTreeMap<&Device, u32> =
         instance.devices.iter().map(|device| (device, remaining(device))).collect();
     let mut shares = Vec::new();
-    for (container, kind, thousandths) in wishes {
+    for (container, kind, thousandths) in requests {
         let fitting =
             free.iter_mut().filter(|(device, remaining)| device.kind == kind && **remaining >= thousandths);
         let Some((device, remaining)) = fitting.min_by_key(|(_, remaining)| **remaining) else {
@@ -58,15 +58,16 @@ fn device_requests<'a>(
     definition: &'a TaskDefinition,
     overrides: &'a TaskOverride,
 ) -> Vec<(&'a str, ResourceType, u32)> {
-    let mut wishes = Vec::new();
+    let mut requests = Vec::new();
     for container in &definition.spec.containers {
         for requirement in overrides.resource_requirements(container) {
             let amount = requirement.thousandths().unwrap_or(WHOLE_DEVICE);
             let whole = core::iter::repeat_n(WHOLE_DEVICE, (amount / WHOLE_DEVICE) as usize);
             let fraction = Some(amount % WHOLE_DEVICE).filter(|fraction| *fraction > 0);
             let parts = whole.chain(fraction);
-            wishes.extend(parts.map(|thousandths| (container.name.as_str(), requirement.kind, thousandths)));
+            requests
+                .extend(parts.map(|thousandths| (container.name.as_str(), requirement.kind, thousandths)));
         }
     }
-    wishes
+    requests
 }

@@ -9,8 +9,8 @@ use super::{Unavailable, oci};
 
 /// Set for the subprocess that [`run_unprivileged`] runs, which tests only this runtime.
 const AS_USER: &str = "BARQUE_CONFORMANCE_AS_USER";
-/// The UID and GID of `nobody`.
-const NOBODY: u32 = 65_534;
+/// The UID and GID of the conventional unprivileged account.
+const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// Returns whether this is the unprivileged subprocess started by [`run_unprivileged`].
 pub(crate) fn is_subprocess() -> bool {
@@ -31,12 +31,13 @@ pub(crate) async fn prepare() -> Result<oci::Oci, Unavailable> {
 pub(crate) fn run_unprivileged(filters: &[String], summary: &str) -> Result<String, Unavailable> {
     let unavailable = |error: std::io::Error| Unavailable::new("rootless", error.to_string());
     let home = tempfile::tempdir().map_err(unavailable)?;
-    std::os::unix::fs::chown(home.path(), Some(NOBODY), Some(NOBODY)).map_err(unavailable)?;
+    std::os::unix::fs::chown(home.path(), Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID))
+        .map_err(unavailable)?;
     // Use `/proc/self/exe`, because the binary's real path may be inaccessible to other users.
     let mut child = Command::new("/proc/self/exe")
         .args(filters)
-        .uid(NOBODY)
-        .gid(NOBODY)
+        .uid(UNPRIVILEGED_ID)
+        .gid(UNPRIVILEGED_ID)
         .current_dir("/")
         .env(AS_USER, "1")
         .env("HOME", home.path())

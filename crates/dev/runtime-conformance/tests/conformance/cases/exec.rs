@@ -164,7 +164,7 @@ async fn not_running(fixture: Fixture) {
 }
 
 async fn unknown(fixture: Fixture) {
-    let error = fixture.runtime.exec(&fixture.id("nobody"), fixture.command(&["echo", "x"])).await;
+    let error = fixture.runtime.exec(&fixture.id("missing"), fixture.command(&["echo", "x"])).await;
     assert_eq!(error.expect_err("unknown").kind, RuntimeErrorKind::NotFound);
 }
 

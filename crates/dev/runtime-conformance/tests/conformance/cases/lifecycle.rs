@@ -156,7 +156,7 @@ async fn start_concurrently(fixture: Fixture) {
 
 async fn start_unknown(fixture: Fixture) {
     fixture.prepare().await;
-    let error = fixture.runtime.start_container(&fixture.id("nobody")).await.expect_err("unknown");
+    let error = fixture.runtime.start_container(&fixture.id("missing")).await.expect_err("unknown");
     assert_eq!(error.kind, RuntimeErrorKind::NotFound, "{error}");
 }
 
@@ -197,7 +197,7 @@ async fn signal_exited(fixture: Fixture) {
 }
 
 async fn signal_unknown(fixture: Fixture) {
-    let error = fixture.runtime.signal_container(&fixture.id("nobody"), 15).await.expect_err("unknown");
+    let error = fixture.runtime.signal_container(&fixture.id("missing"), 15).await.expect_err("unknown");
     assert_eq!(error.kind, RuntimeErrorKind::NotFound, "{error}");
 }
 
@@ -214,7 +214,7 @@ async fn remove_twice(fixture: Fixture) {
     fixture.runtime.remove_container(&id).await.expect("remove");
     assert_eq!(fixture.observed(&id).await, None);
     fixture.runtime.remove_container(&id).await.expect("remove again");
-    fixture.runtime.remove_container(&fixture.id("nobody")).await.expect("remove an unknown container");
+    fixture.runtime.remove_container(&fixture.id("missing")).await.expect("remove an unknown container");
 }
 
 async fn remove_created(fixture: Fixture) {

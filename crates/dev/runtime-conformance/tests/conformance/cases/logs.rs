@@ -134,7 +134,7 @@ async fn outlive(fixture: Fixture) {
 }
 
 async fn unknown(fixture: Fixture) {
-    let error = fixture.runtime.logs(&fixture.id("nobody"), LogQuery::default()).await.expect_err("unknown");
+    let error = fixture.runtime.logs(&fixture.id("missing"), LogQuery::default()).await.expect_err("unknown");
     assert_eq!(error.kind, RuntimeErrorKind::NotFound, "{error}");
 }
 

@@ -27,7 +27,7 @@ fn table() -> Table {
         service("default", "web", web),
         service("prod", "queue_1", queue),
         service("default", "idle", vec![]),
-        gone("default", "nobody"),
+        gone("default", "missing"),
         gone("nowhere", "web"),
     ];
     table_with(services)
@@ -149,7 +149,7 @@ fn srv_records_name_ports_and_tasks() {
 fn distinguishes_missing_from_out_of_zone_names() {
     check(
         &[
-            "A nobody.default.barque.internal",
+            "A missing.default.barque.internal",
             "A web.nowhere.barque.internal",
             "A 0c.web.default.barque.internal",
             "A a.b.c.web.default.barque.internal",
@@ -161,7 +161,7 @@ fn distinguishes_missing_from_out_of_zone_names() {
             "A web.default.notbarque.internal",
         ],
         expect![[r#"
-            A nobody.default.barque.internal: NameError
+            A missing.default.barque.internal: NameError
             A web.nowhere.barque.internal: NameError
             A 0c.web.default.barque.internal: NameError
             A a.b.c.web.default.barque.internal: NameError

@@ -250,7 +250,7 @@ async fn enforces_current_rules() {
     assert!(fixture.is_blocked(MEMBER, 80).await);
     let (web_socket, outsider) =
         (fixture.bind_udp(WEB, WEB).await, fixture.bind_udp(OUTSIDER, OUTSIDER).await);
-    outsider.send_to(b"asked by nobody", (WEB, 7)).unwrap();
+    outsider.send_to(b"unsolicited", (WEB, 7)).unwrap();
     web_socket.recv_from(&mut [0; 16]).unwrap_err();
     web_socket.send_to(b"question", (OUTSIDER, 7)).unwrap();
     outsider.recv_from(&mut [0; 16]).unwrap();

@@ -13,7 +13,7 @@ use rtnetlink::LinkUnspec;
 use tokio::sync::watch;
 
 use crate::netns::{link_index, netlink, run_in_netns_of, set_link};
-use crate::network::filter::{Filter, TaskEndpoint as Guarded};
+use crate::network::filter::{Filter, TaskEndpoint as FilteredEndpoint};
 use crate::network::testing::{LINK, Netns, StateDir, create_link, has_root, setup_failed};
 use crate::network::{Bridge, BridgeConfig};
 
@@ -52,7 +52,7 @@ async fn set_up(host: u32, task: u32, number: usize, state: PathBuf) {
         let bridge = Bridge::with_overlay(config, Some(Filter::new(&state, security_groups(), [])));
         // The first task is unfiltered.
         let groups = if number == 0 { Vec::new() } else { vec!["sg-back".to_owned()] };
-        bridge.install_rules("task", Guarded { address: TASKS[number], groups }).await?;
+        bridge.install_rules("task", FilteredEndpoint { address: TASKS[number], groups }).await?;
         bridge.connect(task, "task", Some(TASKS[number])).await?;
         bridge.span(&super::OverlayPeers { source: None, hosts: BTreeSet::from([HOSTS[1 - number]]) }).await
     };

@@ -8,7 +8,7 @@ use super::master::{INSTANCE, Master};
 use crate::testing::{recorded_at, send};
 
 /// A tag value that exists only in the other clusters.
-const SECRET_TAG: &str = "nobody-else";
+const SECRET_TAG: &str = "confidential";
 
 /// Creates the permitted cluster `prod`, `prod-2` with the same prefix, and the implicit `default`.
 async fn fixture() -> Master {

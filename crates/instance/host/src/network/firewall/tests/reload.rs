@@ -73,8 +73,10 @@ async fn restores_rules_after_each_kind_of_change() {
     }
     let scripts = [
         DEBIAN_RELOAD,
+        // vocabulary: an nftables table name
         "nft delete table ip barque0; nft delete table ip barque-door",
         "nft flush table ip bqn0abe000016; nft flush table ip bqn0abe000016-vxlan",
+        // vocabulary: an nftables table name
         "nft flush chain ip barque-door answered; nft flush set ip bqn0abe000016-vxlan peers",
         "nft 'flush chain ip barque0 postrouting; delete chain ip barque0 postrouting'",
         "nft 'add table ip barque0 { flags dormant; }; add element ip bqn0abe000016-vxlan peers { 192.0.2.9 }'",
