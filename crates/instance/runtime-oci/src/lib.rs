@@ -39,7 +39,7 @@
 //!
 //! **Not here**: user namespaces for an agent that is root (root in a container is the host's root, without most of
 //! its capabilities), cgroups delegated by systemd, subordinate ID ranges (`newuidmap`), and outbound networking in
-//! rootless mode. `deploy/ISOLATION.md` describes how containers are confined.
+//! rootless mode. `deploy/docs/concepts/isolation.md` describes how containers are confined.
 //!
 //! **Modules**
 //! - Entry points: [`OciConfig`], [`OciRuntime`], [`probe`].
