@@ -33,7 +33,6 @@ mod shutdown;
 mod unlock;
 
 use authority::Authority;
-use clap::Parser;
 use options::{Command, Options};
 use std::process::ExitCode;
 use tikv_jemallocator::Jemalloc;
@@ -47,7 +46,7 @@ fn main() -> ExitCode {
     if arguments.nth(1).is_some_and(|argument| argument == "oci-shim") {
         return barque_runtime_oci::shim_main(arguments);
     }
-    let options = Options::parse();
+    let options = Options::from_command_line();
     let result = match options.command {
         Command::Server(options) => server::run(options),
         Command::Agent(options) => agent::run(options),

@@ -1,5 +1,9 @@
 //! Command line definition.
 
+mod help;
+#[cfg(test)]
+mod reference;
+
 use crate::agent::AgentOptions;
 use crate::authority::Authority;
 use crate::demo_web::DemoWebOptions;
@@ -9,7 +13,7 @@ use crate::recover::RecoverOptions;
 use crate::restore::RestoreOptions;
 use crate::server::ServerOptions;
 use crate::unlock::UnlockOptions;
-use clap::{Parser, Subcommand};
+use clap::{FromArgMatches, Parser, Subcommand};
 
 /// A self-hosted Amazon ECS.
 #[derive(Debug, Parser)]
@@ -17,6 +21,14 @@ use clap::{Parser, Subcommand};
 pub(crate) struct Options {
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Options {
+    /// Parses the process's arguments. Exits after printing help, the version or a usage error.
+    pub(crate) fn from_command_line() -> Self {
+        let mut matches = help::command().get_matches();
+        Self::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit())
+    }
 }
 
 /// Top-level subcommands.
@@ -49,12 +61,9 @@ pub(crate) enum Command {
 
 #[cfg(test)]
 mod tests {
-    use super::Options;
-    use clap::CommandFactory;
-
     /// clap validates a subcommand only when it is used, so this test validates all of them.
     #[test]
     fn command_definitions_are_valid() {
-        Options::command().debug_assert();
+        super::help::command().debug_assert();
     }
 }

@@ -1,6 +1,6 @@
-//! Parses the ECS operations and their support status from the gateway's `OPERATIONS.md`.
+//! Parses the ECS operations and their support status from the generated operation reference.
 
-const LIST: &str = include_str!("../../../../crates/api/gateway/OPERATIONS.md");
+const LIST: &str = include_str!("../../../../deploy/docs/reference/aws-operations.md");
 
 /// An ECS operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,16 +17,18 @@ pub(super) struct Operation {
 pub(super) fn all() -> Vec<Operation> {
     let rows = LIST.lines().filter_map(|line| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [name, state @ ("works" | "partly" | "refused"), fields] = cells[..] else { return None };
+        let [name, state @ ("supported" | "partial" | "unsupported"), fields] = cells[..] else {
+            return None;
+        };
         let unsupported_fields = fields.split(' ').map(|field| field.trim_matches('`'));
         Some(Operation {
             name,
-            is_unsupported: state == "refused",
+            is_unsupported: state == "unsupported",
             unsupported_fields: unsupported_fields.filter(|field| !field.is_empty()).collect(),
         })
     });
     let all: Vec<Operation> = rows.collect();
-    assert!(all.len() >= 88, "unexpected format of OPERATIONS.md: {all:?}");
+    assert!(all.len() >= 88, "unexpected format of aws-operations.md: {all:?}");
     all
 }
 

@@ -120,7 +120,7 @@ pub enum Command {
     /// Manage Raft members: add, promote, remove, replace and transfer leadership
     #[command(subcommand)]
     Master(master::Master),
-    /// Upgrade the installation to another release: agents first, then one master at a time
+    /// Upgrade to another release: agents first, then one master at a time
     Upgrade(upgrade::Upgrade),
     /// Print shell completions
     Completions(completions::Completions),

@@ -355,7 +355,7 @@ mod tests {
     /// serde lists the keys of a table when it rejects an unknown one.
     #[test]
     fn every_setting_is_documented() {
-        let page = include_str!("../../../../deploy/MASTER-SETTINGS.md");
+        let page = include_str!("../../../../deploy/docs/reference/master-settings.md");
         let drivers =
             ["command", "webhook", "process"].map(|name| ("machines", format!("driver = '{name}'")));
         let tables = ["", "encryption", "backup", "operators", "[masters]"].map(|name| (name, String::new()));
@@ -370,7 +370,7 @@ mod tests {
                 if table.is_empty() { String::new() } else { format!("{}.", table.trim_matches(['[', ']'])) };
             for key in keys {
                 let is_listed = ["`", "."].iter().any(|end| page.contains(&format!(" `{prefix}{key}{end}")));
-                assert!(is_listed, "deploy/MASTER-SETTINGS.md lacks `{prefix}{key}`");
+                assert!(is_listed, "master-settings.md does not list `{prefix}{key}`");
             }
         }
     }

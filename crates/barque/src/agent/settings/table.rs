@@ -1,5 +1,5 @@
-//! Lists all agent settings and all unsupported ECS agent variables. `deploy/SETTINGS.md` is generated from
-//! these lists.
+//! Lists all agent settings and all unsupported ECS agent variables. A test generates
+//! `deploy/docs/reference/agent-settings.md` from these lists.
 
 use crate::agent::error::ConfigError;
 use toml::Value;
@@ -55,7 +55,7 @@ impl Kind {
             Self::Text | Self::Secret => Ok(Value::from(text)),
             Self::Names => Ok(Value::Array(list(text))),
             Self::Number => {
-                text.parse().map(Value::Integer).map_err(|_| invalid("instance ID should be a number"))
+                text.parse().map(Value::Integer).map_err(|_| invalid("a number"))
             }
             Self::Numbers if text.starts_with('[') => json(text, "a list of numbers"),
             Self::Numbers => json(&format!("[{text}]"), "a list of numbers"),
@@ -189,7 +189,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("tasks.disks", "", Switch, "false", "Allow tasks to use disks as devices"),
     setting("block_instance_metadata", "ECS_AWSVPC_BLOCK_IMDS", Switch, "false", "Block `awsvpc` tasks from the cloud's instance metadata service at 169.254.169.254"),
     setting("tasks.denied_capabilities", "", Names, "", "Linux capabilities that containers cannot add"),
-    setting("tasks.denied_paths", "", Names, "", "Host paths that cannot be mounted, in addition to [the built-in ones](README.md#what-tasks-may-do-on-a-machine)"),
+    setting("tasks.denied_paths", "", Names, "", "Host paths that cannot be mounted, in addition to the built-in protected paths"),
     setting("tasks.allowed_paths", "", Names, "", "Host paths that can be mounted even if they are denied"),
     setting("tasks.allowed_read_only_paths", "", Names, "", "Host paths that can be mounted read-only even if they are denied"),
     setting("tasks.only_allowed_paths", "", Switch, "false", "Allow mounting only the paths in `tasks.allowed_paths` and `tasks.allowed_read_only_paths`"),

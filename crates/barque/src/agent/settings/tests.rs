@@ -170,7 +170,7 @@ fn documented_defaults_match_actual_defaults() {
 
 #[test]
 fn settings_table_lists_every_file_key() {
-    let error = toml::from_str::<AgentFile>("nobody = 1\n").unwrap_err();
+    let error = toml::from_str::<AgentFile>("missing = 1\n").unwrap_err();
     let known: Vec<&str> = error.message().split('`').skip(3).step_by(2).collect();
     assert!(known.len() > 30, "{error}");
     for key in known {
@@ -179,16 +179,26 @@ fn settings_table_lists_every_file_key() {
     }
 }
 
-const PAGE_HEADER: &str = "# Agent settings\n\nEvery setting can be set in the agent's configuration file (`barque agent \
- --config agent.toml`; see the [example](agent.toml)), and most\nalso on the command line. Many have \
- an equivalent ECS agent variable, which is read from the environment and from `/etc/ecs/ecs.config` \
- if\nthat file exists. The sources, in increasing precedence, are the file, `ecs.config`, the \
- environment and the command line. An invalid variable\nis ignored with a warning; any other invalid \
- value is an error. Durations are written like `1h30m`.\n\nThis page is generated from the agent's \
- settings table. A test fails if it is out of date.\n\n| key | flag | variable | default | \
- description |\n|---|---|---|---|---|\n";
+const PAGE_HEADER: &str = "\
+# Agent settings
 
-const UNSUPPORTED_HEADER: &str = "\n## Unsupported ECS agent variables\n\n| variable | reason |\n|---|---|\n";
+<!-- Generated from the agent's settings table. Update with `UPDATE_EXPECT=1 cargo test -p barque reference`. -->
+
+An agent reads its settings from these sources. Later sources take precedence.
+
+1. The configuration file (`barque agent --config agent.toml`; see the [example](../../agent.toml)).
+2. ECS agent variables in `/etc/ecs/ecs.config`, if that file exists.
+3. ECS agent variables in the environment.
+4. Command line flags.
+
+An invalid variable is ignored with a warning. Any other invalid value is an error. Durations are written like `1h30m`.
+For the `tasks.*` keys and the protected paths, see [Restrict tasks](../how-to/restrict-tasks.md).
+
+| Key | Flag | Variable | Default | Description |
+|---|---|---|---|---|
+";
+
+const UNSUPPORTED_HEADER: &str = "\n## Unsupported ECS agent variables\n\n| Variable | Reason |\n|---|---|\n";
 
 fn page() -> String {
     let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
@@ -214,5 +224,5 @@ fn page() -> String {
 
 #[test]
 fn settings_reference_is_up_to_date() {
-    expect_test::expect_file!["../../../../../deploy/SETTINGS.md"].assert_eq(&page());
+    expect_test::expect_file!["../../../../../deploy/docs/reference/agent-settings.md"].assert_eq(&page());
 }

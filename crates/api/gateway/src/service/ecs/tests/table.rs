@@ -5,16 +5,19 @@ use crate::validate::supported::missing_paths;
 
 /// The text before the table rows. Run with `UPDATE_EXPECT=1` to regenerate the file.
 const PREAMBLE: &str = "\
-# ECS operations
+# AWS operations
 
-Every operation of the service model 2014-11-13, and how far this server supports it. A test generates this table from the lists that
-the server itself uses, and fails if the file is out of date.
+<!-- Generated from the gateway's operation table. Update with `UPDATE_EXPECT=1 cargo test -p barque-gateway table`. -->
 
-**works**: every request field is supported. **partly**: all except the listed fields; a request that sets one of them is
-rejected with an error that names it. Values after `=` are the accepted ones. **refused**: the operation returns the error that the model
-declares for it.
+This page lists every operation of the ECS API version 2014-11-13 with its status in Barque. See also
+[Differences from ECS](../concepts/differences-from-ecs.md).
 
-| operation | | unsupported fields |
+- **supported**: Barque supports every request field.
+- **partial**: A request that sets a listed field is rejected with an error that names the field. If values follow
+  `=`, only those values are accepted.
+- **unsupported**: The operation returns an error that the ECS service model declares for it.
+
+| Operation | Status | Unsupported fields |
 |---|---|---|
 ";
 
@@ -24,11 +27,11 @@ fn table() -> String {
     for name in schema.operation_names() {
         let input = schema.operation(name).and_then(|operation| operation.input);
         let (support, missing) = match (find(name), input) {
-            (None, _) => ("refused", Vec::new()),
-            (Some(_), None) => ("works", Vec::new()),
+            (None, _) => ("unsupported", Vec::new()),
+            (Some(_), None) => ("supported", Vec::new()),
             (Some(operation), Some(shape)) => match missing_paths(&schema, shape, operation.supported) {
-                missing if missing.is_empty() => ("works", missing),
-                missing => ("partly", missing),
+                missing if missing.is_empty() => ("supported", missing),
+                missing => ("partial", missing),
             },
         };
         let missing: Vec<String> = missing.iter().map(|path| format!("`{path}`")).collect();
@@ -39,5 +42,6 @@ fn table() -> String {
 
 #[test]
 fn operations_table_is_up_to_date() {
-    expect_test::expect_file!["../../../../OPERATIONS.md"].assert_eq(&table());
+    expect_test::expect_file!["../../../../../../../deploy/docs/reference/aws-operations.md"]
+        .assert_eq(&table());
 }
