@@ -118,7 +118,7 @@ fn error_messages(installation: &Installation, task: &str) {
         (file.clone(), remote_path("/none/one"), "none does not exist"),
         (file.clone(), remote_path("/none/"), "does not exist; create it first"),
         (file.clone(), format!("{task}/missing:/"), "its containers are: main"),
-        ("/none".into(), remote_path("/"), "cannot read /none"),
+        ("/none".into(), remote_path("/"), "failed to read /none"),
         (remote_path("/new0"), file.clone(), "cannot overwrite file"),
         (remote_path("/"), remote_path("/"), "copy to a local path first"),
         (file.clone(), file, "neither path is in a container"),

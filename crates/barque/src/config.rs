@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// A configuration file could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
-    #[error("cannot read {path}: {source}")]
+    #[error("failed to read {path}: {source}")]
     Read { path: PathBuf, source: std::io::Error },
     #[error("{path}: {source}")]
     Parse { path: PathBuf, source: toml::de::Error },

@@ -12,5 +12,5 @@ pub(crate) fn text(file: &Path) -> Result<String, Error> {
         return Ok(text);
     }
     std::fs::read_to_string(file)
-        .map_err(|error| Error::Input(format!("cannot read {}: {error}", file.display())))
+        .map_err(|error| Error::Input(format!("failed to read {}: {error}", file.display())))
 }

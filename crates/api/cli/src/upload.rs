@@ -18,7 +18,7 @@ pub(crate) async fn requests<R: Send + 'static>(
 ) -> Result<impl Stream<Item = R> + Send + 'static, Error> {
     let opened = tokio::fs::File::open(file)
         .await
-        .map_err(|error| Error::Input(format!("cannot read {}: {error}", file.display())))?;
+        .map_err(|error| Error::Input(format!("failed to read {}: {error}", file.display())))?;
     let chunks = stream::unfold(opened, async |mut file| {
         let mut chunk = vec![0; CHUNK_BYTES];
         match file.read(&mut chunk).await {

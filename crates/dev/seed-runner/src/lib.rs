@@ -78,7 +78,7 @@ pub fn run_all(
             let mut outcome = simulate(seed);
             let is_checked = (seed - from).is_multiple_of(100);
             if is_checked && simulate(seed) != outcome {
-                let (at_ms, invariant) = (0, "a seed is the same world each time".to_owned());
+                let (at_ms, invariant) = (0, "a seed is deterministic".to_owned());
                 outcome.violation =
                     Some(Violation { at_ms, invariant, found: "the second run differed".to_owned() });
             }

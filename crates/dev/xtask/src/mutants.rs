@@ -26,7 +26,7 @@ pub const DIRECTORY: &str = "chaos-tests/mutants";
 const SEEDS: &str = "200";
 
 /// Violations that the full-stack runner reports about its own execution. They do not show that an invariant detects the defect.
-const RUNNER_FAILURES: [&str; 2] = ["a world comes to an end", "a seed is the same world each time"];
+const RUNNER_FAILURES: [&str; 2] = ["a world comes to an end", "a seed is deterministic"];
 
 /// Check that the simulators detect deliberately introduced defects.
 #[derive(Debug, Default, Parser)]

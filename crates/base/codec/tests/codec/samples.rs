@@ -447,7 +447,7 @@ fn task_commands() -> Vec<(&'static str, Command)> {
         ),
         ("report_tasks", Command::ReportTasks(ReportTasks { instance: INSTANCE, reports: vec![report()] })),
         (
-            "forget_stopped_tasks",
+            "purge_stopped_tasks",
             Command::PurgeStoppedTasks(PurgeStoppedTasks {
                 stopped_before: Timestamp(1_700_000_000_000),
                 count_max: 500,
@@ -605,7 +605,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ),
         ("delete_task_definition", Command::DeleteTaskDefinition(DeleteTaskDefinition { id: definition() })),
         (
-            "forget_task_definitions",
+            "purge_task_definitions",
             Command::PurgeTaskDefinitions(PurgeTaskDefinitions { ids: vec![definition()] }),
         ),
         ("register_instance", Command::RegisterInstance(register_instance())),

@@ -43,7 +43,7 @@ impl Runc {
         // The container inherits these descriptors, so reading a pipe to its end would block until the
         // container exits.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let status = command.status().await.context("cannot run runc")?;
+        let status = command.status().await.context("failed to run runc")?;
         if status.success() {
             return Ok(());
         }

@@ -19,7 +19,7 @@ impl Remote {
         follow_link: bool,
         owners: Ownership,
     ) -> Result<(), Error> {
-        let read_error = |error| Error::Input(format!("cannot read {}: {error}", from.display()));
+        let read_error = |error| Error::Input(format!("failed to read {}: {error}", from.display()));
         let found = if follow_link { from.metadata() } else { from.symlink_metadata() };
         let source = Source::new(from, found.map_err(read_error)?.is_dir());
         let path =

@@ -122,7 +122,7 @@ impl Run {
 
     fn machine_command(&self) -> Result<MachineCommand, Error> {
         let read_error =
-            |path: &Path, error| Error::Input(format!("cannot read {}: {error}", path.display()));
+            |path: &Path, error| Error::Input(format!("failed to read {}: {error}", path.display()));
         let input =
             self.input.as_ref().map(|path| std::fs::read(path).map_err(|error| read_error(path, error)));
         let action = match self.action {

@@ -23,7 +23,7 @@ impl Binary {
         let path = file.unwrap_or(Path::new(CURRENT_EXE)).to_owned();
         let bytes = tokio::fs::read(&path).await;
         let bytes =
-            bytes.map_err(|error| Error::Input(format!("cannot read {}: {error}", path.display())))?;
+            bytes.map_err(|error| Error::Input(format!("failed to read {}: {error}", path.display())))?;
         let release = Release::from_binary(&bytes);
         let release =
             release.ok_or_else(|| Error::Input(format!("{} is not a Barque binary", path.display())))?;
