@@ -91,7 +91,8 @@ fn run_in_child(seed: u64, kind: Parameters) -> Outcome {
             Ok(output) => output.status.to_string(),
             Err(error) => error.to_string(),
         };
-        let violation = Violation { at_ms: 0, invariant: "a world comes to an end".to_owned(), found };
+        let violation =
+            Violation { at_ms: 0, invariant: "a simulation terminates normally".to_owned(), found };
         let (digest, faults) = (0, BTreeMap::new());
         Outcome { seed, digest, simulated_ms: 0, healed_after_ms: 0, faults, violation: Some(violation) }
     })

@@ -26,7 +26,7 @@ pub const DIRECTORY: &str = "chaos-tests/mutants";
 const SEEDS: &str = "200";
 
 /// Violations that the full-stack runner reports about its own execution. They do not show that an invariant detects the defect.
-const RUNNER_FAILURES: [&str; 2] = ["a world comes to an end", "a seed is deterministic"];
+const RUNNER_FAILURES: [&str; 2] = ["a simulation terminates normally", "a seed is deterministic"];
 
 /// Check that the simulators detect deliberately introduced defects.
 #[derive(Debug, Default, Parser)]
@@ -179,7 +179,7 @@ mod tests {
     fn only_invariant_violations_kill_mutant() {
         let line = "seed 7 at 1200 ms: replicas are equal: master 1 differs: a lot";
         assert_eq!(violation(line), Some(("7".to_owned(), "replicas are equal".to_owned())));
-        assert_eq!(violation("seed 7 at 0 ms: a world comes to an end: signal: 6"), None);
+        assert_eq!(violation("seed 7 at 0 ms: a simulation terminates normally: signal: 6"), None);
         assert_eq!(violation("200 seeds, 9 simulated seconds in 1.0 s"), None);
     }
 

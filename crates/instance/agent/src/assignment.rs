@@ -194,9 +194,13 @@ mod tests {
     #[test]
     fn incremental_sets_must_chain_from_complete_set() {
         check(0, "C5 5-7 7-9", expect!["C5 5, 5-7 7, 7-9 9"]);
-        check(0, "5-7 C9", expect!["5-7 a set does not continue the one before it, C9 9"]);
-        check(0, "C5 6-7 5-8", expect!["C5 5, 6-7 a set does not continue the one before it, 5-8 8"]);
-        check(0, "C5 | 5-6", expect!["C5 5, 5-6 a set does not continue the one before it"]);
+        check(0, "5-7 C9", expect!["5-7 the assignment set does not continue the previous one, C9 9"]);
+        check(
+            0,
+            "C5 6-7 5-8",
+            expect!["C5 5, 6-7 the assignment set does not continue the previous one, 5-8 8"],
+        );
+        check(0, "C5 | 5-6", expect!["C5 5, 5-6 the assignment set does not continue the previous one"]);
     }
 
     #[test]

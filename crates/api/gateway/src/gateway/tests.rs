@@ -143,14 +143,14 @@ async fn rejects_invalid_target_or_content_type() {
         expect![[r#"200 {"caller":"arn:aws:iam::123456789012:root","input":{},"operation":"A.B"}"#]],
     )
     .await;
-    check("application/x-amz-json-1.1", "Logs_20140328.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The target is not one of the service 'ecs'."}"#]]).await;
+    check("application/x-amz-json-1.1", "Logs_20140328.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The target does not belong to the service 'ecs'."}"#]]).await;
     check("application/x-amz-json-1.1", "ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The X-Amz-Target header names no operation."}"#]]).await;
-    check("application/json", "AmazonEC2ContainerServiceV20141113.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"Not a protocol in which 'ecs' is served here."}"#]]).await;
+    check("application/json", "AmazonEC2ContainerServiceV20141113.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The service 'ecs' is not served in this protocol."}"#]]).await;
     check(
         "application/x-www-form-urlencoded",
         "AmazonEC2ContainerServiceV20141113.ListClusters",
         expect![[r#"
-            400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>Not a protocol in which 'ecs' is served here.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
+            400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The service 'ecs' is not served in this protocol.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
         "#]],
     )
     .await;
@@ -195,7 +195,7 @@ async fn rejects_oversized_body_without_buffering() {
     let over =
         send_formatted(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(993)))).await;
     expect![[
-        r#"413 {"__type":"RequestEntityTooLargeException","message":"The body has more than 1000 bytes."}"#
+        r#"413 {"__type":"RequestEntityTooLargeException","message":"The request body exceeds 1000 bytes."}"#
     ]]
     .assert_eq(&over);
 
@@ -230,7 +230,7 @@ async fn sheds_requests_above_concurrency_limit() {
 async fn slow_request_returns_timeout_error() {
     let limits = Limits { request_timeout: Duration::from_millis(1), ..Limits::default() };
     let gateway = gateway(recorded_at(), limits);
-    expect![[r#"500 {"__type":"ServerException","message":"The request was not done in time. Whether it took effect is unknown."}"#]].assert_eq(&send_formatted(&gateway, signed("Hang", "{}")).await);
+    expect![[r#"500 {"__type":"ServerException","message":"The request timed out and may or may not have taken effect."}"#]].assert_eq(&send_formatted(&gateway, signed("Hang", "{}")).await);
 }
 
 proptest! {

@@ -69,9 +69,9 @@ fn type_mismatch_names_field() {
     check(
         "RegisterTaskDefinition",
         definition,
-        expect![
-            "NUMBER_VALUE cannot be converted to String (at 'containerDefinitions.2.member.dockerLabels.k')"
-        ],
+        expect![[
+            r#"NUMBER_VALUE cannot be converted to String (at 'containerDefinitions.2.member.dockerLabels.k')"#
+        ]],
     );
 }
 
@@ -85,23 +85,23 @@ fn reports_constraint_violations_together() {
     check(
         "RegisterTaskDefinition",
         json!({}),
-        expect![
-            "2 validation errors detected: Value null at 'containerDefinitions' failed to satisfy constraint: Member must not be null; Value null at 'family' failed to satisfy constraint: Member must not be null"
-        ],
+        expect![[
+            r#"2 validation errors detected: Value null at 'containerDefinitions' failed to satisfy constraint: Member must not be null; Value null at 'family' failed to satisfy constraint: Member must not be null"#
+        ]],
     );
     check(
         "DescribeTasks",
         json!({"tasks": [null]}),
-        expect![
-            "1 validation error detected: Value null at 'tasks.1.member' failed to satisfy constraint: Member must not be null"
-        ],
+        expect![[
+            r#"1 validation error detected: Value null at 'tasks.1.member' failed to satisfy constraint: Member must not be null"#
+        ]],
     );
     check(
         "StopTask",
         json!({"task": null}),
-        expect![
-            "1 validation error detected: Value null at 'task' failed to satisfy constraint: Member must not be null"
-        ],
+        expect![[
+            r#"1 validation error detected: Value null at 'task' failed to satisfy constraint: Member must not be null"#
+        ]],
     );
     check(
         "CreateCluster",
@@ -113,24 +113,24 @@ fn reports_constraint_violations_together() {
     check(
         "CreateCluster",
         json!({"tags": vec![json!({"key": "größe", "value": ""}); 51]}),
-        expect![
-            "1 validation error detected: Value '[...]' at 'tags' failed to satisfy constraint: Member must have length less than or equal to 50"
-        ],
+        expect![[
+            r#"1 validation error detected: Value '[...]' at 'tags' failed to satisfy constraint: Member must have length less than or equal to 50"#
+        ]],
     );
     let strategy = json!([{"capacityProvider": "a", "weight": 1001, "base": -1}]);
     check(
         "CreateCluster",
         json!({"defaultCapacityProviderStrategy": strategy}),
-        expect![
-            "2 validation errors detected: Value '-1' at 'defaultCapacityProviderStrategy.1.member.base' failed to satisfy constraint: Member must have value greater than or equal to 0; Value '1001' at 'defaultCapacityProviderStrategy.1.member.weight' failed to satisfy constraint: Member must have value less than or equal to 1000"
-        ],
+        expect![[
+            r#"2 validation errors detected: Value '-1' at 'defaultCapacityProviderStrategy.1.member.base' failed to satisfy constraint: Member must have value greater than or equal to 0; Value '1001' at 'defaultCapacityProviderStrategy.1.member.weight' failed to satisfy constraint: Member must have value less than or equal to 1000"#
+        ]],
     );
     check(
         "UpdateContainerInstancesState",
         json!({"containerInstances": [], "status": "GONE"}),
-        expect![
-            "1 validation error detected: Value 'GONE' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [ACTIVE, DRAINING, REGISTERING, DEREGISTERING, REGISTRATION_FAILED]"
-        ],
+        expect![[
+            r#"1 validation error detected: Value 'GONE' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [ACTIVE, DRAINING, REGISTERING, DEREGISTERING, REGISTRATION_FAILED]"#
+        ]],
     );
 }
 
@@ -163,7 +163,7 @@ fn rejects_unsupported_fields_by_name() {
     check(json!({"family": "a", "tags": [{"key": "a"}], "volumes": [], "pidMode": null}), expect![["fine"]]);
     check(
         json!({"family": "a", "pidMode": "host"}),
-        expect!["The field 'pidMode' is not supported by this server yet. Leave it out."],
+        expect!["The field 'pidMode' is not supported by this server yet. Omit it."],
     );
     check(
         json!({"containerDefinitions": [{"name": "a", "portMappings": [{"hostPort": 1}]}]}),
@@ -171,9 +171,9 @@ fn rejects_unsupported_fields_by_name() {
     );
     check(
         json!({"containerDefinitions": [{"name": "a"}, {"name": "b", "user": "0"}]}),
-        expect![
-            "The field 'containerDefinitions.2.member.user' is not supported by this server yet. Leave it out."
-        ],
+        expect![[
+            r#"The field 'containerDefinitions.2.member.user' is not supported by this server yet. Leave it out."#
+        ]],
     );
     check(
         json!({"containerDefinitions": [{"privileged": false, "linuxParameters": {"swappiness": null}}]}),
@@ -181,9 +181,9 @@ fn rejects_unsupported_fields_by_name() {
     );
     check(
         json!({"containerDefinitions": [{"linuxParameters": {"initProcessEnabled": true}}]}),
-        expect![
-            "The field 'containerDefinitions.1.member.linuxParameters' is not supported by this server yet. Leave it out."
-        ],
+        expect![[
+            r#"The field 'containerDefinitions.1.member.linuxParameters' is not supported by this server yet. Leave it out."#
+        ]],
     );
     check(json!({"unheardOf": true}), expect![["fine"]]);
 

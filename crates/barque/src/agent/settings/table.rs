@@ -54,9 +54,7 @@ impl Kind {
         match self {
             Self::Text | Self::Secret => Ok(Value::from(text)),
             Self::Names => Ok(Value::Array(list(text))),
-            Self::Number => {
-                text.parse().map(Value::Integer).map_err(|_| invalid("a number"))
-            }
+            Self::Number => text.parse().map(Value::Integer).map_err(|_| invalid("a number")),
             Self::Numbers if text.starts_with('[') => json(text, "a list of numbers"),
             Self::Numbers => json(&format!("[{text}]"), "a list of numbers"),
             Self::Pairs => json(text, "a JSON object of names and values"),

@@ -48,25 +48,25 @@ fn rejects_unsupported_documents_with_reason() {
         Malformed policy document: the document must be an object.
         Malformed policy document: Missing required field 'Statement' in Policy.
         Malformed policy document: Version must be 2012-10-17.
-        Malformed policy document: a statement of a user's policy cannot have 'Condtion'.
-        Malformed policy document: a statement of a user's policy cannot have 'Principal'.
-        Malformed policy document: 'Effect' stands twice at line 1 column 113.
+        Malformed policy document: a user policy statement cannot contain 'Condtion'.
+        Malformed policy document: a user policy statement cannot contain 'Principal'.
+        Malformed policy document: duplicate key 'Effect' at line 1 column 113.
         Malformed policy document: Logical error: Statement cannot have both Action and NotAction.
         Malformed policy document: Invalid action 'RunTask': Action must contain a colon separator or be '*'.
         Malformed policy document: Invalid resource 'prod': Resource must be an ARN or '*'.
         Malformed policy document: arn:aws:*:*:*:cluster/prod: the service of an ARN cannot have wildcards.
         Malformed policy document: arn:aws:ecs:*:*:cluster/${aws:SourceIp}: the variable aws:SourceIp is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or aws:PrincipalTag/KEY.
-        Malformed policy document: the condition key aws:SourceVpc is not known here, so the policy cannot be honoured.
-        Malformed policy document: the operator StringSounds is not known here.
-        Malformed policy document: condition StringEquals of aws:SourceIp: operator StringEquals does not apply to the type of this key.
-        Malformed policy document: condition IpAddress of aws:SourceIp: '10.0.0.300' is not a valid value for this key.
-        Malformed policy document: condition StringEquals of aws:TagKeys: the key is multivalued; use ForAnyValue:StringEquals or ForAllValues:StringEquals.
-        Malformed policy document: condition ArnEquals of ecs:cluster: 'prod' is not a valid value for this key.
-        Malformed policy document: condition Bool of ecs:privileged: 'no' is not a valid value for this key.
+        Malformed policy document: the condition key aws:SourceVpc is not supported.
+        Malformed policy document: the operator StringSounds is not supported.
+        Malformed policy document: condition StringEquals on aws:SourceIp: operator StringEquals does not apply to the type of this key.
+        Malformed policy document: condition IpAddress on aws:SourceIp: '10.0.0.300' is not a valid value for this key.
+        Malformed policy document: condition StringEquals on aws:TagKeys: the key is multivalued; use ForAnyValue:StringEquals or ForAllValues:StringEquals.
+        Malformed policy document: condition ArnEquals on ecs:cluster: 'prod' is not a valid value for this key.
+        Malformed policy document: condition Bool on ecs:privileged: 'no' is not a valid value for this key.
         Malformed policy document: Invalid condition 'NumericEquals' for key 'ecs:task-cpu': Numeric operator requires numeric value, found non-numeric string: many.
-        Malformed policy document: condition Null of ecs:cluster: the value of Null must be true or false.
-        Malformed policy document: 'aws:username' stands twice at line 1 column 172.
-        Malformed policy document: condition ArnLike of ecs:cluster: the statement has an equivalent operator for this key; use only one of them.
+        Malformed policy document: condition Null on ecs:cluster: the value of Null must be true or false.
+        Malformed policy document: duplicate key 'aws:username' at line 1 column 172.
+        Malformed policy document: condition ArnLike on ecs:cluster: the statement has an equivalent operator for this key; use only one of them.
         Malformed policy document: A policy has at most 6144 characters without white space: 6298.
     "#]].assert_eq(&text);
 }

@@ -154,12 +154,12 @@ fn parses_cluster_name_or_arn() {
         expect![[r#"
             "blue" is blue
             "arn:aws:ecs:us-east-1:000000000000:cluster/blue" is blue
-            "arn:aws:ecs:eu-west-1:000000000000:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:eu-west-1:000000000000:cluster/blue is no cluster ARN of this region and account
-            "arn:aws:ecs:us-east-1:111111111111:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:111111111111:cluster/blue is no cluster ARN of this region and account
-            "arn:aws:ecs:us-east-1:000000000000:service/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:service/blue is no cluster ARN of this region and account
-            "arn:aws:ecs:us-east-1:000000000000:cluster/" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:cluster/ is no cluster ARN of this region and account
-            "arn:aws:sns:us-east-1:000000000000:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:sns:us-east-1:000000000000:cluster/blue is no cluster ARN of this region and account
-            "arn:" InvalidParameterException: Invalid identifier: arn: is no cluster ARN of this region and account
+            "arn:aws:ecs:eu-west-1:000000000000:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:eu-west-1:000000000000:cluster/blue is not a cluster ARN of this region and account
+            "arn:aws:ecs:us-east-1:111111111111:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:111111111111:cluster/blue is not a cluster ARN of this region and account
+            "arn:aws:ecs:us-east-1:000000000000:service/blue" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:service/blue is not a cluster ARN of this region and account
+            "arn:aws:ecs:us-east-1:000000000000:cluster/" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:cluster/ is not a cluster ARN of this region and account
+            "arn:aws:sns:us-east-1:000000000000:cluster/blue" InvalidParameterException: Invalid identifier: arn:aws:sns:us-east-1:000000000000:cluster/blue is not a cluster ARN of this region and account
+            "arn:" InvalidParameterException: Invalid identifier: arn: is not a cluster ARN of this region and account
             "blue/green" InvalidParameterException: Cluster name should be 1 to 255 letters, digits, hyphens and underscores.
         "#]],
     );
@@ -199,7 +199,7 @@ fn parses_task_and_instance_id_or_arn() {
             "0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
             "arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
             "arn:aws:ecs:us-east-1:000000000000:task/red/0123456789abcdef0123456789abcdef" InvalidParameterException: Identifier is for red. Cluster is blue.
-            "arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef is no task ARN of this region and account
+            "arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef is not a task ARN of this region and account
             "nonsense" InvalidParameterException: task longArn, shortId or id should be 32 hexadecimal digits: nonsense
         "#]],
     );
@@ -209,7 +209,7 @@ fn parses_task_and_instance_id_or_arn() {
         expect![[r#"
             "0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
             "arn:aws:ecs:us-east-1:000000000000:container-instance/blue/0123456789abcdef0123456789abcdef" is 0123456789abcdef0123456789abcdef
-            "arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef is no container-instance ARN of this region and account
+            "arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:task/blue/0123456789abcdef0123456789abcdef is not a container-instance ARN of this region and account
             "nonsense" InvalidParameterException: container instance longArn, shortId or id should be 32 hexadecimal digits: nonsense
         "#]],
     );
@@ -245,7 +245,7 @@ fn parses_task_definition_references() {
             "web:4294967296" ClientException: Invalid revision number. Number: 4294967296
             "web:3:4" ClientException: Invalid revision number. Number: 3:4
             "we b" InvalidParameterException: Family should be 1 to 255 letters, digits, hyphens and underscores.
-            "arn:aws:ecs:us-east-1:000000000000:task/web:3" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:task/web:3 is no task-definition ARN of this region and account
+            "arn:aws:ecs:us-east-1:000000000000:task/web:3" InvalidParameterException: Invalid identifier: arn:aws:ecs:us-east-1:000000000000:task/web:3 is not a task-definition ARN of this region and account
         "#]],
     );
 }

@@ -46,7 +46,7 @@ fn parses_and_formats_rules() {
             The protocol all has no ports.
             Invalid port range: 90 to 80
             Invalid port range: 80 to 65536
-            Invalid value 'gre' for IP protocol: it is tcp, udp, icmp or all.
+            Invalid value 'gre' for IP protocol: must be tcp, udp, icmp or all.
             CIDR block 10.0.0.0 is malformed
             CIDR block 10.0.0.0/33 is malformed
             Error retrieving security group information for [sg-web]: The security group 'sg-web' does not exist (ErrorCode: InvalidGroup.NotFound)

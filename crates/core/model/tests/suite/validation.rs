@@ -83,10 +83,10 @@ fn validates_container_names_images_and_essential() {
             ("bad directory", |spec| spec.containers[0].working_directory = "/proc/self/fd/7".into()),
         ],
         expect![[r#"
-            as it is: accepted
+            unchanged: accepted
             no containers: ClientException: Container list cannot be empty.
             eleven: ClientException: Too many containers: 11 of at most 10.
-            twice the same: ClientException: Container names must be unique within a task definition: 'main' is used twice.
+            duplicate name: ClientException: Container names must be unique within a task definition: 'main' is used twice.
             no name: ClientException: Container.name should not be null or empty.
             bad name: ClientException: Invalid container name 'a b': up to 255 letters, digits, hyphens and underscores.
             no image: ClientException: Container.image should not be null or empty.
@@ -129,17 +129,17 @@ fn validates_memory_and_cpu() {
         ],
         expect![[r#"
             no memory: ClientException: Invalid setting for container 'main'. At least one of 'memory' or 'memoryReservation' must be specified.
-            soft alone: accepted
-            of the task alone: accepted
+            soft limit only: accepted
+            task-level memory only: accepted
             soft above hard: ClientException: Invalid setting for container 'main'. 'memory' must be greater than or equal to 'memoryReservation'.
-            soft is hard: accepted
+            soft equals hard: accepted
             too little: ClientException: Invalid setting for container 'main'. The memory must be at least 6 MiB.
             task below its containers: ClientException: Invalid 'memory' setting for container: The sum of all container memory values cannot be greater than the task memory.
-            task as its containers: accepted
+            task equals its containers: accepted
             task CPU too small: ClientException: Invalid 'cpu' setting for task: 127 is not within 128 and 196608.
             task CPU too large: ClientException: Invalid 'cpu' setting for task: 196609 is not within 128 and 196608.
             task CPU below its containers: ClientException: The sum of all container 'cpu' values cannot be greater than the task-level 'cpu' value.
-            CPU beyond all numbers: ClientException: The sum of all container 'cpu' values cannot be greater than the task-level 'cpu' value.
+            CPU sum overflows: ClientException: The sum of all container 'cpu' values cannot be greater than the task-level 'cpu' value.
         "#]],
     );
 }
@@ -225,7 +225,7 @@ fn validates_container_dependencies() {
             missing: ClientException: Cannot depend on container missing because it does not exist.
             itself: ClientException: Container dependencies must not form a cycle.
             circle: ClientException: Container dependencies must not form a cycle.
-            end of an essential one: ClientException: A dependency container with SUCCESS or COMPLETE condition cannot be an essential container.
+            exit of an essential container: ClientException: A dependency container with SUCCESS or COMPLETE condition cannot be an essential container.
             success of another: accepted
             healthy without a check: ClientException: A dependency container with HEALTHY condition must have health check configured.
             healthy: accepted
@@ -253,10 +253,10 @@ fn validates_health_check_ranges() {
             ("start period", |spec| with(spec, |item| item.start_period_s = Some(301))),
         ],
         expect![[r#"
-            as it is: accepted
-            no command: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL and what to run.
-            no kind: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL and what to run.
-            kind alone: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL and what to run.
+            unchanged: accepted
+            no command: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL followed by the command to run.
+            no kind: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL followed by the command to run.
+            kind alone: ClientException: Invalid health check of container 'main': the command must be CMD or CMD-SHELL followed by the command to run.
             none: accepted
             interval: ClientException: Invalid health check of container 'main': the interval must be 5 to 300 seconds.
             timeout: ClientException: Invalid health check of container 'main': the timeout must be 2 to 60 seconds.
@@ -494,7 +494,7 @@ fn validates_firelens_configuration() {
         ClientException: The container with the firelens configuration cannot have the log driver awsfirelens itself.
         ClientException: When awsfirelens log driver is specified in log configuration, a firelens configuration object must be specified.
         ClientException: The log option log-driver-buffer-limit must be a number of lines from 0 to 536870911.
-        ClientException: The firelens options config-file-type and config-file-value go together.
+        ClientException: The firelens options config-file-type and config-file-value must be specified together.
         ClientException: Invalid firelens option: enable-ecs-log-metadata=no
         ClientException: Container dependencies must not form a cycle.
         ClientException: Container dependencies must not form a cycle."#]].assert_eq(&all.join("\n"));

@@ -40,7 +40,7 @@ fn reports_first_failed_filter_per_instance() {
          i9 gpu=1 stack=test",
         "cpu=256 mem=2048 port=80 needs=gpu distinct where=attribute:stack_==_prod",
         expect![[r#"
-            1 refused: 9 instances: 1 CPU, 1 DRAINING, 1 attribute gpu missing, 1 disconnected, 1 distinctInstance, 1 memberOf, 1 memory, 1 port 80/tcp reserved, 1 port 80/tcp taken
+            1 unplaced: 9 instances: 1 CPU, 1 DRAINING, 1 attribute gpu missing, 1 disconnected, 1 distinctInstance, 1 memberOf, 1 memory, 1 port 80/tcp reserved, 1 port 80/tcp taken
             i1: status: DRAINING [INACTIVE]
             i2: its agent is not connected [AGENT]
             i3: CPU: 100 free of 256 wanted [RESOURCE:CPU]
@@ -62,7 +62,7 @@ fn skips_instance_with_full_disk() {
         "count=2 mem=512",
         expect![[r#"
             i2
-            1 refused: 2 instances: 1 full disk, 1 memory
+            1 unplaced: 2 instances: 1 full disk, 1 memory
             i1: a disk of the machine is nearly full [RESOURCE:DISK]
             i2: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
             closest: i2"#]],
@@ -78,7 +78,7 @@ fn batch_stops_when_cluster_is_full() {
         "count=4 mem=512",
         expect![[r#"
             i1 i2 i1
-            1 refused: 3 instances: 3 memory
+            1 unplaced: 3 instances: 3 memory
             i1: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
             i2: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
             i3: memory: 100 free of 512 wanted [RESOURCE:MEMORY]
@@ -96,7 +96,7 @@ fn gpu_is_not_assembled_from_fractions() {
         "count=2 gpus=1000",
         expect![[r#"
             i4
-            1 refused: 4 instances: 4 GPU
+            1 unplaced: 4 instances: 4 GPU
             i1: GPU: 0 free of 1 wanted [RESOURCE:GPU]
             i2: GPU: 0.4 free of 1 wanted [RESOURCE:GPU]
             i3: GPU: 1.2 free of 1 wanted, but in parts [RESOURCE:GPU]
@@ -121,7 +121,7 @@ fn workload_preserves_whole_gpus() {
 
 #[test]
 fn reports_empty_cluster() {
-    check("", "", expect!["1 refused: no instances"]);
+    check("", "", expect!["1 unplaced: no instances"]);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn awsvpc_task_needs_free_interface_in_its_subnets() {
         "count=2 interface subnet-of=b",
         expect![[r#"
             i2
-            1 refused: 3 instances: 2 network interfaces, 1 other subnet
+            1 unplaced: 3 instances: 2 network interfaces, 1 other subnet
             i1: its zone has none of the subnets [LOCATION]
             i2: no more tasks with an interface of their own can be here [RESOURCE:ENI]
             i3: no more tasks with an interface of their own can be here [RESOURCE:ENI]
@@ -149,7 +149,7 @@ fn static_port_is_used_once_per_instance() {
         "count=2 port=80",
         expect![[r#"
             i1
-            1 refused: 2 instances: 2 port 80/tcp taken
+            1 unplaced: 2 instances: 2 port 80/tcp taken
             i1: port 80/tcp is taken [RESOURCE:PORTS]
             i2: port 80/tcp is taken [RESOURCE:PORTS]
             closest: i1"#]],
@@ -230,7 +230,7 @@ fn expressions_see_earlier_tasks_of_batch() {
         "count=5 where=runningTasksCount_<_2 where=not(task:group_==_db)",
         expect![[r#"
             i2 i3 i2
-            2 refused: 3 instances: 3 memberOf
+            2 unplaced: 3 instances: 3 memberOf
             i1: not a member of: not(task:group == db) [MemberOf placement constraint unsatisfied.]
             i2: not a member of: runningTasksCount < 2 [MemberOf placement constraint unsatisfied.]
             i3: not a member of: runningTasksCount < 2 [MemberOf placement constraint unsatisfied.]

@@ -68,7 +68,7 @@ fn reports_subject_and_operator_errors() {
         ",
         expect![[r#"
             attribute:stack = prod
-                            ^ found `=`, expected a whole operator; did you mean `==`?
+                            ^ found `=`, expected a complete operator; did you mean `==`?
             atribute:stack == prod
             ^^^^^^^^^^^^^^ found `atribute:stack`, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(`; did you mean `attribute:stack`?
             AgentVersion < 1.2
@@ -86,15 +86,15 @@ fn reports_subject_and_operator_errors() {
             attribute:stack ==
                               ^ found the end, expected a value
             agentConnected > true
-                           ^ agentConnected has no operator `>`, it has == != in !in =~ !~
+                           ^ agentConnected does not support the operator `>`; supported operators: == != in !in =~ !~
             agentConnected == yes
                               ^^^ found `yes`, expected `true` or `false`
             ec2InstanceId exists
-                          ^^^^^^ ec2InstanceId has no operator `exists`, it has == != in !in =~ !~
+                          ^^^^^^ ec2InstanceId does not support the operator `exists`; supported operators: == != in !in =~ !~
             task:group > a
-                       ^ task:group has no operator `>`, it has == != in !in =~ !~ exists !exists
+                       ^ task:group does not support the operator `>`; supported operators: == != in !in =~ !~ exists !exists
             runningTasksCount in [1, 2]
-                              ^^ runningTasksCount has no operator `in`, it has == != > >= < <=
+                              ^^ runningTasksCount does not support the operator `in`; supported operators: == != > >= < <=
         "#]],
     );
 }
@@ -125,31 +125,31 @@ fn reports_argument_errors() {
             runningTasksCount == 1.5
                                  ^^^ found `1.5`, expected a whole number
             registeredAt < 2018-02-30
-                           ^^^^^^^^^^ found `2018-02-30`, expected a date as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or 2018-06-18T22:28:28+00:00
+                           ^^^^^^^^^^ found `2018-02-30`, expected a date such as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or 2018-06-18T22:28:28+00:00
             registeredAt < yesterday
-                           ^^^^^^^^^ found `yesterday`, expected a date as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or 2018-06-18T22:28:28+00:00
+                           ^^^^^^^^^ found `yesterday`, expected a date such as 2018-06-18, 2018-06-18T22:28:28, 2018-06-18T22:28:28Z or 2018-06-18T22:28:28+00:00
             agentVersion == latest
-                            ^^^^^^ found `latest`, expected a version as 1.14.5
+                            ^^^^^^ found `latest`, expected a version such as 1.14.5
             attribute:a in []
-                            ^ found `]`, expected a value of the list
+                            ^ found `]`, expected a list element
             attribute:a in [a b]
                               ^ found `b`, expected `,` or `]`
             attribute:a in [a,]
-                              ^ found `]`, expected a value of the list
+                              ^ found `]`, expected a list element
             attribute:a in a
-                           ^ found `a`, expected a list as [a, b]
+                           ^ found `a`, expected a list such as [a, b]
             attribute:a == 'open
                            ^^^^^ the quote ' is not closed
             attribute:a =~ (open
-                           ^^^^^ not a pattern: found open group without closing ')'
+                           ^^^^^ invalid pattern: found open group without closing ')'
             attribute:a =~ (?=look)
-                           ^^^^^^^^ not a pattern: look-around is not supported
+                           ^^^^^^^^ invalid pattern: look-around is not supported
             attribute:a =~ (a{1000}){1000}
-                           ^^^^^^^^^^^^^^^ not a pattern: compiled regex exceeded size limit
+                           ^^^^^^^^^^^^^^^ invalid pattern: compiled regex exceeded size limit
             attribute:a =~ (a?){99}a{99}
-                           ^^^^^^^^^^^^^ not a pattern: compiled regex exceeded size limit
+                           ^^^^^^^^^^^^^ invalid pattern: compiled regex exceeded size limit
             attribute:a =~
-                          ^ found the end, expected a pattern as g2.*
+                          ^ found the end, expected a pattern such as g2.*
         "#]],
     );
 }
@@ -179,7 +179,7 @@ fn reports_structure_errors() {
             attribute:a !matches x
                          ^^^^^^^ found `matches`, expected `exists` or `in` after `!`
             attribute:a exists & attribute:b exists
-                               ^ found `&`, expected a whole operator; did you mean `&&`?
+                               ^ found `&`, expected a complete operator; did you mean `&&`?
             not
                ^ found the end, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(`
             ()
@@ -206,7 +206,7 @@ fn truncates_long_text_around_caret() {
     let text = format!("{many}attribute:b = c and {many}");
     expect![[r#"
         ...  and attribute:a exists and attribute:b = c and attribute:a exists and attribute: ...
-                                                    ^ found `=`, expected a whole operator; did you mean `==`?"#]]
+                                                    ^ found `=`, expected a complete operator; did you mean `==`?"#]]
     .assert_eq(&parse(&text).unwrap_err().render(&text));
 }
 

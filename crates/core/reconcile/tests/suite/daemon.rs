@@ -157,7 +157,7 @@ fn reserves_capacity_for_pending_daemon() {
     world.builder.daemon("daemon", &large);
     world.builder.instance(1, "a", 4096, 2500);
     world.deploy(&large).scale(9);
-    expect!["starts 1; no place for 8: 1 instance: 1 memory; deployment retired"]
+    expect!["starts 1; failed to place 8: 1 instance: 1 memory; deployment retired"]
         .assert_eq(&world.plan().report.to_string());
     let replica = world.key.clone();
     world.key = barque_model::id::ServiceKey { name: "daemon".parse().unwrap(), ..replica };

@@ -130,7 +130,7 @@ fn stops_old_tasks_for_capacity_within_minimum_healthy() {
     world.configure(50, 200);
     let larger = world.definition("web", 8001);
     let planned = world.deploy(&larger).plan();
-    expect!["no place for 3: 3 instances: 3 memory; stops 1"].assert_eq(&planned.report.to_string());
+    expect!["failed to place 3: 3 instances: 3 memory; stops 1"].assert_eq(&planned.report.to_string());
     world.settle_within_ms(60_000);
     check(
         &world,
@@ -154,7 +154,7 @@ fn static_port_deployment_proceeds_one_instance_at_a_time() {
         i1 1 running, i2 1 running, i3 1 running
         PRIMARY web:3 IN_PROGRESS, ACTIVE web:2 COMPLETED"#]],
     );
-    expect!["no place for 3: 3 instances: 3 port 80/tcp taken; stops 1"]
+    expect!["failed to place 3: 3 instances: 3 port 80/tcp taken; stops 1"]
         .assert_eq(&world.configure(60, 200).plan().report.to_string());
     world.settle_within_ms(60_000);
     check(
@@ -175,7 +175,7 @@ fn enforces_and_reports_placement_constraints() {
         ..ServiceChanges::default()
     });
     let planned = world.plan();
-    expect!["starts 2; no place for 1: 3 instances: 2 distinctInstance, 1 memberOf"]
+    expect!["starts 2; failed to place 1: 3 instances: 2 distinctInstance, 1 memberOf"]
         .assert_eq(&planned.report.to_string());
     world.settle();
     check(
@@ -255,7 +255,7 @@ fn waits_for_capacity_and_reports_missing_resource() {
         (service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) has insufficient memory available. In detail: memory: 2680 free of 5000 wanted (1 instance: 1 memory).
         (service web) has stopped 1 running tasks: (task *)."#]].assert_eq(&world.events(2));
     let planned = world.plan();
-    expect!["no place for 1: 1 instance: 1 memory"].assert_eq(&planned.report.to_string());
+    expect!["failed to place 1: 1 instance: 1 memory"].assert_eq(&planned.report.to_string());
     assert_eq!(planned.wake_at, Some(world.builder.now().plus_ms(5000)));
     world.builder.instance(2, "b", 4096, 8192);
     world.settle_within_ms(60_000);
@@ -379,7 +379,7 @@ fn replaces_nothing_during_mass_loss() {
     world.settle().connect(1, false).connect(2, false);
     let planned = world.plan();
     assert!(planned.report.has_alarm());
-    expect!["ALARM: 2 of 3 instances went silent, 4 tasks are not replaced"]
+    expect!["ALARM: 2 of 3 instances disconnected, 4 tasks are not replaced"]
         .assert_eq(&planned.report.to_string());
     expect!["(service web) is not replacing lost tasks: 2 of 3 container instances went silent at once. Bring their agents back, or deregister them with force."].assert_eq(&world.events(1));
     world.settle();

@@ -129,7 +129,7 @@ fn shrunk_instance_accepts_no_more_tasks() {
             text
         },
         expect![[r#"
-            refused 2: Container instance 00000000000000000000000000000001 has 0 CPU units and 0 MiB free, the task takes 0 and 128.
+            rejected 2: Container instance 00000000000000000000000000000001 has 0 CPU units and 0 MiB free, the task takes 0 and 128.
             instance 1 ACTIVE connected cpu=800/512 mem=128/1024 ports=[] running=0 pending=1
             task 1 on 1 PENDING->RUNNING v1 g4
             task 3 PENDING->RUNNING v1
@@ -155,7 +155,7 @@ fn status_is_active_or_draining() {
             instance 1 DRAINING v2
               InstanceUpdated 1
             instance 1 DRAINING v2
-            refused 1: Container instance 00000000000000000000000000000001 is not active.
+            rejected 1: Container instance 00000000000000000000000000000001 is not active.
             instance 1 ACTIVE v3
               InstanceUpdated 1
             rejected: Container instance status should be one of [ACTIVE, DRAINING].
@@ -182,7 +182,7 @@ fn connectivity_is_recorded_when_it_changes() {
         expect![[r#"
             done
               InstanceUpdated 1
-            refused 1: The agent of container instance 00000000000000000000000000000001 is not connected.
+            rejected 1: The agent of container instance 00000000000000000000000000000001 is not connected.
             1 since 1005.000, 2 since 1000.000"#]],
     );
 }

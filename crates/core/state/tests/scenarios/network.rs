@@ -95,7 +95,7 @@ fn task_holds_address_until_stopped() {
             1 10.178.0.4
             2 10.178.16.4
             3 10.178.0.5
-            refused 4: Container instance 00000000000000000000000000000001 cannot have more tasks with an interface of their own.
+            rejected 4: Container instance 00000000000000000000000000000001 cannot have more tasks with an interface of their own.
             1 10.178.0.4 released
             2 10.178.16.4
             3 10.178.0.5
@@ -116,7 +116,7 @@ fn task_is_placed_only_in_its_subnets() {
         },
         expect![[r#"
             task 2 PROVISIONING->RUNNING v1
-            refused 1: Container instance 00000000000000000000000000000001 is in none of the subnets of the network configuration.
+            rejected 1: Container instance 00000000000000000000000000000001 is in none of the subnets of the network configuration.
               TaskStarted 2
         "#]],
     );

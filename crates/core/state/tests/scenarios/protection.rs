@@ -37,9 +37,9 @@ fn service_task_protection_expires() {
         },
         expect![[r#"
             task 7 PENDING->RUNNING v2
-            refused 8: The task is stopping or has stopped.
-            refused 9: The task does not belong to a service.
-            refused 99: The referenced task was not found.
+            rejected 8: The task is stopping or has stopped.
+            rejected 9: The task does not belong to a service.
+            rejected 99: The referenced task was not found.
               TaskUpdated 7
             protected: true
             protected: true

@@ -169,10 +169,10 @@ fn unexpected_exit_sets_stop_code_and_reason() {
         assert_eq!(world.state().check(), Vec::<String>::new());
     }
     expect![[r#"
-        ran, no words: EssentialContainerExited "Essential container in task exited"
-        never ran, no words: TaskFailedToStart "Task failed to start"
+        ran, no reason: EssentialContainerExited "Essential container in task exited"
+        never ran, no reason: TaskFailedToStart "Task failed to start"
         stops first: EssentialContainerExited "Exited"
-        code and words: EssentialContainerExited "Exit 1"
+        code and reason: EssentialContainerExited "Exit 1"
     "#]]
     .assert_eq(&output);
 }

@@ -36,7 +36,7 @@ fn rejects_scheduler_stop_of_task_needed_since_plan() {
             text
         },
         expect![[r#"
-            refused 13: Service default/web has changed since the decision was made.
+            rejected 13: Service default/web has changed since the decision was made.
             task 13 RUNNING->STOPPED v3
               TaskStopRequested 13
         "#]],
@@ -53,8 +53,8 @@ fn scheduler_stops_only_tasks_above_minimum() {
         },
         expect![[r#"
             task 11 RUNNING->STOPPED v3
-            refused 12: Service default/web has changed since the decision was made.
-            refused 13: Service default/web has changed since the decision was made.
+            rejected 12: Service default/web has changed since the decision was made.
+            rejected 13: Service default/web has changed since the decision was made.
               TaskStopRequested 11
         "#]],
     );

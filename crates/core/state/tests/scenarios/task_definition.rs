@@ -77,7 +77,7 @@ fn inactive_revision_is_usable_only_by_existing_services() {
             apply_and_show(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
         },
         expect![[r#"
-            refused 2: TaskDefinition is inactive
+            rejected 2: TaskDefinition is inactive
         "#]],
     );
 }
@@ -128,7 +128,7 @@ fn rejects_instance_without_required_attribute() {
             apply_and_show(world, Command::StartTasks(StartTasks { cluster, tasks, token: None }))
         },
         expect![[r#"
-            refused 1: Container instance 00000000000000000000000000000001 does not have the attribute barque.capability.links, which the task definition requires.
+            rejected 1: Container instance 00000000000000000000000000000001 does not have the attribute barque.capability.links, which the task definition requires.
         "#]],
     );
 }

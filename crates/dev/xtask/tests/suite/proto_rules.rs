@@ -115,9 +115,9 @@ fn removal_renumbering_and_redefinition_are_breaking() {
     check(
         "optional uint64",
         "uint64",
-        expect![
-            "breaking: `field p.v1.M #00002 = b: optional uint64` became `field p.v1.M #00002 = b: uint64`"
-        ],
+        expect![[
+            r#"breaking: `field p.v1.M #00002 = b: optional uint64` became `field p.v1.M #00002 = b: uint64`"#
+        ]],
     );
     check(
         "E_ONE = 1",
@@ -127,9 +127,9 @@ fn removal_renumbering_and_redefinition_are_breaking() {
     check(
         "stream M",
         "M",
-        expect![
-            "breaking: `rpc p.v1.S/Call = (stream p.v1.M) returns (p.v1.M)` became `rpc p.v1.S/Call = (p.v1.M) returns (p.v1.M)`"
-        ],
+        expect![[
+            r#"breaking: `rpc p.v1.S/Call = (stream p.v1.M) returns (p.v1.M)` became `rpc p.v1.S/Call = (p.v1.M) returns (p.v1.M)`"#
+        ]],
     );
     check("reserved 9;", "", expect!["breaking: `reserved p.v1.M #00009` is gone"]);
 }

@@ -221,26 +221,26 @@ fn rejects_path_traversal() {
     check(
         &["f ../victim owned"],
         expect![[r#"
-        error: a layer holds the entry "../victim", which leads outside of it: the image is refused
-    "#]],
+            error: image rejected: layer entry "../victim" escapes the layer directory
+        "#]],
     );
     check(
         &["f a/../../victim owned"],
         expect![[r#"
-        error: a layer holds the entry "a/../../victim", which leads outside of it: the image is refused
-    "#]],
+            error: image rejected: layer entry "a/../../victim" escapes the layer directory
+        "#]],
     );
     check(
         &["h a ../victim"],
         expect![[r#"
-        error: a layer holds the entry "a", which leads outside of it: the image is refused
-    "#]],
+            error: image rejected: layer entry "a" escapes the layer directory
+        "#]],
     );
     check(
         &["f x/.wh... "],
         expect![[r#"
-        error: a layer holds the entry "x/.wh...", which leads outside of it: the image is refused
-    "#]],
+            error: image rejected: layer entry "x/.wh..." escapes the layer directory
+        "#]],
     );
 }
 
@@ -271,8 +271,8 @@ fn absolute_paths_and_links_stay_inside() {
     check(
         &["l up ../../../../../../tmp", "f up/victim owned"],
         expect![[r#"
-        error: cannot unpack "up/victim": No such file or directory (os error 2)
-    "#]],
+            error: failed to unpack "up/victim": No such file or directory (os error 2)
+        "#]],
     );
 }
 

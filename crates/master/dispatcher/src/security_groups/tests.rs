@@ -137,17 +137,17 @@ fn sends_members_of_groups_referenced_by_rules() {
             text + "the group admits its own members\n" + &world.receive()
         },
         expect![[r#"
-            nothing here
-            a task comes
+            no task on this instance
+            a task starts
             anew
             back has 2 rules
             front: [4] are, [] leave
-            another may reach it
+            a peer task starts
             front: [6] join, [] leave
-            one that is no concern of it
-            one ends
+            an unrelated task starts
+            a peer task stops
             front: [] join, [4] leave
-            they may reach each other
+            the group admits its own members
             back has 3 rules
             back: [5, 7] are, [] leave
         "#]],

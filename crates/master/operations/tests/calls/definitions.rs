@@ -42,9 +42,9 @@ async fn rejects_invalid_cluster_operations() {
     let (operations, caller) = (&world.operations, &world.caller);
     assert_rejected(
         operations.create_cluster(caller, Some("a b"), Vec::new()).await,
-        expect![
-            "InvalidParameter: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."
-        ],
+        expect![[
+            r#"InvalidParameter: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."#
+        ]],
     );
     let tag = Tag { key: "aws:x".to_owned(), value: String::new() };
     assert_rejected(
@@ -57,9 +57,9 @@ async fn rejects_invalid_cluster_operations() {
     );
     assert_rejected(
         operations.delete_cluster(caller, "default").await,
-        expect![
-            "ClusterContainsContainerInstances: The Cluster cannot be deleted while Container Instances are active or draining."
-        ],
+        expect![[
+            r#"ClusterContainsContainerInstances: The Cluster cannot be deleted while Container Instances are active or draining."#
+        ]],
     );
     let many = vec!["default".to_owned(); 101];
     assert_rejected(
@@ -103,17 +103,17 @@ async fn revisions_increment_and_remain_describable() {
     bad.containers[0].memory_mib = None;
     assert_rejected(
         operations.register_task_definition(caller, bad).await,
-        expect![
-            "Client: Invalid setting for container 'app'. At least one of 'memory' or 'memoryReservation' must be specified."
-        ],
+        expect![[
+            r#"Client: Invalid setting for container 'app'. At least one of 'memory' or 'memoryReservation' must be specified."#
+        ]],
     );
     let mut bad = spec("bad", 10, 10, &[]);
     bad.placement_constraints = vec![PlacementConstraint::MemberOf("a ==".to_owned())];
     assert_rejected(
         operations.register_task_definition(caller, bad).await,
-        expect![
-            "InvalidParameter: Invalid placement constraint expression: found `a`, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(` (at byte 0)"
-        ],
+        expect![[
+            r#"InvalidParameter: Invalid placement constraint expression: found `a`, expected a subject (agentConnected, agentVersion, attribute:NAME, ec2InstanceId, registeredAt, runningTasksCount, task:group), `not` or `(` (at byte 0)"#
+        ]],
     );
     assert_rejected(
         world.run(run(1), None).await,

@@ -34,9 +34,9 @@ async fn resolves_instances_by_name_and_id_prefix() {
     assert_eq!(get(&two.arn).await.unwrap(), two);
     assert_rejected(
         get(&id(2)[..31]).await,
-        expect![
-            "InvalidParameter: '0000000000000000000000000000000' is the beginning of more than one container instance: write more of the id."
-        ],
+        expect![[
+            r#"InvalidParameter: '0000000000000000000000000000000' is the beginning of more than one container instance: write more of the id."#
+        ]],
     );
     assert_rejected(
         get("000").await,
@@ -169,9 +169,9 @@ async fn start_task_reports_failure_per_instance() {
     );
     assert_rejected(
         start("web", &["nope".into()]).await,
-        expect![
-            "InvalidParameter: container instance longArn, shortId or id should be 32 hexadecimal digits: nope"
-        ],
+        expect![[
+            r#"InvalidParameter: container instance longArn, shortId or id should be 32 hexadecimal digits: nope"#
+        ]],
     );
     assert_rejected(start("nope", &[id(1)]).await, expect!["Client: Unable to describe task definition."]);
     let long_started_by =

@@ -66,12 +66,12 @@ async fn list_tasks_applies_filters() {
     );
     assert_rejected(
         list(&world, &any, &Page { limit: 10, token: Some("zz".into()) }).await,
-        expect!["InvalidParameter: Invalid token: nextToken must come from the response before."],
+        expect!["InvalidParameter: Invalid token: nextToken must come from the previous response."],
     );
     let foreign = Page { limit: 10, token: Some(hex::encode("web:1")) };
     assert_rejected(
         list(&world, &any, &foreign).await,
-        expect!["InvalidParameter: Invalid token: nextToken must come from the response before."],
+        expect!["InvalidParameter: Invalid token: nextToken must come from the previous response."],
     );
 }
 

@@ -36,7 +36,7 @@ async fn validates_membership_changes() {
     );
     assert_rejected(
         operations.add_learner(9, &Node::default()).await,
-        expect!["InvalidParameter: A master needs a name of 1 to 255 characters."],
+        expect!["InvalidParameter: A master's name must be 1 to 255 characters long."],
     );
     let conflicting = Node { raft_addr: "127.0.0.1:1".into(), ..existing };
     let error = operations.add_learner(9, &conflicting).await.unwrap_err();

@@ -202,9 +202,9 @@ async fn rejects_invalid_parameters() {
     let overrides = TaskOverride { containers: vec![container_override], ..TaskOverride::default() };
     check(
         RunTask { launch: Launch { overrides, ..launch() }, ..run(1) },
-        expect![
-            "InvalidParameter: Override for container named nope is not a container in the TaskDefinition."
-        ],
+        expect![[
+            r#"InvalidParameter: Override for container named nope is not a container in the TaskDefinition."#
+        ]],
     )
     .await;
 }
@@ -256,9 +256,9 @@ async fn rejects_invalid_cluster_or_token() {
     assert_rejected(run_in("nope", "t").await, expect!["ClusterNotFound: Cluster not found."]);
     assert_rejected(
         run_in("a b", "t").await,
-        expect![
-            "InvalidParameter: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."
-        ],
+        expect![[
+            r#"InvalidParameter: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."#
+        ]],
     );
     assert_rejected(
         run_in("default", &"x".repeat(65)).await,

@@ -163,9 +163,9 @@ async fn rejects_invalid_create_requests() {
     };
     check(
         service("a b", 1),
-        expect![
-            "InvalidParameter: Service name should be 1 to 255 letters, digits, hyphens and underscores."
-        ],
+        expect![[
+            r#"InvalidParameter: Service name should be 1 to 255 letters, digits, hyphens and underscores."#
+        ]],
     )
     .await;
     check(service("a", 5001), expect!["InvalidParameter: desiredCount cannot be above 5000."]).await;
@@ -183,7 +183,7 @@ async fn rejects_invalid_create_requests() {
     check(daemon(without_count.clone()), expect!["InvalidParameter: The daemon scheduling strategy does not support values other than 100 for maximumPercent."]).await;
     check(
         without_count,
-        expect!["InvalidParameter: desiredCount must be given for the REPLICA scheduling strategy."],
+        expect!["InvalidParameter: desiredCount is required for the REPLICA scheduling strategy."],
     )
     .await;
     check(

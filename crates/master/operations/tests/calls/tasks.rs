@@ -75,9 +75,9 @@ async fn resolves_task_by_id_prefix() {
     assert_rejected(get(UNKNOWN).await, expect!["InvalidParameter: The referenced task was not found."]);
     assert_rejected(
         get(&UNKNOWN[..20]).await,
-        expect![
-            "InvalidParameter: task longArn, shortId or id should be 32 hexadecimal digits: 0123456789abcdef0123"
-        ],
+        expect![[
+            r#"InvalidParameter: task longArn, shortId or id should be 32 hexadecimal digits: 0123456789abcdef0123"#
+        ]],
     );
 }
 

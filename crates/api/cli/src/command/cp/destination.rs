@@ -100,9 +100,9 @@ mod tests {
             false,
             "/x/to/",
             expect![[r#"
-            dir: /x/to/f
-            file: no, /x/to/ is not a directory
-            nothing: no, directory /x/to/ does not exist; create it first"#]],
+                dir: /x/to/f
+                file: error: /x/to/ is not a directory
+                nothing: error: directory /x/to/ does not exist; create it first"#]],
         );
     }
 
@@ -113,18 +113,18 @@ mod tests {
             true,
             "/x/to",
             expect![[r#"
-            dir: /x/to/d
-            file: no, cannot overwrite file /x/to with a directory
-            nothing: /x/to"#]],
+                dir: /x/to/d
+                file: error: cannot overwrite file /x/to with a directory
+                nothing: /x/to"#]],
         );
         check(
             "a/d/",
             true,
             "to/",
             expect![[r#"
-            dir: to/d
-            file: no, cannot overwrite file to/ with a directory
-            nothing: ./to"#]],
+                dir: to/d
+                file: error: cannot overwrite file to/ with a directory
+                nothing: ./to"#]],
         );
     }
 
@@ -135,18 +135,18 @@ mod tests {
             true,
             "/x/to",
             expect![[r#"
-            dir: what is below, into /x/to
-            file: no, cannot overwrite file /x/to with a directory
-            nothing: /x/to"#]],
+                dir: contents into /x/to
+                file: error: cannot overwrite file /x/to with a directory
+                nothing: /x/to"#]],
         );
         check(
             ".",
             true,
             ".",
             expect![[r#"
-            dir: what is below, into .
-            file: no, cannot overwrite file . with a directory
-            nothing: no, directory . does not exist; create it first"#]],
+                dir: contents into .
+                file: error: cannot overwrite file . with a directory
+                nothing: error: directory . does not exist; create it first"#]],
         );
     }
 }

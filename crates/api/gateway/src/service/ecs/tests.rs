@@ -215,9 +215,9 @@ fn rejects_invalid_task_definitions() {
     );
     check(
         with_container(serde_json::json!({"portMappings": [{"containerPortRange": "80-70"}]})),
-        expect_test::expect![
-            "Invalid 'containerPortRange' setting: '80-70'. Write the first and the last port, such as 8000-8010."
-        ],
+        expect_test::expect![[
+            r#"Invalid 'containerPortRange' setting: '80-70'. Write the first and the last port, such as 8000-8010."#
+        ]],
     );
     check(
         with_container(serde_json::json!({"portMappings": [{"containerPort": 65536}]})),

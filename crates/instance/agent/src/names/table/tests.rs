@@ -165,12 +165,12 @@ fn distinguishes_missing_from_out_of_zone_names() {
             A web.nowhere.barque.internal: NameError
             A 0c.web.default.barque.internal: NameError
             A a.b.c.web.default.barque.internal: NameError
-            A unheard.default.barque.internal: not heard of yet
+            A unheard.default.barque.internal: cache miss
             A nowhere.barque.internal: NoError
             A default.barque.internal: NoError
             A barque.internal: NoError
-            A example.com: not ours
-            A web.default.notbarque.internal: not ours
+            A example.com: out of zone
+            A web.default.notbarque.internal: out of zone
         "#]],
     );
 }

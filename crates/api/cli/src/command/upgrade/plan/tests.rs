@@ -45,14 +45,14 @@ fn upgrades_followers_before_leader() {
         1,
         "a c b d+",
         1..=2,
-        &expect![[r"
-        master d: 0.1.0 -> 0.2.0
-        master b: 0.1.0 -> 0.2.0
-        master c: 0.1.0 -> 0.2.0
-        master a: 0.1.0 -> 0.2.0, after it has handed leadership over"]],
+        &expect![[r#"
+            master d: 0.1.0 -> 0.2.0
+            master b: 0.1.0 -> 0.2.0
+            master c: 0.1.0 -> 0.2.0
+            master a: 0.1.0 -> 0.2.0, after transferring leadership"#]],
     );
     check(1, "a= b c=", 1..=2, &expect!["master b: 0.1.0 -> 0.2.0"]);
-    check(1, "a= b= c=", 1..=2, &expect!["nothing to do: everything is of release 0.2.0"]);
+    check(1, "a= b= c=", 1..=2, &expect!["nothing to do: everything runs release 0.2.0"]);
 }
 
 #[test]
@@ -61,29 +61,29 @@ fn rejects_unsafe_upgrades() {
         1,
         "a b- c",
         1..=2,
-        &expect!["refused: master b is unreachable; start it, or remove it with `barque master rm b`"],
+        &expect!["rejected: master b is unreachable; start it, or remove it with `barque master rm b`"],
     );
     check(
         1,
         "a b~ c",
         1..=2,
-        &expect!["refused: master b is 4990 entries behind; wait until it has caught up"],
+        &expect!["rejected: master b is 4990 entries behind; wait until it has caught up"],
     );
     check(
         2,
         "a b c",
         1..=1,
-        &expect![
-            "refused: Cannot downgrade to release 0.2.0: it supports feature levels up to 1, and the masters are at level 2."
-        ],
+        &expect![[
+            r#"refused: Cannot downgrade to release 0.2.0: it supports feature levels up to 1, and the masters are at level 2."#
+        ]],
     );
     check(
         1,
         "a b c",
         1..=3,
-        &expect![
-            "refused: Cannot upgrade directly to release 0.2.0: it supports feature levels 1 to 3, and the masters are at level 1. Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first."
-        ],
+        &expect![[
+            r#"refused: Cannot upgrade directly to release 0.2.0: it supports feature levels 1 to 3, and the masters are at level 1. Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first."#
+        ]],
     );
 }
 

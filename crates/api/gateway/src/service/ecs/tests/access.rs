@@ -136,9 +136,9 @@ async fn passing_role_requires_permission() {
     master.ok("RegisterTaskDefinition", definition.clone()).await;
     let ecs = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "ecs:*", "Resource": "*"}]});
     let ann = master.user("ann", &[("ecs", ecs)]).await;
-    let error = expect![
-        "AccessDeniedException: User: arn:aws:iam::123456789012:user/ann is not authorized to perform: iam:PassRole on resource: arn:aws:iam::123456789012:role/db because no identity-based policy allows the iam:PassRole action"
-    ];
+    let error = expect![[
+        r#"AccessDeniedException: User: arn:aws:iam::123456789012:user/ann is not authorized to perform: iam:PassRole on resource: arn:aws:iam::123456789012:role/db because no identity-based policy allows the iam:PassRole action"#
+    ]];
     for (operation, input) in [
         ("RegisterTaskDefinition", definition),
         ("RunTask", json!({"taskDefinition": "web"})),

@@ -59,9 +59,7 @@ async fn rejects_invalid_provider_requests() {
     check(
         "DeleteCapacityProvider",
         json!({"capacityProvider": "FARGATE"}),
-        expect![
-            "ClientException: The capacity provider 'FARGATE' is reserved and cannot be changed or deleted."
-        ],
+        expect![[r#"ClientException: The capacity provider 'FARGATE' is reserved and cannot be changed or deleted."#]],
     )
     .await;
     check(

@@ -192,13 +192,13 @@ async fn rejects_invalid_commands_with_ecs_messages() {
     check(json!({"task": disabled_task}), expect!["InvalidParameterException: The execute command failed because execute command was not enabled when the task was run or the execute command agent isn’t running. Wait and try again or run a new task with execute command enabled and try again."]).await;
     check(
         json!({"container": "web"}),
-        expect!["InvalidParameterException: There is no container 'web' in the task."],
+        expect!["InvalidParameterException: The task has no container named 'web'."],
     )
     .await;
-    check(json!({"container": ""}), expect!["InvalidParameterException: The task has more than one container: name the one to run the command in."]).await;
+    check(json!({"container": ""}), expect!["InvalidParameterException: The task has more than one container. Specify the container in which to run the command."]).await;
     check(
         json!({"command": "sh -c 'ls"}),
-        expect!["InvalidParameterException: The command cannot be read: a quote in it has no end."],
+        expect!["InvalidParameterException: The command has an unterminated quote."],
     )
     .await;
     check(json!({"command": " "}), expect!["InvalidParameterException: Command cannot be blank."]).await;

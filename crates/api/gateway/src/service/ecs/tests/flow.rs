@@ -52,9 +52,7 @@ async fn clusters_are_created_listed_described_and_deleted() {
     expect!["ClusterContainsContainerInstancesException: The Cluster cannot be deleted while Container Instances are active or draining."].assert_eq(&master.rejected("DeleteCluster", json!({"cluster": "default"})).await);
     expect!["ClusterNotFoundException: Cluster not found."]
         .assert_eq(&master.rejected("DeleteCluster", json!({"cluster": "nope"})).await);
-    expect![
-        "InvalidParameterException: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."
-    ]
+    expect![[r#"InvalidParameterException: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."#]]
     .assert_eq(&master.rejected("CreateCluster", json!({"clusterName": "no blanks"})).await);
 }
 
@@ -226,7 +224,7 @@ async fn services_are_created_updated_and_deleted() {
     assert_eq!(master.ok("DeleteService", json!({"service": "web"})).await["service"]["status"], "DRAINING");
     expect!["ServiceNotFoundException: Service not found."]
         .assert_eq(&master.rejected("UpdateService", json!({"service": "nope"})).await);
-    expect!["InvalidParameterException: desiredCount must be given for the REPLICA scheduling strategy."]
+    expect!["InvalidParameterException: desiredCount is required for the REPLICA scheduling strategy."]
         .assert_eq(
             &master.rejected("CreateService", json!({"serviceName": "x", "taskDefinition": "web"})).await,
         );
@@ -260,7 +258,7 @@ async fn deployment_configuration_round_trips() {
     };
     let lambda = json!([{"hookTargetArn": "arn:aws:lambda:us-east-1:1:function:f", "roleArn": "arn:aws:iam::1:role/r",
         "lifecycleStages": ["POST_SCALE_UP"]}]);
-    check(json!({"strategy": "BLUE_GREEN", "lifecycleHooks": lambda}), expect!["InvalidParameterException: Lifecycle hooks of the type AWS_LAMBDA are not supported: there are no functions here to call. Use PAUSE, and ContinueServiceDeployment."]).await;
+    check(json!({"strategy": "BLUE_GREEN", "lifecycleHooks": lambda}), expect!["InvalidParameterException: Lifecycle hooks of type AWS_LAMBDA are not supported. Use PAUSE with ContinueServiceDeployment."]).await;
     let canary = json!({"strategy": "LINEAR", "canaryConfiguration": {"canaryPercent": 5.0}});
     check(canary, expect!["InvalidParameterException: linearConfiguration is only valid with the strategy LINEAR, and canaryConfiguration with CANARY."]).await;
     let small = json!({"strategy": "LINEAR", "linearConfiguration": {"stepPercent": 1.0}});
@@ -278,7 +276,7 @@ async fn early_success_criteria_are_checked_and_returned() {
     let check = async |criteria: Value, expected: expect_test::Expect| {
         expected.assert_eq(&master.rejected("CreateService", service(&criteria)).await);
     };
-    check(json!({"enable": true, "healthyPercent": 80}), expect!["InvalidParameterException: Early success criteria that are enabled need healthyPercent and sourceServiceRevisionCleanup."]).await;
+    check(json!({"enable": true, "healthyPercent": 80}), expect!["InvalidParameterException: Enabled early success criteria require healthyPercent and sourceServiceRevisionCleanup."]).await;
     let low = json!({"enable": true, "healthyPercent": 40, "sourceServiceRevisionCleanup": "DEFERRED"});
     check(low, expect!["InvalidParameterException: healthyPercent of the early success criteria must be between minimumHealthyPercent and 100."]).await;
     let good = json!({"enable": true, "healthyPercent": 80, "sourceServiceRevisionCleanup": "DEFERRED"});

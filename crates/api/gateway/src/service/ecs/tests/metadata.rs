@@ -60,7 +60,7 @@ async fn rejects_invalid_tag_requests() {
         expect!["InvalidParameterException: Invalid tag key: 'aws:a'"],
     )
     .await;
-    check("arn:aws:s3:::bucket", "a", expect!["InvalidParameterException: Invalid identifier: arn:aws:s3:::bucket is no ARN of this region and account"]).await;
+    check("arn:aws:s3:::bucket", "a", expect!["InvalidParameterException: Invalid identifier: arn:aws:s3:::bucket is not an ARN of this region and account"]).await;
 }
 
 #[tokio::test]
@@ -130,7 +130,7 @@ async fn account_settings_have_defaults_and_per_principal_values() {
         expect!["InvalidParameterException: You must also specify a setting name to filter by its value."],
     )
     .await;
-    check("ListAccountSettings", json!({"principalArn": "arn:aws:iam::1:user/x"}), expect!["InvalidParameterException: Invalid principalArn: arn:aws:iam::1:user/x is no user, role or root user of this account."]).await;
+    check("ListAccountSettings", json!({"principalArn": "arn:aws:iam::1:user/x"}), expect!["InvalidParameterException: Invalid principalArn: arn:aws:iam::1:user/x is not a user, role or root user of this account."]).await;
 }
 
 #[tokio::test]
@@ -213,7 +213,7 @@ async fn aws_api_agent_registers_and_reports() {
     assert_eq!(described["stopCode"], "EssentialContainerExited");
     assert_eq!(described["containers"][0]["exitCode"], 3);
     let attached = json!({"attachments": [{"attachmentArn": "a", "status": "ATTACHED"}]});
-    expect!["InvalidParameterException: There is no attachment a."]
+    expect!["InvalidParameterException: The attachment a does not exist."]
         .assert_eq(&master.rejected("SubmitAttachmentStateChanges", attached).await);
 }
 
@@ -234,7 +234,7 @@ async fn tasks_get_requested_tags_and_roles() {
 
     let mut service_tags = run.clone();
     service_tags["propagateTags"] = "SERVICE".into();
-    expect!["InvalidParameterException: A task that no service starts cannot get a service's tags: propagateTags must be TASK_DEFINITION or NONE."]
+    expect!["InvalidParameterException: A standalone task cannot inherit a service's tags: propagateTags must be TASK_DEFINITION or NONE."]
         .assert_eq(&master.rejected("RunTask", service_tags).await);
 
     // The instance does not support task roles, so the task must not be placed there.

@@ -139,9 +139,7 @@ async fn rejects_daemon_on_fargate() {
     let create = json!({"serviceName": "agent", "taskDefinition": "own", "schedulingStrategy": "DAEMON"});
     master.ok("CreateService", create).await;
     let update = json!({"service": "agent", "capacityProviderStrategy": [{"capacityProvider": "FARGATE"}]});
-    expect![
-        "InvalidParameterException: The daemon scheduling strategy is not supported with FARGATE launch type."
-    ]
+    expect![[r#"InvalidParameterException: The daemon scheduling strategy is not supported with FARGATE launch type."#]]
     .assert_eq(&master.rejected("UpdateService", update).await);
 }
 

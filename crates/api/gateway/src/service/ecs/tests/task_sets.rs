@@ -90,9 +90,7 @@ async fn rejects_invalid_external_controller_requests() {
     check(
         "CreateTaskSet",
         ecs_controlled,
-        expect![
-            "InvalidParameterException: Task sets belong to services with the EXTERNAL deployment controller."
-        ],
+        expect![[r#"InvalidParameterException: Task sets belong to services with the EXTERNAL deployment controller."#]],
     )
     .await;
     check(
