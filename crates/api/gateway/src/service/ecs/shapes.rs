@@ -3776,7 +3776,7 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// Returns the wire name.
+    /// The name on the wire.
     pub fn name(self) -> &'static str {
         match self {
             Self::AccessDenied => "AccessDeniedException",
