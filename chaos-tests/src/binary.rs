@@ -18,10 +18,11 @@ pub fn path() -> &'static Path {
     &BINARY
 }
 
-/// Writes a copy of the binary under test into `dir` that reports `version` and supports feature levels up to `level_max`.
+/// Writes a copy of the binary under test into `dir` that reports `version` and supports feature levels up to
+/// `level_max`.
 ///
-/// The copy runs the current code. It exercises the procedures that replace a binary, and shows nothing about compatibility
-/// with other releases: use [`earlier`] for that.
+/// The copy runs the current code. It exercises the procedures that replace a binary, and shows nothing about
+/// compatibility with other releases: use [`earlier`] for that.
 ///
 /// # Panics
 /// If `version` or `level_max` has a different length than the text that it replaces.

@@ -46,7 +46,8 @@ pub fn handshake() -> Vec<u8> {
 /// Encodes the minimal header block of a gRPC call, without Huffman coding or dynamic indexing.
 #[must_use]
 pub fn call_headers(path: &str) -> Vec<u8> {
-    // `:method: POST` and `:scheme: http` are in the static table; so are the names of `:path`, `:authority` and `content-type`.
+    // `:method: POST` and `:scheme: http` are in the static table; so are the names of `:path`, `:authority`
+    // and `content-type`.
     let text = |text: &str| -> Vec<u8> {
         let length = u8::try_from(text.len()).expect("the value should be shorter than 256 bytes");
         [[length].as_slice(), text.as_bytes()].concat()

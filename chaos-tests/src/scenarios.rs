@@ -55,7 +55,7 @@ pub fn all() -> Vec<Scenario> {
 ///
 /// # Errors
 ///
-/// Returns a message if no scenario matches or the tests cannot be built or started.
+/// Returns an error if no scenario matches or the tests cannot be built or started.
 pub fn run(parts: &[String]) -> anyhow::Result<bool> {
     let has_all = |scenario: &Scenario| {
         let line = format!("{} {} {}", scenario.fault, scenario.guarantee, scenario.test);

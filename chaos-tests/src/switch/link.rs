@@ -12,7 +12,8 @@ const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 pub struct Link {
     /// Whether all data is held back until the link changes.
     pub is_cut: bool,
-    /// The sender cannot open connections, and those that it opened break. Connections opened by the other side still work.
+    /// The sender cannot open connections, and those that it opened break. Connections opened by the other
+    /// side still work.
     pub blocks_connections: bool,
     /// Minimum and maximum latency in milliseconds.
     pub delay_ms: (u64, u64),

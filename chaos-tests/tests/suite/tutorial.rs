@@ -1,7 +1,8 @@
 //! Runs the commands of the tutorial and the README against `barque dev --demo`.
 //!
-//! In a `console` code block, a line that starts with `$ ` is a command and the following lines are its expected output. The
-//! command must succeed and print each of those lines, in any order. `...` stands for omitted lines.
+//! In a `console` code block, a line that starts with `$ ` is a command and the following lines are its
+//! expected output. The command must succeed and print each of those lines, in any order. `...` stands for
+//! omitted lines.
 
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::wait::{self, TIMEOUT};
@@ -39,8 +40,8 @@ fn steps(page: &'static str) -> Vec<Step> {
     steps
 }
 
-/// Splits a line into words, and masks those that differ between runs: IDs, dynamic ports, ages, and the numbers of hosts
-/// and zones.
+/// Splits a line into words, and masks those that differ between runs: IDs, dynamic ports, ages, and the
+/// numbers of hosts and zones.
 fn normalize(line: &str) -> Vec<&str> {
     let is_number = |word: &str| word.parse::<u32>().is_ok();
     let mut previous = "";
@@ -65,7 +66,8 @@ fn missing_line<'a>(expected: &[&'a str], output: &str) -> Option<&'a str> {
     })
 }
 
-/// Runs one step in a shell that has the environment that `barque dev` prints, and the variables of earlier steps.
+/// Runs one step in a shell that has the environment that `barque dev` prints, and the variables of earlier
+/// steps.
 fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
     let command = step.command.replace("~/.barque/dev", &installation.data_dir().display().to_string());
     let script = format!(

@@ -16,7 +16,7 @@ pub(crate) enum FileError {
 ///
 /// # Errors
 ///
-/// Returns a message with the file, the line and the cause.
+/// Returns an error with the file, the line and the cause.
 pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, FileError> {
     let text =
         std::fs::read_to_string(path).map_err(|source| FileError::Read { path: path.to_owned(), source })?;

@@ -92,7 +92,7 @@ impl TrialRole {
 ///
 /// # Errors
 ///
-/// Returns a message if the file cannot be executed, times out or does not print a Barque version.
+/// Returns an error if the file cannot be executed, times out or does not print a Barque version.
 pub(crate) async fn version_of(file: &Path) -> Result<String, InvalidBinary> {
     fs::set_permissions(file, Permissions::from_mode(0o755))?;
     let output = tokio::time::timeout(VERSION_TIMEOUT, version(file)).await;

@@ -106,8 +106,8 @@ impl Api {
     }
 }
 
-/// Fetches a page with `list` and converts it with `to_response`, halving the page size until the message fits the
-/// size limit.
+/// Fetches a page with `list` and converts it with `to_response`, halving the page size until the message
+/// fits the size limit.
 pub(crate) async fn page<T, M: Message, F: Future<Output = Result<Paged<T>, OperationError>>>(
     size: u32,
     token: String,

@@ -1,5 +1,5 @@
-//! gRPC health. A master is SERVING while it is a working leader or is in contact with one. `barque.writes` additionally requires
-//! free space on the masters' disks.
+//! gRPC health. A master is SERVING while it is a working leader or is in contact with one. `barque.writes`
+//! additionally requires free space on the masters' disks.
 
 use barque_replica::Replica;
 use futures::StreamExt;

@@ -42,7 +42,7 @@ impl CleanupTable {
     ///
     /// # Errors
     ///
-    /// Returns a message that names the invalid value.
+    /// Returns an error that names the invalid value.
     pub(super) fn settings(&self) -> Result<Cleanup, ConfigError> {
         let defaults = Cleanup::default();
         let span = at_least;

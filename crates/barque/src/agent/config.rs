@@ -230,7 +230,7 @@ impl AgentFile {
     ///
     /// # Errors
     ///
-    /// Returns a message that names the invalid value.
+    /// Returns an error that names the invalid value.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.agent_config()?;
         self.pull_options()?;
@@ -307,7 +307,7 @@ impl AgentFile {
     ///
     /// # Errors
     ///
-    /// Returns a message that names the invalid value.
+    /// Returns an error that names the invalid value.
     pub(crate) fn agent_config(&self) -> Result<AgentConfig, ConfigError> {
         if self.runtime != RuntimeChoice::Sim && (self.instances.is_some() || self.simulation.is_some()) {
             return Err(ConfigError::RequiresSimulation);

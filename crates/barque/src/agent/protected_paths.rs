@@ -8,7 +8,8 @@ use toml::{Table, Value};
 /// Configuration directory that the installation guide uses.
 const CONFIG_DIR: &str = "/etc/barque";
 
-/// Keys, in any table of a master's or an agent's configuration, whose values are private files or directories.
+/// Keys, in any table of a master's or an agent's configuration, whose values are private files or
+/// directories.
 const PATH_KEYS: [&str; 8] = [
     "data_dir",
     "images_dir",

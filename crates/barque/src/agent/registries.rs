@@ -39,7 +39,7 @@ impl fmt::Debug for RegistryTable {
 ///
 /// # Errors
 ///
-/// Returns a message if a registry has only one of `user` and `password`, or if the Docker-style data is
+/// Returns an error if a registry has only one of `user` and `password`, or if the Docker-style data is
 /// malformed.
 pub(super) fn users(
     tables: &BTreeMap<String, RegistryTable>,
@@ -68,7 +68,7 @@ pub(super) fn users(
 ///
 /// # Errors
 ///
-/// Returns a message if a CA file cannot be read or has no certificates, or if connection settings are scoped
+/// Returns an error if a CA file cannot be read or has no certificates, or if connection settings are scoped
 /// to a path.
 pub(super) fn settings(
     tables: &BTreeMap<String, RegistryTable>,

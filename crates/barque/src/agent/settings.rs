@@ -30,7 +30,7 @@ pub(super) struct LoadedSettings {
 ///
 /// # Errors
 ///
-/// Returns a message if the file or a flag has an invalid value, or if a required setting is missing. Invalid
+/// Returns an error if the file or a flag has an invalid value, or if a required setting is missing. Invalid
 /// variables are ignored, as in the ECS agent.
 pub(super) fn read(
     file: Option<&Path>,

@@ -28,7 +28,7 @@ impl From<Span> for String {
 ///
 /// # Errors
 ///
-/// Returns a message if the duration is shorter than `min_s` seconds.
+/// Returns an error if the duration is shorter than `min_s` seconds.
 pub(super) fn at_least(
     min_s: u64,
     key: &'static str,

@@ -36,7 +36,7 @@ impl TimeoutTable {
     ///
     /// # Errors
     ///
-    /// Returns a message if a timeout is shorter than 1 s, as do the other methods of this type.
+    /// Returns an error if a timeout is shorter than 1 s, as do the other methods of this type.
     pub(super) fn apply_to_agent(&self, config: &mut AgentConfig) -> Result<(), ConfigError> {
         config.stop_timeout = at_least(1, "timeouts.stop", self.stop, config.stop_timeout)?;
         config.create_timeout = at_least(1, "timeouts.create", self.create, config.create_timeout)?;

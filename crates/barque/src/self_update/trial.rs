@@ -38,7 +38,7 @@ pub(crate) fn report_passed() {
 ///
 /// # Errors
 ///
-/// Returns a message if the binary cannot be started, exits early, times out or cannot be stopped, or if
+/// Returns an error if the binary cannot be started, exits early, times out or cannot be stopped, or if
 /// `stop` is cancelled.
 pub(crate) async fn run(
     role: TrialRole,

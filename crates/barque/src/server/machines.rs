@@ -42,7 +42,7 @@ impl MachinesConfig {
     ///
     /// # Errors
     ///
-    /// Returns a message if the configuration is invalid.
+    /// Returns an error if the configuration is invalid.
     pub(crate) fn driver(&self) -> Result<Arc<dyn MachineProvisioner>, ProviderError> {
         Ok(match self.clone() {
             Self::Process { agent, dir, zones } => Arc::new(process::LocalAgents { agent, dir, zones }),

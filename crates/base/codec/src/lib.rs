@@ -8,16 +8,16 @@
 //! **Invariants**
 //! - Every encoded value can be decoded. Otherwise one accepted request could halt every master.
 //! - An unknown command, enum value, message or field is an error
-//!   ([`barque_model_codec::DecodeError::needs_upgrade`]). A master that finds one in its log must stop, because
-//!   skipping it would make its state diverge.
+//!   ([`barque_model_codec::DecodeError::needs_upgrade`]). A master that finds one in its log must stop,
+//!   because skipping it would make its state diverge.
 //! - Each value has one encoding, and the meaning of persisted bytes never changes (`tests/golden`).
 //! - No input causes a panic.
 //!
-//! **Not here**: applying commands (`barque-state`); deciding which commands may be proposed, beyond the table in
-//! [`feature_level`]; checksums, compression and files (`barque-storage`).
+//! **Not here**: applying commands (`barque-state`); deciding which commands may be proposed, beyond the
+//! table in [`feature_level`]; checksums, compression and files (`barque-storage`).
 //!
-//! **Modules**: [`entry`] and `command` encode the log; [`snapshot`], `rejection` and `request` encode snapshots.
-//! `barque-model-codec` converts the model types inside both.
+//! **Modules**: [`entry`] and `command` encode the log; [`snapshot`], `rejection` and `request` encode
+//! snapshots. `barque-model-codec` converts the model types inside both.
 
 mod command;
 pub mod entry;

@@ -1,4 +1,5 @@
-//! Atomic, durable replacement of a file: after a crash or power loss the path holds either the old contents or the new.
+//! Atomic, durable replacement of a file: after a crash or power loss the path holds either the old contents
+//! or the new.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

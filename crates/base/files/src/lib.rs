@@ -8,17 +8,18 @@
 //! time-of-use races, the kernel resolves each path once, beneath an open directory.
 //!
 //! **Invariants**
-//! - No link or name gives access to files outside the root or on kernel pseudo file systems (`/proc`, `/sys`),
-//!   because the copying process may have more privileges than the container.
+//! - No link or name gives access to files outside the root or on kernel pseudo file systems (`/proc`,
+//!   `/sys`), because the copying process may have more privileges than the container.
 //! - Files are replaced atomically.
 //! - A truncated archive is always detected.
 //! - The memory used for the metadata of a tar entry is bounded.
 //!
-//! **Not here**: image layers and their whiteouts (`barque-image`); hard links, which are packed as separate files;
-//! extended attributes; sockets, which tar cannot represent.
+//! **Not here**: image layers and their whiteouts (`barque-image`); hard links, which are packed as separate
+//! files; extended attributes; sockets, which tar cannot represent.
 //!
 //! **Modules**
-//! - [`pack`](mod@pack) and [`unpack`](mod@unpack) copy files, and [`archive`] streams the archive between them.
+//! - [`pack`](mod@pack) and [`unpack`](mod@unpack) copy files, and [`archive`] streams the archive between
+//!   them.
 //! - [`path`] resolves paths, `kernel` detects pseudo file systems, and `entries` parses untrusted archives.
 //! - [`durable`] replaces a single file atomically.
 

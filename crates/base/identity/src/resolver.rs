@@ -88,8 +88,8 @@ impl Resolver {
         }
     }
 
-    /// Starts a lookup unless one is running. A lookup cannot be cancelled, so it gets a detached thread: a blocking task would
-    /// delay the shutdown of its runtime.
+    /// Starts a lookup unless one is running. A lookup cannot be cancelled, so it gets a detached thread: a
+    /// blocking task would delay the shutdown of its runtime.
     fn refresh(&self, host: &str) -> watch::Receiver<Entry> {
         let entry = self.names.lock().entry(host.to_owned()).or_default().clone();
         if entry.send_if_modified(|entry| !std::mem::replace(&mut entry.is_pending, true)) {

@@ -12,7 +12,8 @@ pub fn element_bytes(message: &impl Message) -> usize {
     message.encoded_len() + FRAMING_BYTES
 }
 
-/// Takes the longest prefix that encodes to at most `bytes_max`. The first item is always taken, so that callers make progress.
+/// Takes the longest prefix that encodes to at most `bytes_max`. The first item is always taken, so that
+/// callers make progress.
 pub fn take<T: Message>(items: &mut Peekable<impl Iterator<Item = T>>, bytes_max: usize) -> Vec<T> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while let Some(item) = items.next_if(|item| batch.is_empty() || bytes + element_bytes(item) <= bytes_max)

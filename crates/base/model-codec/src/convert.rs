@@ -6,9 +6,9 @@ use crate::error::DecodeError;
 
 /// Marks the conversions that this crate implements.
 ///
-/// The orphan rule forbids another crate to implement [`ToProto`] or [`FromProto`] for a foreign type, unless it passes a
-/// local type as `Marker`. `barque-codec` does so for the types of `barque-state`. Callers never name the marker, because
-/// each type has exactly one implementation.
+/// The orphan rule prevents another crate from implementing [`ToProto`] or [`FromProto`] for a foreign type,
+/// unless it passes a local type as `Marker`. `barque-codec` does so for the types of `barque-state`. Callers
+/// never name the marker, because each type has exactly one implementation.
 #[derive(Debug)]
 pub enum Model {}
 

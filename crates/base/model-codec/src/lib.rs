@@ -1,16 +1,18 @@
-//! Conversions between `barque-model` types and their protobuf messages, shared by masters, agents and the CLI.
+//! Conversions between `barque-model` types and their protobuf messages, shared by masters, agents and the
+//! CLI.
 //!
 //! **Invariants**
 //! - Every value that [`ToProto`] encodes is accepted by [`FromProto`].
-//! - An unknown enumeration value or variant is an error ([`DecodeError::needs_upgrade`]); it is never ignored.
+//! - An unknown enumeration value or variant is an error ([`DecodeError::needs_upgrade`]); it is never
+//!   ignored.
 //! - No input panics.
 //! - This crate does not depend on `barque-state`, so agents and the CLI do not depend on the state machine.
 //!
-//! **Not here**: log entries, snapshots and feature level checks (`barque-codec`, whose round-trip and golden tests also
-//! cover these conversions).
+//! **Not here**: log entries, snapshots and feature level checks (`barque-codec`, whose round-trip and golden
+//! tests also cover these conversions).
 //!
-//! Map: [`convert`] defines the traits, [`id`] parses identifiers, [`batch`] limits message sizes and [`release`] reads the
-//! release stamp. Every other module converts the model type of the same name.
+//! Map: [`convert`] defines the traits, [`id`] parses identifiers, [`batch`] limits message sizes and
+//! [`release`] reads the release stamp. Every other module converts the model type of the same name.
 
 mod account_setting;
 mod audit;

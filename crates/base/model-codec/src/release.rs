@@ -82,7 +82,7 @@ impl Release {
     ///
     /// # Errors
     ///
-    /// Returns a message for the operator if this release is too old for `level` or too far ahead of it.
+    /// Returns an error for the operator if this release is too old for `level` or too far ahead of it.
     pub fn check_upgrade(&self, level: u32) -> Result<(), UpgradeError> {
         let level = level.max(1);
         let (first, last) = (*self.levels.start(), *self.levels.end());

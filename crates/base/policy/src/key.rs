@@ -106,7 +106,7 @@ impl Key {
     ///
     /// # Errors
     ///
-    /// Returns a message if the operator does not apply to the key's type.
+    /// Returns an error if the operator does not apply to the key's type.
     pub(crate) fn operator(self, given: &IAMOperator) -> Result<IAMOperator, ConditionError> {
         let category = given.category();
         if category == OperatorType::Null {

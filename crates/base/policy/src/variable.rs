@@ -39,7 +39,7 @@ pub(crate) enum Part<'t> {
 ///
 /// # Errors
 ///
-/// Returns a message if a variable is malformed.
+/// Returns an error if a variable is malformed.
 pub(crate) fn parts(mut text: &str) -> Result<Vec<Part<'_>>, VariableError> {
     let mut parts = Vec::new();
     while let Some((before, rest)) = text.split_once("${") {

@@ -49,7 +49,7 @@ impl Default for Threshold {
 
 impl Threshold {
     /// Returns the number of failures that ends a deployment of `desired_count` tasks: rounded up, at least
-    /// 1, and clamped to 3 to 200 for a bounded percentage.
+    /// 1, and clamped to `3..=200` for a bounded percentage.
     #[must_use]
     pub fn failures(self, desired_count: u32) -> u32 {
         let share = (u64::from(desired_count) * u64::from(self.value)).div_ceil(100);
@@ -66,7 +66,7 @@ impl Threshold {
 /// creates a new revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceRevision {
-    /// Revision ID, equal to the ID of its entry in `deployments`.
+    /// Revision ID, equal to the ID of its entry in the service's `deployments`.
     pub id: DeploymentId,
     /// The task definition.
     pub definition: TaskDefinitionId,
@@ -90,7 +90,7 @@ pub struct ServiceDeployment {
     pub id: DeploymentId,
     /// Current status.
     pub status: ServiceDeploymentStatus,
-    /// The reason.
+    /// Human-readable explanation of `status`.
     pub status_reason: String,
     /// Revisions that had tasks when the deployment started.
     pub sources: Vec<DeploymentId>,
@@ -124,7 +124,7 @@ pub struct ServiceDeployment {
 /// The rollback of a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rollback {
-    /// The reason.
+    /// Why the rollback was started.
     pub reason: String,
     /// Start time.
     pub started_at: Timestamp,
@@ -163,7 +163,7 @@ impl ServiceDeployment {
 mod tests {
     use super::{Threshold, ThresholdType};
 
-    /// The worked examples of the ECS developer guide, with the current lower bound.
+    /// Checks the examples in the ECS developer guide, using a minimum threshold of 3.
     #[test]
     fn default_threshold_is_bounded_half_of_desired_count() {
         let failures = [1, 25, 400, 800].map(|desired| Threshold::default().failures(desired));

@@ -29,7 +29,7 @@ pub struct SecurityGroup {
     pub id: SecurityGroupId,
     /// Unique name.
     pub name: String,
-    /// The description.
+    /// User-supplied description of the group.
     pub description: String,
     /// The rules.
     pub rules: BTreeSet<SecurityGroupRule>,

@@ -17,7 +17,7 @@ pub struct Date {
 }
 
 impl Date {
-    /// Parses one of the language's date formats. Returns `None` for other text or a date that does not
+    /// Parses one of the query language's date formats. Returns `None` for other text or a date that does not
     /// exist, such as 30 February.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {

@@ -7,7 +7,7 @@ use core::fmt::{self, Display, Formatter};
 
 /// A version, such as `1.14.5`, `v1.14`, `1.0.0-rc.2` or `1.0.0+build`.
 ///
-/// `==` compares the components as written. [`Version::compare`] is the language's ordering, in which a
+/// `==` compares the components as written. [`Version::compare`] is the query language's ordering, in which a
 /// missing component is zero (`1.14` equals `1.14.0`) and build metadata is ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {

@@ -66,7 +66,8 @@ pub(crate) fn plan(state: &State, service: &Service, now: Timestamp, seed: u64) 
         breaker::count_unplaced(&mut plan, (state, &sized, primary, now), &census, unplaced);
     }
 
-    // A daemon that only waits for the other tasks of a DRAINING instance does not keep a deployment from completing.
+    // A daemon that only waits for the other tasks of a DRAINING instance does not keep a deployment from
+    // completing.
     let mut census = census;
     census.members.retain(|member| member.retained || !member.is_draining());
     // A service in retry backoff is not blocked by the deployment bounds.

@@ -2,8 +2,8 @@
 //!
 //! # Invariants
 //!
-//! - A seed produces the same sequence on every platform and in every release. Recorded simulation seeds and golden
-//!   files depend on it.
+//! - A seed produces the same sequence on every platform and in every release. Recorded simulation seeds and
+//!   golden files depend on it.
 //!
 //! # Not here
 //!

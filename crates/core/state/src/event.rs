@@ -199,7 +199,7 @@ impl From<AccessChange> for Event {
 pub struct MasterChange {
     /// Name of the master.
     pub master: String,
-    /// What happened, for people.
+    /// Human-readable description of the event.
     pub message: String,
 }
 

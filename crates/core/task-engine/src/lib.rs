@@ -5,10 +5,10 @@
 //!                       \--report()--> status report for the masters
 //! ```
 //!
-//! The agent keeps one [`TaskRun`] per task. It executes the actions of a [`Step`], passes their results to the
-//! engine as [`Fact`]s, and steps again no later than `wake_at`. [`Progress`] is the part of a run that the agent
-//! persists. After a restart, [`TaskRun::resume`] rebuilds the run from it and [`TaskRun::adopt`] reconciles the
-//! run with the runtime's containers.
+//! The agent keeps one [`TaskRun`] per task. It executes the actions of a [`Step`], passes their results to
+//! the engine as [`Fact`]s, and steps again no later than `wake_at`. [`Progress`] is the part of a run that
+//! the agent persists. After a restart, [`TaskRun::resume`] rebuilds the run from it and [`TaskRun::adopt`]
+//! reconciles the run with the runtime's containers.
 //!
 //! ```text
 //! sandbox, pulls (concurrent) -> create -> start (dependsOn) -> RUNNING
@@ -21,8 +21,8 @@
 //! - No container is started twice, despite repeated steps, duplicate facts or agent restarts.
 //! - STOPPED is final, and the status never regresses.
 //! - An action in flight is not issued again. Every action has a deadline, so a hanging runtime is reported.
-//! - A task is STOPPED only when none of its containers can be running. A task with a container that cannot be
-//!   killed stays STOPPING and reports the reason.
+//! - A task is STOPPED only when none of its containers can be running. A task with a container that cannot
+//!   be killed stays STOPPING and reports the reason.
 //! - The same facts at the same times give the same steps.
 //!
 //! **Not here**: Docker, clocks, disks and the network (`barque-agent`); the desired state (`barque-state`).

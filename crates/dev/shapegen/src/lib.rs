@@ -6,11 +6,11 @@
 //! ```
 //!
 //! # Invariants
-//! - The reduced table contains only names, types, members, limits, patterns, enumerations and errors. [`reduce`]
-//!   drops the model's documentation, for which the table has no field.
+//! - The reduced table contains only names, types, members, limits, patterns, enumerations and errors.
+//!   [`reduce`] drops the model's documentation, for which the table has no field.
 //! - [`render`] is deterministic, and a test compares its output with the committed file.
-//! - The table lists every operation of the service with its declared errors, but has shapes only for the served
-//!   operations.
+//! - The table lists every operation of the service with its declared errors, but has shapes only for the
+//!   served operations.
 //!
 //! # Not here
 //! Request validation (`barque-gateway`, `validate`) and the implementation of operations.

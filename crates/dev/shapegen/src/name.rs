@@ -29,8 +29,8 @@ pub fn camel(field: &str) -> String {
 const KEYWORDS: &[&str] =
     &["type", "ref", "match", "move", "use", "in", "loop", "enum", "impl", "where", "static"];
 
-/// A new word starts at an upper case letter that follows a lower case letter or a digit, and at the last letter of a run
-/// of upper case letters when a lower case letter follows (`ECSManaged` is `ecs`, `managed`).
+/// A new word starts at an upper case letter that follows a lower case letter or a digit, and at the last
+/// letter of a run of upper case letters when a lower case letter follows (`ECSManaged` is `ecs`, `managed`).
 fn snake(wire: &str) -> String {
     let chars: Vec<char> = wire.chars().collect();
     let mut snake = String::with_capacity(wire.len() + 4);

@@ -10,11 +10,12 @@
 //! ```
 //!
 //! The simulation runs the production code for the state, placement, reconciliation, the task lifecycle,
-//! assignments, heartbeat timeouts, watches and snapshot encoding. It models Raft (as one log that a quorum can
-//! append to), the network, disks, clocks and containers.
+//! assignments, heartbeat timeouts, watches and snapshot encoding. It models Raft (as one log that a quorum
+//! can append to), the network, disks, clocks and containers.
 //!
 //! **Invariants**
-//! - A seed reproduces a run bit for bit on every host, and [`Outcome::digest`] hashes everything that happened.
+//! - A seed reproduces a run bit for bit on every host, and [`Outcome::digest`] hashes everything that
+//!   happened.
 //! - Invariants are checked after every step, and a violation is reported by name
 //!   ([`Violation::invariant`](barque_seed_runner::Violation::invariant)).
 //!

@@ -35,7 +35,7 @@ pub fn can_count() -> bool {
 ///
 /// # Errors
 ///
-/// Returns a message if the example fails to build, valgrind fails, or the baseline cannot be written.
+/// Returns an error if the example fails to build, valgrind fails, or the baseline cannot be written.
 pub fn compare(root: &Path, record: bool) -> anyhow::Result<String> {
     let build_status = Command::new("cargo")
         .args(["build", "--quiet", "--release", "--package", "barque-reconcile", "--example", "hot_paths"])

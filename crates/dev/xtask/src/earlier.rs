@@ -10,19 +10,23 @@ use crate::scratch::{self, Scratch, Tree};
 /// The oldest commit from which a rolling upgrade is supported.
 pub const PINNED: &str = "cb3d4f953817edb39a877198526c60b2bb4954c8";
 
-/// The version given to a commit that declares the current version: `barque upgrade` selects agents by their version.
+/// The version given to a commit that declares the current version: `barque upgrade` selects agents by their
+/// version.
 const RELABELED_VERSION: &str = "0.0.9";
 
 /// The crate that unifies dependency features. It is copied into the earlier commit so that compiled
 /// dependencies are reused.
 const HACK: &str = "workspace-hack";
 
-/// Builds `barque` from `revision` in the dev profile and returns its path. The binary is cached below `target/`.
+/// Builds `barque` from `revision` in the dev profile and returns its path. The binary is cached below
+/// `target/`.
 ///
-/// The Rust sources are the commit's own. Only the version number and the build settings in its manifest change.
+/// The Rust sources are the commit's own. Only the version number and the build settings in its manifest
+/// change.
 ///
 /// # Errors
-/// If the revision is not in the repository (a shallow clone needs `git fetch --unshallow`), or does not build.
+/// If the revision is not in the repository (a shallow clone needs `git fetch --unshallow`), or does not
+/// build.
 pub fn build(root: &Path, revision: &str) -> io::Result<PathBuf> {
     let git = |arguments: &[&str]| output(Command::new("git").current_dir(root).args(arguments));
     let commit = git(&["rev-parse", "--verify", &format!("{revision}^{{commit}}")]).map_err(|error| {
@@ -63,7 +67,8 @@ fn output(command: &mut Command) -> io::Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-/// Gives the earlier workspace manifest the current profiles, and a version that differs from the current one.
+/// Gives the earlier workspace manifest the current profiles, and a version that differs from the current
+/// one.
 fn adapt_manifest(earlier: &str, current: &str) -> String {
     let select = |manifest: &str, profiles: bool| -> String {
         let mut in_profile = false;

@@ -61,10 +61,12 @@ pub const LAYERS: [(&str, u8); 47] = [
     ("barque-runtime-conformance", 9),
 ];
 
-/// The directories of `crates/`, in dependency order. A crate imports only from its own group and from earlier groups.
+/// The directories of `crates/`, in dependency order. A crate imports only from its own group and from
+/// earlier groups.
 const GROUPS: [&str; 8] = ["core", "base", "raft", "master", "instance", "api", "barque", "dev"];
 
-/// Pairs of crates in which the first must not depend on the second, directly or transitively, except in tests.
+/// Pairs of crates in which the first must not depend on the second, directly or transitively, except in
+/// tests.
 const FORBIDDEN_DEPENDENCIES: [(&str, &str); 2] =
     [("barque-agent", "barque-state"), ("barque-cli", "barque-state")];
 

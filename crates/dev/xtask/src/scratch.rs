@@ -1,9 +1,10 @@
 //! Scratch workspaces: modified or historical copies of the sources that are built below `target/`.
 //!
-//! A scratch workspace shares Cargo's build directory with the checkout, so third-party dependencies are compiled only once.
-//! Cargo identifies a workspace crate by its path relative to the workspace root, so the copy would overwrite the checkout's
-//! artifacts. Two settings prevent that: a `RUSTC_WORKSPACE_WRAPPER`, whose path Cargo mixes into the hash of workspace crates
-//! only, and a separate target directory for the final binaries.
+//! A scratch workspace shares Cargo's build directory with the checkout, so third-party dependencies are
+//! compiled only once. Cargo identifies a workspace crate by its path relative to the workspace root, so the
+//! copy would overwrite the checkout's artifacts. Two settings prevent that: a `RUSTC_WORKSPACE_WRAPPER`,
+//! whose path Cargo mixes into the hash of workspace crates only, and a separate target directory for the
+//! final binaries.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
@@ -54,7 +55,8 @@ impl Scratch {
         &self.dir
     }
 
-    /// Makes `source/` equal to `tree`. Unchanged files keep their modification time, so Cargo does not rebuild them.
+    /// Makes `source/` equal to `tree`. Unchanged files keep their modification time, so Cargo does not
+    /// rebuild them.
     ///
     /// # Errors
     /// If a file cannot be written or removed.

@@ -1,5 +1,5 @@
-//! The agent of one container instance: maintains a session with a master, runs the assigned tasks and reports
-//! their status.
+//! The agent of one container instance: maintains a session with a master, runs the assigned tasks and
+//! reports their status.
 //!
 //! ```text
 //! masters <--session--> Session --assignments--> Supervisor --> one worker per task --> Runtime
@@ -12,13 +12,13 @@
 //!   checkpoint. The agent adopts the containers that the runtime lists.
 //! - An assignment older than one already applied is ignored, per task and per instance, across restarts.
 //! - A report is retained until a master has committed it. A task's exit is persisted before it is reported.
-//! - An agent on a copied data directory runs no tasks (`origin`). After a reboot, no task resumes until a master
-//!   has accepted the agent.
+//! - An agent on a copied data directory runs no tasks (`origin`). After a reboot, no task resumes until a
+//!   master has accepted the agent.
 //! - Containers keep running when the agent exits or crashes.
 //! - There is no global state, so thousands of agents can run in one process.
 //!
-//! **Not here**: the task lifecycle (`barque-task-engine`), running containers (`barque-runtime`), and the desired
-//! state (`barque-state`, sent by `barque-dispatcher`).
+//! **Not here**: the task lifecycle (`barque-task-engine`), running containers (`barque-runtime`), and the
+//! desired state (`barque-state`, sent by `barque-dispatcher`).
 //!
 //! **Modules**
 //! - Startup: `agent`, `config`, `error`, and `binary` for agent updates.
@@ -27,7 +27,8 @@
 //! - Task inputs: `secret`, `environment_file`, `registry`, `role`.
 //! - Networking: `task_network`, `security_groups`, and `names` for DNS service discovery.
 //! - Logs: `log_delivery`, `firelens`.
-//! - Local HTTP APIs: `endpoint` for task metadata, `introspection`, and `naming` for the names that they expose.
+//! - Local HTTP APIs: `endpoint` for task metadata, `introspection`, and `naming` for the names that they
+//!   expose.
 //! - Host detection: `host`, `machine`, `gpu`, `clock`, `origin`.
 //! - Authorization: `policy` for tasks, `operator` for remote operators.
 //! - Testing: [`simulation`] exposes the pure logic to the simulator.

@@ -29,7 +29,7 @@ impl OperatorPolicy {
     ///
     /// # Errors
     ///
-    /// Returns a message naming the setting to enable.
+    /// Returns an error naming the setting to enable.
     pub(crate) fn admit_command(&self) -> Result<(), OperationDisabled> {
         admit(self.commands, "commands", "run commands on this host")
     }
@@ -38,7 +38,7 @@ impl OperatorPolicy {
     ///
     /// # Errors
     ///
-    /// Returns a message naming the setting to enable.
+    /// Returns an error naming the setting to enable.
     pub(crate) fn admit_update(&self) -> Result<(), OperationDisabled> {
         admit(self.updates, "updates", "update the agent on this host")
     }

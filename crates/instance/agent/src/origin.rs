@@ -1,8 +1,8 @@
 //! Detects that the agent's data directory is a copy.
 //!
-//! The file `origin` records properties that a copy does not preserve: its own creation time or inode, and the
-//! host's hardware ID. A disk image on a host without a hardware ID preserves all of them and is indistinguishable
-//! from a reboot; masters detect that case by the agent's incarnation.
+//! The file `origin` records properties that a copy does not preserve: its own creation time or inode, and
+//! the host's hardware ID. A disk image on a host without a hardware ID preserves all of them and is
+//! indistinguishable from a reboot; masters detect that case by the agent's incarnation.
 
 use crate::checkpoint::StateLocation;
 use crate::config::AgentConfig;

@@ -42,9 +42,11 @@ pub struct TaskPolicy {
     pub disks: bool,
     /// Linux capabilities that cannot be added, such as `SYS_ADMIN`.
     pub denied_capabilities: Vec<String>,
-    /// Host paths that cannot be mounted, in addition to the built-in ones. This covers their ancestors and descendants.
+    /// Host paths that cannot be mounted, in addition to the built-in ones. This covers their ancestors and
+    /// descendants.
     pub denied_paths: Vec<PathBuf>,
-    /// Host paths that can be mounted even if they are denied, with their descendants unless a more specific path is denied.
+    /// Host paths that can be mounted even if they are denied, with their descendants unless a more specific
+    /// path is denied.
     pub allowed_paths: Vec<PathBuf>,
     /// Like `allowed_paths`, for read-only mounts only.
     pub allowed_read_only_paths: Vec<PathBuf>,

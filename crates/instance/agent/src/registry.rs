@@ -9,7 +9,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Registry credentials in Docker's format are invalid. The messages never quote the data, which contains passwords.
+/// Registry credentials in Docker's format are invalid. The messages never quote the data, which contains
+/// passwords.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryAuthError {
     /// The format is not supported.
@@ -40,7 +41,7 @@ impl RegistryAuth {
     ///
     /// # Errors
     ///
-    /// Returns a message if the type is unknown or the data is malformed. The message never includes
+    /// Returns an error if the type is unknown or the data is malformed. The error never includes
     /// credentials.
     pub fn read(kind: &str, data: &str) -> Result<Self, RegistryAuthError> {
         let parse_entry: fn(&Entry) -> Option<RegistryCredentials> = match kind {

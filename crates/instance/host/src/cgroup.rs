@@ -144,7 +144,7 @@ impl CgroupSupport {
 ///
 /// # Errors
 ///
-/// Returns a message that names the cgroup file or directory that could not be written.
+/// Returns an error that names the cgroup file or directory that could not be written.
 pub fn limit_task(cgroups: &CgroupLayout, group: &str, limits: &Limits) -> Result<(), CgroupError> {
     if let CgroupLayout::V2 = cgroups {
         enable_controllers(group)?;

@@ -1,13 +1,14 @@
-//! Linux host facilities that the `oci` and `docker` runtimes share: cgroups, network namespaces, task networks, firewall rules,
-//! metadata listeners, host ports and bind mounts.
+//! Linux host facilities that the `oci` and `docker` runtimes share: cgroups, network namespaces, task
+//! networks, firewall rules, metadata listeners, host ports and bind mounts.
 //!
 //! **Invariants**
-//! - Work in another network namespace runs on a dedicated thread that exits afterwards, so no other thread changes its namespace.
+//! - Work in another network namespace runs on a dedicated thread that exits afterwards, so no other thread
+//!   changes its namespace.
 //! - Network setup is idempotent, and several agents on one host can run it concurrently.
 //! - Bridges, namespaces and firewall rules outlive the agent that created them.
 //!
-//! **Not here**: creating and supervising containers (`barque-runtime-oci`, `barque-runtime-docker`), serving requests on the
-//! metadata listeners (`barque-agent`).
+//! **Not here**: creating and supervising containers (`barque-runtime-oci`, `barque-runtime-docker`), serving
+//! requests on the metadata listeners (`barque-agent`).
 
 pub mod cgroup;
 mod error;

@@ -21,7 +21,7 @@ pub(crate) const LOOPBACK: &str = "lo";
 ///
 /// # Errors
 ///
-/// Returns a message if the process has exited, its namespace cannot be entered, or `work` fails.
+/// Returns an error if the process has exited, its namespace cannot be entered, or `work` fails.
 pub(crate) async fn run_in_netns_of<T, F>(
     pid: u32,
     work: impl FnOnce() -> F + Send + 'static,
@@ -43,7 +43,7 @@ pub fn open_netns(process: impl Display) -> io::Result<File> {
 ///
 /// # Errors
 ///
-/// Returns a message if the namespace cannot be entered or `work` fails.
+/// Returns an error if the namespace cannot be entered or `work` fails.
 pub(crate) async fn run_in_netns<T, F>(
     namespace: File,
     work: impl FnOnce() -> F + Send + 'static,

@@ -64,7 +64,8 @@ pub fn has_sys_resource() -> bool {
     bounding_set("self") & (1 << 24) != 0
 }
 
-/// The capability bounding set of a process, given as its ID or `self`, as a bit mask. Empty if it cannot be read.
+/// The capability bounding set of a process, given as its ID or `self`, as a bit mask. Empty if it cannot be
+/// read.
 pub fn bounding_set(process: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let bounding = status.lines().find_map(|line| line.strip_prefix("CapBnd:"));

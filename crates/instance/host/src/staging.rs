@@ -1,8 +1,8 @@
 //! Bind-mounts host paths at staging paths that no container can modify.
 //!
 //! A container can write to a directory while that directory is being mounted for another, so a path that was
-//! just validated may lead anywhere now. This module therefore never resolves a path twice: each component is
-//! opened relative to the previous one.
+//! just validated may now resolve elsewhere. This module therefore never resolves a path twice: each
+//! component is opened relative to the previous one.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -19,7 +19,7 @@ use rustix::io::Errno;
 ///
 /// # Errors
 ///
-/// Returns a message if `path` contains a symbolic link or the mount fails.
+/// Returns an error if `path` contains a symbolic link or the mount fails.
 pub fn stage(path: &Path, target: &Path, create_missing: bool) -> Result<(), StageError> {
     let failed = |source: io::Error| StageError::Mount { path: path.to_owned(), source };
     let source = open(path, create_missing).map_err(|err| match err {

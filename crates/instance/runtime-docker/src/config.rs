@@ -51,7 +51,7 @@ impl DockerConfig {
     ///
     /// # Errors
     ///
-    /// Returns a message if `DOCKER_HOST` is not a local Unix socket.
+    /// Returns an error if `DOCKER_HOST` is not a local Unix socket.
     pub fn from_env() -> Result<Self, ProbeError> {
         let host = std::env::var("DOCKER_HOST").unwrap_or_default();
         let mut config = Self::default();

@@ -1,7 +1,7 @@
-//! A program for images that need one and no more: it sleeps, and reaps what ends beside it.
+//! A minimal executable that sleeps forever and reaps orphaned processes in its PID namespace.
 //!
-//! Pause containers run it. The build script compiles it from `sleeper.c` and it is embedded here, so a host needs neither a
-//! compiler nor a registry to create the pause image.
+//! Pause containers run it. The build script compiles it from `sleeper.c` and it is embedded here, so a host
+//! needs neither a compiler nor a registry to create the pause image.
 
 /// The statically linked executable.
 pub const EXECUTABLE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/sleeper"));

@@ -102,7 +102,7 @@ pub(super) fn has_gpus(directories: &[PathBuf]) -> bool {
 ///
 /// # Errors
 ///
-/// Returns a message with a remedy if no specification describes one of the GPUs.
+/// Returns an error that suggests a fix if no specification describes one of the GPUs.
 pub(super) fn edits(directories: &[PathBuf], gpus: &[Gpu]) -> Result<Edits, CreateError> {
     let mut merged = Edits::default();
     if gpus.is_empty() {

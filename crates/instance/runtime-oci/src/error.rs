@@ -1,4 +1,5 @@
-//! Errors of the agent's side of the runtime. Callers convert them to a `RuntimeError` of the appropriate kind.
+//! Errors of the agent's side of the runtime. Callers convert them to a `RuntimeError` of the appropriate
+//! kind.
 
 use std::io;
 

@@ -7,16 +7,16 @@
 //! ```
 //!
 //! **Invariants**
-//! - A shim is independent of the agent: it keeps capturing output, recording exit codes and serving ports while
-//!   the agent is down. The agent reconnects using the records in the task's directory.
+//! - A shim is independent of the agent: it keeps capturing output, recording exit codes and serving ports
+//!   while the agent is down. The agent reconnects using the records in the task's directory.
 //! - Records are written atomically, and identify a process by PID *and* start time.
 //! - A container's exit is recorded, then sent to every connected agent, then synced to disk.
-//! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit status
-//!   can no longer be collected.
-//! - Every interface, mount, address and layer is owned by a directory. After a crash, the next start or the next
-//!   allocation releases those whose directory is gone.
-//! - Tasks run with root privileges if the agent is root, and otherwise each in a user namespace. No setuid helper
-//!   is used.
+//! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit
+//!   status can no longer be collected.
+//! - Every interface, mount, address and layer is owned by a directory. After a crash, the next start or the
+//!   next allocation releases those whose directory is gone.
+//! - Tasks run with root privileges if the agent is root, and otherwise each in a user namespace. No setuid
+//!   helper is used.
 //!
 //! # Rootless mode
 //!
@@ -26,20 +26,20 @@
 //!                         └─ port proxies: hold host sockets, but run in the task's network namespace
 //! ```
 //!
-//! - **Users**: the namespace maps only the agent's user and group, which own all files of an image. A container
-//!   configured to run as `web` (1000) appears as 1000 and has the same files; supplementary groups are omitted.
-//!   Switching to another user inside the container fails, as does `chown`.
-//! - **Limits** on CPU and memory are not enforced, because cgroups require root. The process limit applies to all
-//!   containers of a task together (`RLIMIT_NPROC` of the namespace), and OOM kills are not detected.
-//! - **Network**: published ports from 1024 up work, as do the modes `host` and `none`. A container on the bridge
-//!   cannot connect to the internet, the host or another task.
+//! - **Users**: the namespace maps only the agent's user and group, which own all files of an image. A
+//!   container configured to run as `web` (1000) appears as 1000 and has the same files; supplementary groups
+//!   are omitted. Switching to another user inside the container fails, as does `chown`.
+//! - **Limits** on CPU and memory are not enforced, because cgroups require root. The process limit applies
+//!   to all containers of a task together (`RLIMIT_NPROC` of the namespace), and OOM kills are not detected.
+//! - **Network**: published ports from 1024 up work, as do the modes `host` and `none`. A container on the
+//!   bridge cannot connect to the internet, the host or another task.
 //! - **Privileged** containers are rejected, and the capability is not advertised.
 //! - The kernel must allow unprivileged user namespaces, with overlayfs, `/proc` and `/sys` mounts in them
 //!   (Linux 5.14). [`probe`] checks this.
 //!
-//! **Not here**: user namespaces for an agent that is root (root in a container is the host's root, without most of
-//! its capabilities), cgroups delegated by systemd, subordinate ID ranges (`newuidmap`), and outbound networking in
-//! rootless mode. `deploy/docs/concepts/isolation.md` describes how containers are confined.
+//! **Not here**: user namespaces for an agent that is root (root in a container is the host's root, without
+//! most of its capabilities), cgroups delegated by systemd, subordinate ID ranges (`newuidmap`), and outbound
+//! networking in rootless mode. `deploy/docs/concepts/isolation.md` describes how containers are confined.
 //!
 //! **Modules**
 //! - Entry points: [`OciConfig`], [`OciRuntime`], [`probe`].

@@ -22,7 +22,7 @@ pub(super) struct LinkedContainer {
 ///
 /// # Errors
 ///
-/// Returns a message if a linked container has no address.
+/// Returns an error if a linked container has no address.
 pub(super) fn linked(
     spec: &ContainerSpec,
     record_of: impl Fn(&ContainerId) -> Option<ContainerRecord>,

@@ -1,8 +1,8 @@
 //! Finds and ends tasks whose directory is gone.
 //!
-//! Shims and containers outlive the deletion of the agent's data directory. Without their records they cannot be adopted, but each
-//! shim names its task directory, or the directory of all tasks, on its command line. That path distinguishes the tasks of this
-//! runtime from those of other agents.
+//! Shims and containers outlive the deletion of the agent's data directory. Without their records they cannot
+//! be adopted, but each shim names its task directory, or the directory of all tasks, on its command line.
+//! That path distinguishes the tasks of this runtime from those of other agents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -77,8 +77,8 @@ fn task_of(pid: u32, tasks: &Path) -> Option<String> {
     (dir.parent() == Some(tasks)).then(|| task.to_owned())
 }
 
-/// A forked shim has the command line of its zygote, but its standard error is the log in its task directory. The kernel still
-/// reports that path after the file is deleted, with the suffix ` (deleted)`.
+/// A forked shim has the command line of its zygote, but its standard error is the log in its task directory.
+/// The kernel still reports that path after the file is deleted, with the suffix ` (deleted)`.
 fn task_of_log(pid: u32) -> Option<OsString> {
     let log = fs::read_link(format!("/proc/{pid}/fd/2")).ok()?;
     let task = TaskDir(log.parent()?.to_owned());
@@ -89,7 +89,8 @@ fn task_of_log(pid: u32) -> Option<OsString> {
 fn is_orphan(pid: u32, task: &TaskDir) -> bool {
     let is_gone =
         |path: &Path| fs::metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
-    // Any process can imitate a shim's command line, and an agent in a container may use the same path for another directory.
+    // Any process can imitate a shim's command line, and an agent in a container may use the same path for
+    // another directory.
     let pid_namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/pid")).ok();
     let record = task.record();
     let as_seen_by_shim =

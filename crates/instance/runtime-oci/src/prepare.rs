@@ -17,7 +17,7 @@ use crate::logfile::Rotation;
 /// The `PATH` used if neither the image nor the task definition sets one.
 const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Builds the create request for a container. Returns a message if there is no command or the log or GPU
+/// Builds the create request for a container. Returns an error if there is no command or the log or GPU
 /// settings are invalid.
 pub(super) fn create_request(
     config: &OciConfig,

@@ -76,8 +76,8 @@ const READY: &[u8] = b"ready";
 /// Runs the shim command. `args` follow the subcommand's name: `--task-dir DIR` runs one shim, `--zygote
 /// TASKS_DIR` forks shims on request, `--probe` checks rootless support, and `--dial` connects to a port.
 ///
-/// The binary must accept the same subcommand when it is re-executed, which happens in rootless mode. Call this
-/// before the process starts any other thread.
+/// The binary must accept the same subcommand when it is re-executed, which happens in rootless mode. Call
+/// this before the process starts any other thread.
 ///
 /// Returns exit code 0 once the shim is serving in its own session, or 1 after printing the error to standard
 /// error.

@@ -20,7 +20,7 @@ impl Host {
     ///
     /// # Errors
     ///
-    /// Returns a message if a volume is unsupported, missing or cannot be created.
+    /// Returns an error if a volume is unsupported, missing or cannot be created.
     pub(super) fn volumes(
         &self,
         spec: &ContainerSpec,

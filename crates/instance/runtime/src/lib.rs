@@ -6,14 +6,14 @@
 //!
 //! **Invariants**
 //! - Every call is idempotent per ID: repeating a create, start or remove succeeds.
-//! - A container outlives the process that started it. After a restart, [`Runtime::list`] returns it, with its exit
-//!   code if it has exited in the meantime.
+//! - A container outlives the process that started it. After a restart, [`Runtime::list`] returns it, with
+//!   its exit code if it has exited in the meantime.
 //! - [`RuntimeEvent::Exited`] reports each exit at least once, and [`Runtime::list`] is authoritative.
 //! - No call blocks indefinitely.
 //!
-//! **Not here**: the implementations (`barque-runtime-oci`, `barque-runtime-docker`, `barque-runtime-sim`), the
-//! image store (`barque-image`), host networking and cgroups (`barque-host`), deciding when to start or stop
-//! containers (`barque-task-engine`), and communication with the control plane (`barque-agent`).
+//! **Not here**: the implementations (`barque-runtime-oci`, `barque-runtime-docker`, `barque-runtime-sim`),
+//! the image store (`barque-image`), host networking and cgroups (`barque-host`), deciding when to start or
+//! stop containers (`barque-task-engine`), and communication with the control plane (`barque-agent`).
 
 pub mod capability;
 mod disk;
@@ -182,7 +182,8 @@ pub trait Runtime: Send + Sync + 'static {
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream>;
 }
 
-/// A command running inside a container. Dropping `input` closes its standard input; dropping the session kills it.
+/// A command running inside a container. Dropping `input` closes its standard input; dropping the session
+/// kills it.
 #[derive(Debug)]
 pub struct ExecSession {
     /// Input for the command.

@@ -25,7 +25,7 @@ pub trait AlarmSource: Debug + Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns a message if the source cannot be queried.
+    /// Returns an error if the source cannot be queried.
     fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> BoxFuture<'a, Result<Vec<Alarm>, ProviderError>>;
 }
 

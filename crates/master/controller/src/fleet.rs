@@ -48,7 +48,7 @@ pub trait MachineProvisioner: Debug + Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns a message if machines cannot be started or stopped. The order is then retried.
+    /// Returns an error if machines cannot be started or stopped. The order is then retried.
     fn reconcile<'a>(&'a self, order: &'a FleetOrder) -> BoxFuture<'a, Result<(), ProviderError>>;
 }
 

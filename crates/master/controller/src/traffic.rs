@@ -12,7 +12,7 @@ pub trait Traffic: Debug + Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns a message if the shift cannot be applied. It is then retried.
+    /// Returns an error if the shift cannot be applied. It is then retried.
     fn direct<'a>(&'a self, shift: &'a TrafficShift) -> BoxFuture<'a, Result<(), ProviderError>>;
 }
 

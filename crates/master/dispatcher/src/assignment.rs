@@ -67,7 +67,8 @@ impl SentAssignments {
         let assigned: BTreeMap<TaskId, u64> = state.assigned_to(instance).collect();
         let new = assigned.iter().filter(|(id, generation)| is_changed(id, **generation));
         let mut tasks: Vec<_> = new.filter_map(|(id, _)| AssignedTask::from_state(state, *id)).collect();
-        // Newest first: starts and stops must not wait behind assignments that a reconnecting agent already has.
+        // Newest first: starts and stops must not wait behind assignments that a reconnecting agent already
+        // has.
         tasks.sort_by_key(|assigned_task| Reverse(assigned_task.task.generation));
         let removed = self.tasks.keys().filter(|id| !assigned.contains_key(id)).copied().collect();
         let known = self.tasks.iter().filter(|(id, _)| assigned.contains_key(id));
@@ -135,7 +136,8 @@ impl AssignedTask {
     }
 }
 
-/// Agents of earlier releases cannot decode a placeholder, and keep a task whose assignment they cannot decode.
+/// Agents of earlier releases cannot decode a placeholder, and keep a task whose assignment they cannot
+/// decode.
 fn placeholder(task: TaskId) -> Assignment {
     Assignment {
         task: Some(wire::Task { id: task.to_string(), ..wire::Task::default() }),

@@ -1,4 +1,4 @@
-//! The interface of components that derive updates for agents from state events.
+//! The [`Publisher`] trait, which turns state events into updates for agents.
 
 use barque_state::{Event, State};
 use std::collections::BTreeSet;

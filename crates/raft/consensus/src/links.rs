@@ -1,7 +1,8 @@
 //! Probes the connections to every other member.
 //!
-//! The probes keep all lanes connected, so that an election does not wait for name resolution or TLS. They also show what Raft
-//! cannot see: whether a peer is too far away, and whether it can connect back to this node.
+//! The probes keep all lanes connected, so that an election does not wait for name resolution or TLS. They
+//! also show what Raft cannot see: whether a peer is too far away, and whether it can connect back to this
+//! node.
 
 use crate::core::Core;
 use crate::transport::Lane;
@@ -113,8 +114,8 @@ impl Links {
         let is_stable = |link: &Link| link.healthy_since.is_some_and(|since| since.elapsed() >= STABLE_AFTER);
         PingResponse {
             cannot_reach_caller: self.by_member.get(&caller).is_some_and(|link| link.outage().is_some()),
-            // A node without a membership cannot stand for election. The caller does not count: a link that is too slow for it
-            // would be just as slow for this node.
+            // A node without a membership cannot stand for election. The caller does not count: a link that
+            // is too slow for it would be just as slow for this node.
             lacks_quorum: self.voters.iter().all(BTreeSet::is_empty)
                 || !self.is_quorum(|id, link| id != caller && is_stable(link)),
         }

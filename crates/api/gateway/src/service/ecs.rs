@@ -1,8 +1,8 @@
 //! ECS, API version 2014-11-13.
 //!
 //! Each operation has a file in `operation/` that lists its supported fields, decodes the request, calls
-//! `barque-operations` and encodes the response. Conversions that operations share are in [`decode`] (shapes to
-//! model) and [`encode`] (model to shapes).
+//! `barque-operations` and encodes the response. Conversions that operations share are in [`decode`] (shapes
+//! to model) and [`encode`] (model to shapes).
 //!
 //! To add an operation, list it in `barque-shapegen`, regenerate the shapes, and add its file, its entry in
 //! [`operation::table`] and its rule in [`access`].

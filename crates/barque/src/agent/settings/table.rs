@@ -44,7 +44,7 @@ impl Kind {
     ///
     /// # Errors
     ///
-    /// Returns a message that states the expected syntax.
+    /// Returns an error that states the expected syntax.
     pub(super) fn read(self, text: &str) -> Result<Value, ConfigError> {
         let list = |text: &str| {
             text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Value::from).collect()
@@ -93,7 +93,7 @@ impl Setting {
     ///
     /// # Errors
     ///
-    /// Returns a message that states the expected syntax.
+    /// Returns an error that states the expected syntax.
     pub(super) fn parse_variable(&self, text: &str) -> Result<Value, ConfigError> {
         match (self.kind, self.kind.read(text)?) {
             (NegatedSwitch, Value::Boolean(is_off)) => Ok(Value::Boolean(!is_off)),

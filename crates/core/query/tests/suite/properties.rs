@@ -72,7 +72,7 @@ fn expression() -> impl Strategy<Value = Expr> {
     })
 }
 
-/// Generates text from the language's own tokens, which exercises the parser more deeply than random
+/// Generates text from the query language's tokens, which exercises the parser more deeply than random
 /// characters.
 fn almost_valid_text() -> impl Strategy<Value = String> {
     let piece = prop_oneof![

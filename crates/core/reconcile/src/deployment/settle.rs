@@ -78,7 +78,7 @@ pub(crate) fn retire(
     if service.deployments.len() < 2 {
         return false;
     }
-    // Lost tasks that this plan stops do not keep their deployment either.
+    // A lost task that this plan stops does not block the retirement of its deployment.
     let stop_requested = plan.stopped_tasks();
     let abandoned: BTreeSet<TaskId> =
         lost.iter().map(|task| task.id).filter(|id| stop_requested.contains(id)).collect();

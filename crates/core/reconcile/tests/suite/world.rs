@@ -320,8 +320,8 @@ impl World {
         self.update(ServiceChanges { deployment_configuration, ..ServiceChanges::default() })
     }
 
-    /// Registers a revision of `web`, of `checked` (with a health check), of `sick` (fails that check), of `broken` (fails to
-    /// start), of `hanging` (stays PENDING) or of `crashing` (RUNNING for a moment).
+    /// Registers a revision of `web`, of `checked` (with a health check), of `sick` (fails that check), of
+    /// `broken` (fails to start), of `hanging` (stays PENDING) or of `crashing` (RUNNING for a moment).
     pub(crate) fn definition(&mut self, family: &str, memory_mib: u32) -> TaskDefinitionId {
         let check = HealthCheck {
             command: vec!["CMD-SHELL".into(), "true".into()],

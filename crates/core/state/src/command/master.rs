@@ -8,6 +8,6 @@ use alloc::string::String;
 pub struct RecordMasterEvent {
     /// Name of the master.
     pub master: String,
-    /// What happened, for people.
+    /// Human-readable description of the event.
     pub message: String,
 }

@@ -9,7 +9,7 @@ use barque_model::{SecurityGroupId, SecurityGroupRule};
 pub struct CreateSecurityGroup {
     /// Name, from which the ID is derived.
     pub name: String,
-    /// The description.
+    /// User-supplied description of the group.
     pub description: String,
 }
 

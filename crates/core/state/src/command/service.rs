@@ -130,7 +130,7 @@ pub enum DeploymentStep {
     },
     /// Fails the deployment.
     Fail {
-        /// The reason.
+        /// Why the deployment failed.
         cause: FailureCause,
         /// The revision to roll back to. With `None`, the deployment stays PRIMARY but starts no more tasks.
         rollback_to: Option<DeploymentId>,

@@ -33,8 +33,8 @@ type Link = (u64, u64);
 pub(crate) enum Degradation {
     /// Every message on these links is delayed, in both directions.
     Latency { links: Vec<Link>, round_trip_ms: u64 },
-    /// The first machine of each link cannot open connections to the second, which still can in the other direction. With
-    /// `resets`, its established connections break as well.
+    /// The first machine of each link cannot open connections to the second, which still can in the other
+    /// direction. With `resets`, its established connections break as well.
     OneWayConnections { links: Vec<Link>, resets: bool },
 }
 

@@ -1,7 +1,7 @@
 //! The patch file of a mutant: a header, then a unified diff.
 //!
-//! Unlike `git apply`, this module ignores line numbers and requires each hunk to match exactly once. A hunk with little context
-//! therefore survives edits nearby, and never lands silently on similar code elsewhere.
+//! Unlike `git apply`, this module ignores line numbers and requires each hunk to match exactly once. A hunk
+//! with little context therefore survives edits nearby, and never lands silently on similar code elsewhere.
 
 use clap::ValueEnum as _;
 use thiserror::Error;

@@ -22,7 +22,8 @@ pub fn check_length(file: &SourceFile) -> Vec<Finding> {
     vec![Finding::new(&file.path, 0, message)]
 }
 
-/// Checks that each relative link names an existing file or directory, and each `#anchor` an existing heading.
+/// Checks that each relative link names an existing file or directory, and each `#anchor` an existing
+/// heading.
 #[must_use]
 pub fn check_links(files: &[SourceFile]) -> Vec<Finding> {
     let pages = files.iter().filter(|file| file.path.ends_with(".md"));
@@ -64,7 +65,8 @@ fn relative_links(text: &str) -> Vec<(usize, String)> {
     links
 }
 
-/// Resolves `link`, found in `page`, to a path from the repository root. Returns `None` if it leaves the repository.
+/// Resolves `link`, found in `page`, to a path from the repository root. Returns `None` if it leaves the
+/// repository.
 fn resolve(page: &str, link: &str) -> Option<String> {
     if link.is_empty() {
         return Some(page.to_owned());

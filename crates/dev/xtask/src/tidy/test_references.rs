@@ -8,7 +8,8 @@ const PAGE: &str = "chaos-tests/README.md";
 const TITLES: [&str; 2] = ["## What must not happen", "## Bugs that were found"];
 
 /// Checks that each
-/// `` `crate::path::test` `` in these sections is a test in `crates/CRATE/(src|tests)/PATH.rs`. The cited path omits `tests` and `mod`.
+/// `` `crate::path::test` `` in these sections is a test in `crates/CRATE/(src|tests)/PATH.rs`. The cited
+/// path omits `tests` and `mod`.
 #[must_use]
 pub fn check(files: &[SourceFile]) -> Vec<Finding> {
     let Some(page) = files.iter().find(|file| file.path == PAGE) else { return Vec::new() };

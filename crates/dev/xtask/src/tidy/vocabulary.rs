@@ -1,4 +1,5 @@
-//! Rejects words for which the field has a standard term, so that readers can search for the concepts they know.
+//! Rejects words for which the field has a standard term, so that readers can search for the concepts they
+//! know.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -17,7 +18,8 @@ static REJECTED: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
 /// Exempts a line whose wording is not ours to choose, such as the name of a Unix account or a stored key.
 const EXEMPTION: &str = "vocabulary: ";
 
-/// Reports each rejected word in the path or text of `file`, including words inside `snake_case` and `CamelCase` names.
+/// Reports each rejected word in the path or text of `file`, including words inside `snake_case` and
+/// `CamelCase` names.
 ///
 /// A line is exempt if it or the line before it contains `vocabulary: REASON`.
 #[must_use]

@@ -7,7 +7,8 @@ use std::process::Command;
 fn feature_sets(selection: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--offline", "--color", "never", "--prefix", "none", "--format", "{p} [{f}]"])
-        // Without a target, cargo merges the host and target copies of a package and omits the dependencies of one.
+        // Without a target, cargo merges the host and target copies of a package and omits the dependencies
+        // of one.
         .args(["--target", "host-tuple"])
         .args(selection.split(' '))
         .current_dir(xtask::root())

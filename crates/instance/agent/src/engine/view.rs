@@ -196,8 +196,9 @@ impl Views {
         containers.any(|container| full_name(&container.pulled_image) == image)
     }
 
-    /// The stopped tasks to remove so that `kept` remain, in the order of removal. The service or family with the most stopped tasks
-    /// loses its oldest first, so that one that fails in a loop does not displace the logs of others.
+    /// The stopped tasks to remove so that `kept` remain, in the order of removal. The service or family with
+    /// the most stopped tasks loses its oldest first, so that one that fails in a loop does not displace the
+    /// logs of others.
     pub(crate) fn stopped_beyond(&self, kept: usize) -> Vec<TaskId> {
         let tasks = self.tasks.lock();
         let mut groups: BTreeMap<_, Vec<(Timestamp, TaskId)>> = BTreeMap::new();

@@ -38,7 +38,7 @@ pub(super) const fn config_path(kind: FirelensType) -> &'static str {
 ///
 /// # Errors
 ///
-/// Returns a message that names the invalid option.
+/// Returns an error that names the invalid option.
 pub(super) fn generate(
     spec: &TaskDefinitionSpec,
     router: &ContainerDefinition,

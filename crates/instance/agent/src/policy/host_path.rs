@@ -13,7 +13,7 @@ impl TaskPolicy {
     ///
     /// # Errors
     ///
-    /// Returns a message naming the violated rule and the setting that would allow the path.
+    /// Returns an error naming the violated rule and the setting that would allow the path.
     pub(super) fn admit_path(
         &self,
         requested: &Path,

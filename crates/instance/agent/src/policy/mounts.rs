@@ -1,4 +1,5 @@
-//! The host's mount table. A bind mount gives a protected directory a second path that no symbolic link reveals.
+//! The host's mount table. A bind mount gives a protected directory a second path that no symbolic link
+//! reveals.
 
 use std::path::{Path, PathBuf};
 

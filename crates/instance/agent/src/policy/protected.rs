@@ -5,7 +5,8 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Component, Path, PathBuf};
 
-/// Paths that are denied even read-only. They hold credentials, devices, or sockets, which a read-only mount does not protect.
+/// Paths that are denied even read-only. They hold credentials, devices, or sockets, which a read-only mount
+/// does not protect.
 #[rustfmt::skip]
 const DENIED: &[&str] = &[
     // The kernel and boot files.

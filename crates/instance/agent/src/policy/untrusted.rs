@@ -2,7 +2,8 @@
 
 use barque_runtime::{ContainerSpec, MountSource, RuntimeError};
 
-/// Docker's default capabilities, without `NET_RAW`. Task definitions commonly drop `ALL` and add some of these again.
+/// Docker's default capabilities, without `NET_RAW`. Task definitions commonly drop `ALL` and add some of
+/// these again.
 const HARMLESS_CAPABILITIES: [&str; 13] = [
     "AUDIT_WRITE",
     "CHOWN",

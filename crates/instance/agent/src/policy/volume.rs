@@ -12,7 +12,7 @@ const ALLOWED_FS_TYPES: [&str; 5] = ["nfs", "nfs4", "cifs", "smb3", "tmpfs"];
 ///
 /// # Errors
 ///
-/// Returns a message naming the violated rule.
+/// Returns an error naming the violated rule.
 pub(super) fn admit(
     volume: &mut Volume,
     admit_path: impl Fn(&Path) -> Result<PathBuf, MountError>,

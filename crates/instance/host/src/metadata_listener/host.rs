@@ -21,7 +21,8 @@ pub struct HostMetadataListener {
     pub port: u16,
     /// Whether port 80 of the metadata address is redirected to this listener.
     pub has_port_80: bool,
-    /// Restores the redirect of port 80 after a reload of the host's firewall. Keep it for as long as the listeners.
+    /// Restores the redirect of port 80 after a reload of the host's firewall. Keep it for as long as the
+    /// listeners.
     pub firewall: Option<FirewallMonitor>,
 }
 
@@ -31,7 +32,7 @@ impl HostMetadataListener {
     ///
     /// # Errors
     ///
-    /// Returns a message if this process cannot add the metadata address or listen on it.
+    /// Returns an error if this process cannot add the metadata address or listen on it.
     pub async fn open(port: u16) -> Result<Self, NetworkError> {
         add_metadata_address(&netlink()?).await?;
         let is_taken = |error: &io::Error| error.kind() == ErrorKind::AddrInUse;

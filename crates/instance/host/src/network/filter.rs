@@ -142,7 +142,7 @@ impl Filter {
 ///
 /// # Errors
 ///
-/// Returns a message if `br_netfilter` is unavailable or the kernel rejects the nftables rules.
+/// Returns an error if `br_netfilter` is unavailable or the kernel rejects the nftables rules.
 pub fn probe() -> Result<(), NetworkError> {
     if !Path::new(BRIDGE_HOOKS).exists() {
         // Nothing else loads the module automatically.

@@ -1,10 +1,12 @@
 //! Barque's rules in the host's firewall.
 //!
-//! Other programs flush and reload that firewall at any time, so a [`FirewallMonitor`] reinstalls what is missing. The expected
-//! rules follow from the host alone (its bridges, and the peer lists in the state directory). An agent therefore restores them
-//! without a master or a new task, agents that share a host agree on them, and `barque doctor` can check them.
+//! Other programs flush and reload that firewall at any time, so a [`FirewallMonitor`] reinstalls what is
+//! missing. The expected rules follow from the host alone (its bridges, and the peer lists in the state
+//! directory). An agent therefore restores them without a master or a new task, agents that share a host
+//! agree on them, and `barque doctor` can check them.
 //!
-//! The rules of security groups are in the namespace of the switch, which a reload of the host's firewall does not touch.
+//! The rules of security groups are in the namespace of the switch, which a reload of the host's firewall
+//! does not touch.
 
 mod monitor;
 pub(super) mod peers;
@@ -40,7 +42,8 @@ pub(crate) enum RuleGroup {
     Masquerade { bridge: String, subnet: Ipv4Net },
     /// The `net.ipv4.ip_forward` parameter.
     IpForward,
-    /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those on `bridge`.
+    /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those
+    /// on `bridge`.
     VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
     /// Redirects port 80 of the credentials endpoint to the agent, for tasks in network mode `host`.
     EndpointRedirect,
@@ -90,7 +93,8 @@ impl fmt::Display for RuleGroup {
 
 fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Transaction {
     let mut transaction = Transaction::new(&format!("{}-vxlan", interface::bridge_name(network)));
-    // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets arrive on.
+    // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets
+    // arrive on.
     let local_interfaces = [LOOPBACK, bridge, &format!("{}*", interface::BRIDGE_PREFIX), "docker0"];
     transaction.restrict_vxlan(overlay::vni(network), peers, &local_interfaces);
     transaction

@@ -1,4 +1,5 @@
-//! Names and MAC addresses of interfaces. They are derived, so all agents on a host agree on them without shared state.
+//! Names and MAC addresses of interfaces. They are derived, so all agents on a host agree on them without
+//! shared state.
 
 use std::net::Ipv4Addr;
 

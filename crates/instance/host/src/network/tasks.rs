@@ -45,7 +45,7 @@ pub struct TaskNetworks {
     /// The other hosts in the overlay.
     peers: Mutex<OverlayPeers>,
     attached: Mutex<BTreeMap<TaskKey, Attachment>>,
-    /// Covers the bridge of network mode `bridge` too.
+    /// Monitors the firewall rules, including those for the `bridge` network mode.
     _firewall: FirewallMonitor,
 }
 
@@ -114,8 +114,8 @@ impl TaskNetworks {
         let hosts: BTreeSet<Ipv4Addr> = network.hosts.iter().copied().collect();
         let (local, others): (BTreeSet<Ipv4Addr>, _) =
             hosts.iter().partition(|entry| local_addresses.contains(entry));
-        // An installation on loopback has no addresses, and must not clear the peer list of another
-        // installation on the same host.
+        // A loopback-only installation reports no host addresses. It must not clear the peer list of
+        // another installation on the same host.
         let is_on_loopback = hosts.is_empty() && *self.peers.lock() == OverlayPeers::default();
         // Install the filter first, so that the port is never open without it.
         if !is_on_loopback
@@ -124,7 +124,7 @@ impl TaskNetworks {
             if self.is_filtering {
                 return Err(error);
             }
-            // Such a kernel enforces no security groups either, so there are none to bypass.
+            // This host does not enforce security groups, so unfiltered packets cannot bypass any.
             tracing::warn!(%error, "the VXLAN port accepts packets from any sender");
         }
         *self.peers.lock() = OverlayPeers { source: local.first().copied(), hosts: others };

@@ -5,7 +5,8 @@ use expect_test::{Expect, expect};
 use std::fmt::Write as _;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
-/// Entries: `d PATH`, `f PATH CONTENT`, `l PATH TARGET` (symbolic), `h PATH TARGET` (hard), `c PATH` (device 1:3).
+/// Builds a tar layer from entries of the form `d PATH`, `f PATH CONTENT`, `l PATH TARGET` (symbolic),
+/// `h PATH TARGET` (hard), `c PATH` (device 1:3).
 fn layer(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for entry in entries {

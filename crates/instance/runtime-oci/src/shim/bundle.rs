@@ -120,7 +120,7 @@ fn may_escape_root(cwd: &Path) -> bool {
 ///
 /// # Errors
 ///
-/// Returns a message if the container requests something that this host cannot provide.
+/// Returns an error if the container requests something that this host cannot provide.
 pub(super) fn config(
     dir: &ContainerDir,
     spec: &CreateContainer,

@@ -33,7 +33,7 @@ const ALL: &str = "ALL";
 ///
 /// # Errors
 ///
-/// Returns a message if an explicitly added capability cannot be granted on this host.
+/// Returns an error if an explicitly added capability cannot be granted on this host.
 pub(super) fn granted(
     spec: &CreateContainer,
     has_device_filter: bool,

@@ -31,7 +31,7 @@ pub(super) struct Node {
 ///
 /// # Errors
 ///
-/// Returns a message if a path is not a device or cannot be inspected.
+/// Returns an error if a path is not a device or cannot be inspected.
 pub(super) fn nodes(devices: &[Device]) -> Result<Vec<Node>, ShimError> {
     let mut nodes = Vec::new();
     for device in devices {

@@ -61,7 +61,7 @@ pub(crate) fn is_supported(cgroups: &CgroupLayout) -> bool {
 ///
 /// # Errors
 ///
-/// Returns a message if the rules are invalid or the program cannot be loaded or attached.
+/// Returns an error if the rules are invalid or the program cannot be loaded or attached.
 pub(super) fn restrict(group: &Path, devices: &Value) -> Result<(), ShimError> {
     let rules: Option<Vec<Rule>> =
         Deserialize::deserialize(devices).map_err(failed("parse the device rules"))?;

@@ -57,8 +57,8 @@ pub(super) fn in_child(work: impl FnOnce() -> Result<(), ShimError>) -> Result<(
     }
 }
 
-/// Makes this process non-dumpable until its next `execve`. Otherwise, once it has dropped its capabilities, any process
-/// of the same user could reach the host through its directory in `/proc`.
+/// Makes this process non-dumpable until its next `execve`. Otherwise, once it has dropped its capabilities,
+/// any process of the same user could reach the host through its directory in `/proc`.
 pub(super) fn forbid_inspection() -> Result<(), ShimError> {
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
         .map_err(failed("make the process non-dumpable"))

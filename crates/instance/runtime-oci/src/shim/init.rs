@@ -1,9 +1,10 @@
 //! The init program (`init.c`), through which every process enters a container.
 //!
-//! A fork of the shim exposes the host through `/proc/PID`: the `barque` binary, shared libraries, open descriptors and
-//! memory. If it executed a container's program directly, that program could also name those as its own interpreter
-//! (CVE-2019-5736, CVE-2024-21626). So a fork of the shim only ever executes this small static program, which holds
-//! nothing of the host. The init program then starts the container's program.
+//! A fork of the shim exposes the host through `/proc/PID`: the `barque` binary, shared libraries, open
+//! descriptors and memory. If it executed a container's program directly, that program could also name those
+//! as its own interpreter (CVE-2019-5736, CVE-2024-21626). So a fork of the shim only ever executes this
+//! small static program, which holds nothing of the host. The init program then starts the container's
+//! program.
 
 use std::convert::Infallible;
 use std::ffi::CString;
@@ -25,8 +26,8 @@ pub(super) enum Role {
     Exec,
     /// Stays the program's parent, forwards signals and reaps orphans (`initProcessEnabled`).
     Supervise,
-    /// Starts the program as a child of the shim and exits. Writes native `i32` values to the descriptor: the process ID,
-    /// and a negative error number if the program cannot be run.
+    /// Starts the program as a child of the shim and exits. Writes native `i32` values to the descriptor: the
+    /// process ID, and a negative error number if the program cannot be run.
     Spawn(RawFd),
     /// Keeps a PID namespace alive. Closes its standard streams once it can no longer be traced.
     Pause,

@@ -1,9 +1,9 @@
 //! Starts a process in a running container, for exec sessions and health checks.
 //!
-//! A container with `SYS_PTRACE` controls every process in its PID namespace, and libcontainer's own exec enters that
-//! namespace first, with the host's root directory and all capabilities (the class of CVE-2016-9962). Here a fork of the
-//! shim stays outside the PID namespace until it is confined and has executed the init program. Only the child of that
-//! program is visible to the container.
+//! A container with `SYS_PTRACE` controls every process in its PID namespace, and libcontainer's own exec
+//! enters that namespace first, with the host's root directory and all capabilities (the class of
+//! CVE-2016-9962). Here a fork of the shim stays outside the PID namespace until it is confined and has
+//! executed the init program. Only the child of that program is visible to the container.
 
 use std::convert::Infallible;
 use std::fs::File;

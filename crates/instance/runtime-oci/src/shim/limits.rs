@@ -30,7 +30,7 @@ const RESOURCES: [(&str, Resource); 15] = [
 ///
 /// # Errors
 ///
-/// Returns a message if a limit is unknown, or if it exceeds the agent's hard limit and the agent lacks
+/// Returns an error if a limit is unknown, or if it exceeds the agent's hard limit and the agent lacks
 /// `SYS_RESOURCE`.
 pub(super) fn rlimits(ulimits: &[Ulimit], is_root: bool) -> Result<Vec<Value>, ShimError> {
     let may_raise = is_root && privileges::has_sys_resource();

@@ -48,7 +48,8 @@ impl Tree {
         Ok(Self { mounts })
     }
 
-    /// Adds a mount and returns its destination without symbolic links. Parents must be added before their children.
+    /// Adds a mount and returns its destination without symbolic links. Parents must be added before their
+    /// children.
     pub(super) fn mount(&mut self, destination: &str, contents: Option<&Path>) -> Result<String, ShimError> {
         let resolved =
             self.resolve(destination).ok_or_else(|| ShimError::MountPointLoop(destination.to_owned()))?;

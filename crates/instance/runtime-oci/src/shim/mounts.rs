@@ -50,7 +50,7 @@ const NO_SYMLINKS: &str = "rnosymfollow";
 ///
 /// # Errors
 ///
-/// Returns a message if a destination or a tmpfs option is not allowed.
+/// Returns an error if a destination or a tmpfs option is not allowed.
 pub(super) fn all(
     dir: &ContainerDir,
     spec: &CreateContainer,

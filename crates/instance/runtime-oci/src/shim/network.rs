@@ -17,7 +17,7 @@ use crate::protocol::CreateContainer;
 ///
 /// # Errors
 ///
-/// Returns a message if the namespace cannot be entered or configured.
+/// Returns an error if the namespace cannot be entered or configured.
 pub(super) fn connect(rootless: &Rootless, spec: &CreateContainer, pid: u32) -> Result<(), ShimError> {
     let subnet = spec.subnet.parse().unwrap_or(BridgeConfig::default().subnet);
     // The agent has already leased the address, so no state is needed. There is no outbound connectivity.

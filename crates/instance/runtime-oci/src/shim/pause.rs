@@ -1,7 +1,7 @@
 //! Process 1 of a PID namespace that the containers of a task share (`pidMode: task`).
 //!
-//! Any process can read another's mounts and sockets in `/proc`, so this one keeps nothing of the host: it is the init
-//! program with an empty root directory, its own network, a seccomp filter and no capabilities.
+//! Any process can read another's mounts and sockets in `/proc`, so this one keeps nothing of the host: it is
+//! the init program with an empty root directory, its own network, a seccomp filter and no capabilities.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -20,7 +20,8 @@ use super::fork;
 use super::init::{Init, Role};
 use super::seccomp::Filter;
 
-/// Starts the process in a new PID namespace. It exits with the shim. `mount_point` is any existing directory.
+/// Starts the process in a new PID namespace. It exits with the shim. `mount_point` is any existing
+/// directory.
 pub(super) fn start(init: &Init, mount_point: &Path) -> io::Result<Pid> {
     let shim_namespace = File::open("/proc/self/ns/pid")?;
     let (mut errors, mut reporter) = io::pipe()?;

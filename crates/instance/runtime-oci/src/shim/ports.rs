@@ -30,7 +30,7 @@ pub(super) enum PortError {
 ///
 /// # Errors
 ///
-/// Returns a message that names the port or range that could not be bound.
+/// Returns an error that names the port or range that could not be bound.
 pub(super) fn bind(requested: &[Port], (first, last): (u16, u16)) -> Result<Vec<BoundRange>, PortError> {
     requested.iter().map(|port| bind_range(port, first, last)).collect()
 }

@@ -61,7 +61,8 @@ impl Program {
         let granted = full["capabilities"]["bounding"].as_array().into_iter().flatten();
         let granted: Vec<&str> = granted.filter_map(Value::as_str).collect();
         let filter = (!spec.privileged).then(|| Filter::new(&granted).map(Rc::new)).transpose()?;
-        // Without a HOME, libcontainer calls getpwuid(3), which loads NSS modules from the image (CVE-2019-14271).
+        // Without a HOME, libcontainer calls getpwuid(3), which loads NSS modules from the image
+        // (CVE-2019-14271).
         let path = spec.env.iter().map(String::as_str).filter(|variable| variable.starts_with("PATH="));
         let env: Vec<&str> = path.chain(["HOME=/"]).collect();
         config["process"] = json!({

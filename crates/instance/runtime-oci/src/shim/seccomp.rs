@@ -1,10 +1,12 @@
 //! The seccomp filter of unprivileged containers.
 //!
-//! It allows the system calls in [`profile`] and fails other known ones with `EPERM`. Unknown ones fail with `ENOSYS`, as on
-//! an older kernel, so that C libraries fall back. So does `clone3`, whose flags are in memory that a filter cannot read.
+//! It allows the system calls in [`profile`] and fails other known ones with `EPERM`. Unknown ones fail with
+//! `ENOSYS`, as on an older kernel, so that C libraries fall back. So does `clone3`, whose flags are in
+//! memory that a filter cannot read.
 //!
-//! seccompiler compiles the rules that depend on arguments. It supports one ABI and one error number per filter, so this
-//! module puts a dispatch on the ABI and on ranges of system call numbers in front of its output.
+//! seccompiler compiles the rules that depend on arguments. It supports one ABI and one error number per
+//! filter, so this module puts a dispatch on the ABI and on ranges of system call numbers in front of its
+//! output.
 
 mod profile;
 #[cfg(test)]
@@ -28,7 +30,8 @@ struct Abi {
     private: &'static [u32],
 }
 
-/// x86-64 and i386. x32 shares the first one's `audit_arch` and sets bit 30 of the number, so all its calls are unknown.
+/// x86-64 and i386. x32 shares the first one's `audit_arch` and sets bit 30 of the number, so all its calls
+/// are unknown.
 const X86: [Abi; 2] = [
     Abi { audit_arch: 0xc000_003e, name_of: |n| Some(syscalls::x86_64::Sysno::new(n)?.name()), private: &[] },
     Abi { audit_arch: 0x4000_0003, name_of: |n| Some(syscalls::x86::Sysno::new(n)?.name()), private: &[] },
@@ -78,14 +81,16 @@ impl Filter {
     }
 
     /// Applies the filter to this thread and its descendants. Requires `CAP_SYS_ADMIN`: unlike seccompiler's
-    /// `apply_filter`, it does not set `no_new_privs`, which would disable setuid programs and file capabilities.
+    /// `apply_filter`, it does not set `no_new_privs`, which would disable setuid programs and file
+    /// capabilities.
     #[expect(unsafe_code, reason = "no crate wraps seccomp(2) without setting no_new_privs")]
     pub(super) fn install(&self) -> io::Result<()> {
         let len = u16::try_from(self.0.len()).map_err(io::Error::other)?;
         let program = libc::sock_fprog { len, filter: self.0.as_ptr().cast_mut().cast() };
         // Before Linux 5.16, a filter without this flag also turns on slow speculation mitigations.
         let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-        // SAFETY: both `sock_filter` types have the kernel's layout, and the kernel only reads the `len` instructions.
+        // SAFETY: both `sock_filter` types have the kernel's layout, and the kernel only reads the `len`
+        // instructions.
         let result = unsafe {
             libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
         };

@@ -44,8 +44,8 @@ pub(super) fn receive(stream: &UnixStream) -> Result<OwnedFd, Failure> {
     Ok(terminal)
 }
 
-/// Before glibc 2.33, the first `openpty` of a process looks up the group `tty`. Inside a container that would load NSS
-/// modules from the image into a fork of the shim, so the shim makes the first call itself.
+/// Before glibc 2.33, the first `openpty` of a process looks up the group `tty`. Inside a container that
+/// would load NSS modules from the image into a fork of the shim, so the shim makes the first call itself.
 pub(super) fn preload_libraries() {
     let _ = nix::pty::openpty(None, None);
 }

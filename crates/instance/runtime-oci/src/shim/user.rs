@@ -24,7 +24,7 @@ struct Account<'a> {
 ///
 /// # Errors
 ///
-/// Returns a message if the image does not define the user or group name.
+/// Returns an error if the image does not define the user or group name.
 pub(super) fn resolve(user: &str, passwd: &str, group: &str) -> Result<Identity, ShimError> {
     let (user, requested_group) = match user.split_once(':') {
         Some((user, group)) => (user, Some(group).filter(|group| !group.is_empty())),

@@ -92,7 +92,7 @@ fn remedy() -> String {
 ///
 /// # Errors
 ///
-/// Returns a message if the namespace cannot be created.
+/// Returns an error if the namespace cannot be created.
 pub(super) fn new_network() -> Result<File, ShimError> {
     // Use a temporary thread, so that the shim stays in its own namespace and is single-threaded again
     // afterwards.

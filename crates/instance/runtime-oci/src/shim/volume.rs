@@ -20,7 +20,7 @@ use crate::layout::VolumeMount;
 ///
 /// # Errors
 ///
-/// Returns a message if the root file system cannot be opened or the copy fails.
+/// Returns an error if the root file system cannot be opened or the copy fails.
 pub(super) fn populate(volumes: &[VolumeMount], rootfs: &Path) -> Result<(), ShimError> {
     let root = File::open(rootfs).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
@@ -49,7 +49,7 @@ pub(super) struct StagedVolumes(Vec<PathBuf>);
 ///
 /// # Errors
 ///
-/// Returns a message that names the volume that could not be mounted.
+/// Returns an error that names the volume that could not be mounted.
 pub(super) fn stage(volumes: &[VolumeMount]) -> Result<StagedVolumes, ShimError> {
     let mut staged = StagedVolumes::default();
     for volume in volumes {

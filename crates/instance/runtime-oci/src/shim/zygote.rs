@@ -23,8 +23,8 @@ use super::{fork, run_shim};
 use crate::descriptor;
 use crate::layout::TaskDir;
 
-/// Precedes the directory that contains the task directories. The zygote does not use that argument, but its shims inherit it, which
-/// identifies their runtime (see `orphans`).
+/// Precedes the directory that contains the task directories. The zygote does not use that argument, but its
+/// shims inherit it, which identifies their runtime (see `orphans`).
 pub(crate) const ZYGOTE: &str = "--zygote";
 
 /// Returns as soon as it is there, in a session of its own.

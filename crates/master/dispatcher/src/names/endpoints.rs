@@ -28,8 +28,8 @@ pub(super) struct Endpoints {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct View {
     exists: bool,
-    /// Whether no task is healthy. All running tasks are then published, because a doubtful address is better
-    /// than none.
+    /// Whether no task is healthy. All running tasks are then published, because an unhealthy task may
+    /// still serve requests.
     is_failing_open: bool,
 }
 
@@ -102,8 +102,8 @@ fn endpoint(state: &State, task: &Task) -> Option<(bool, TaskAddress)> {
     let definition = state.task_definition(&task.definition)?;
     let address = match &task.interface {
         Some(interface) => interface.address,
-        // An agent without an address runs on the same host as its masters, as do all other agents in that
-        // setup.
+        // An agent has no address only in a single-host installation, where all masters and agents share
+        // one host.
         None => instance.attribute(attribute::ADDRESS).map_or(Ok(Ipv4Addr::UNSPECIFIED), str::parse).ok()?,
     };
     let is_healthy = instance.connected

@@ -35,7 +35,8 @@ pub(crate) struct Discovery {
     sole_founder_delay: Duration,
     /// The configured Raft addresses of the founders (the initial members of the cluster).
     founders: Mutex<BTreeMap<u64, String>>,
-    /// Members that have probed this node since it last probed them, with the Raft address that each announced.
+    /// Members that have probed this node since it last probed them, with the Raft address that each
+    /// announced.
     announced: Mutex<BTreeMap<u64, String>>,
     /// When this node started, or a member of an existing cluster last called it.
     quiet_since: Mutex<Instant>,

@@ -75,7 +75,8 @@ impl Core {
         let members = current.membership();
         let Some(Edit { voters, nodes, removed }) = plan(members)? else { return Ok(()) };
         self.require_quorum(members, &voters).await?;
-        // A voter stays a member until the joint configuration ends, and is dropped then unless it is retained.
+        // A voter stays a member until the joint configuration ends, and is dropped then unless it is
+        // retained.
         let learner = members.learner_ids().filter(|id| Some(*id) == removed).collect();
         let changes = vec![
             ChangeMembers::SetNodes(nodes),

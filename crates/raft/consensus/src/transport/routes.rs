@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Consulted on every call, because openraft keeps the [`Node`] of a replication stream for as long as a leadership lasts.
+/// Consulted on every call, because openraft keeps the [`Node`] of a replication stream for as long as a
+/// leadership lasts.
 #[derive(Default)]
 pub(crate) struct Routes(Mutex<BTreeMap<u64, Route>>);
 
@@ -83,7 +84,8 @@ pub(super) struct RollbackCheck {
     target: u64,
     leader: LeaderId,
     directory_id: u64,
-    /// As of the start of the stream: acknowledgements on another stream may overtake a legitimate conflict on this one.
+    /// As of the start of the stream: acknowledgements on another stream may overtake a legitimate conflict
+    /// on this one.
     acknowledged: Option<LogId>,
 }
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 use super::{CHANGES, RuleGroup};
 use crate::NetworkError;
 
-/// Polling, unlike nftables' change notifications, also covers `iptables-legacy` and `sysctl`, and rarely interleaves with a script
-/// that rebuilds the firewall rule by rule.
+/// Polling, unlike nftables' change notifications, also covers `iptables-legacy` and `sysctl`, and rarely
+/// interleaves with a script that rebuilds the firewall rule by rule.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Keeps rules installed in the network namespace in which it was started, until it is dropped. The rules outlive it.
+/// Keeps rules installed in the network namespace in which it was started, until it is dropped. The rules
+/// outlive it.
 #[derive(Debug)]
 pub struct FirewallMonitor {
     _stop: mpsc::Sender<Infallible>,

@@ -1,4 +1,5 @@
-//! Hosts and containers are network namespaces, and their firewalls are changed with the real `nft` and `iptables`.
+//! Hosts and containers are network namespaces, and their firewalls are changed with the real `nft` and
+//! `iptables`.
 
 mod reload;
 mod vxlan;

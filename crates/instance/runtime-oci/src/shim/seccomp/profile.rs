@@ -1,5 +1,6 @@
-//! The system calls that a container may make. The policy is that of Docker's default profile. Where Docker Engine 20.10
-//! and later versions differ on a call that reaches beyond the calling process, the stricter one applies.
+//! The system calls that a container may make. The policy is that of Docker's default profile. Where Docker
+//! Engine 20.10 and later versions differ on a call with effects outside the calling process, the stricter
+//! one applies.
 //!
 //! Names are separated by white space. A name that an ABI lacks has no effect there.
 
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 use nix::libc;
 use seccompiler::{BackendError, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 
-/// The highest number that this profile has considered, on every ABI: `removexattrat` of Linux 6.13.
+/// The highest system call number that this profile covers on every ABI: `removexattrat` (Linux 6.13).
 pub(super) const NEWEST_SYSCALL: u32 = 466;
 
 const FILES: &str = "
@@ -103,7 +104,8 @@ const NAMESPACE_FLAGS: i32 = libc::CLONE_NEWCGROUP
     | libc::CLONE_NEWUSER
     | libc::CLONE_NEWUTS;
 
-/// `PER_LINUX` and `PER_LINUX32`, each with and without `UNAME26`, and the value that only queries.
+/// `PER_LINUX` and `PER_LINUX32`, each with and without `UNAME26`, and the value that reads the current
+/// personality without changing it.
 const PERSONALITIES: [u32; 5] = [0, 8, 0x2_0000, 0x2_0008, u32::MAX];
 
 /// Returns the system calls that are allowed with any arguments.
@@ -128,7 +130,8 @@ pub(super) fn argument_rules(name: &str) -> Result<Option<Vec<SeccompRule>>, Bac
             let rules = PERSONALITIES.map(|value| first(SeccompCmpOp::Eq, value).map(|equal| vec![equal]));
             rules.into_iter().collect::<Result<_, _>>()?
         }
-        // Network namespaces isolate neither the hypervisor's sockets nor the kernel's cryptography interface.
+        // Network namespaces isolate neither the hypervisor's sockets nor the kernel's cryptography
+        // interface.
         "socket" => vec![vec![
             first(SeccompCmpOp::Ne, libc::AF_VSOCK.unsigned_abs())?,
             first(SeccompCmpOp::Ne, libc::AF_ALG.unsigned_abs())?,

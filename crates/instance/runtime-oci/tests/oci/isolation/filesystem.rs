@@ -83,7 +83,8 @@ pub(super) async fn kernel_files_are_masked_or_read_only() {
     }
 }
 
-/// CVE-2019-19921 and CVE-2023-27561. Through a link at `/dev`, a runtime replaces `ptmx` in a directory of the host.
+/// CVE-2019-19921 and CVE-2023-27561. Through a link at `/dev`, a runtime replaces `ptmx` in a directory of
+/// the host.
 pub(super) async fn kernel_directories_of_an_image_cannot_be_links() {
     let mut world = World::new().await;
     let victim = host_directory(&world, "victim");

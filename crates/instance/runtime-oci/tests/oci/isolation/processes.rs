@@ -9,7 +9,7 @@ use rustix::thread::CapabilitySets;
 use super::image::*;
 use crate::world::*;
 
-/// Device and inode of the shim's binary, which is this test, and of the host's root directory.
+/// Device and inode of the shim's binary (this test executable) and of the host's root directory.
 static HOST_FILES: LazyLock<[String; 2]> = LazyLock::new(|| {
     ["/proc/self/exe", "/"]
         .map(|path| std::fs::metadata(path).unwrap())
@@ -98,7 +98,8 @@ pub(super) async fn exec_sessions_give_no_access_to_the_host() {
     assert_eq!(world.text(&spec.id).await, ["watching"]);
 }
 
-/// CVE-2019-5736. The image's dynamic loader never exits, so a process that executed the host's binary stays visible.
+/// CVE-2019-5736. The image's dynamic loader never exits, so a process that executed the host's binary stays
+/// visible.
 pub(super) async fn a_program_cannot_execute_the_host_binary() {
     let mut world = World::new().await;
     let loader = barque_runtime_docker::sleeper::EXECUTABLE;
@@ -174,7 +175,7 @@ pub(super) async fn libraries_of_the_image_are_not_loaded_by_the_runtime() {
 
 /// CVE-2022-29162 and CVE-2022-27650.
 pub(super) async fn the_agents_capabilities_and_groups_are_not_inherited() {
-    // Both belong to this thread, which starts the zygote.
+    // Capabilities and groups are per thread, and this thread starts the zygote.
     let (before, groups) =
         (rustix::thread::capabilities(None).unwrap(), rustix::process::getgroups().unwrap());
     rustix::thread::set_capabilities(None, CapabilitySets { inheritable: before.permitted, ..before })

@@ -13,7 +13,8 @@ const ALLOWED: &str = "allowed allowed allowed allowed";
 const DENIED: &str = "EPERM EPERM EPERM EPERM";
 const UNKNOWN: &str = "ENOSYS ENOSYS ENOSYS ENOSYS";
 
-/// Results by ABI and system call, for the first arguments 0, `AF_VSOCK`, `ADDR_NO_RANDOMIZE` and `CLONE_NEWUSER`.
+/// Results by ABI and system call, for the first arguments 0, `AF_VSOCK`, `ADDR_NO_RANDOMIZE` and
+/// `CLONE_NEWUSER`.
 struct Results(BTreeMap<(String, String), String>);
 
 impl Results {

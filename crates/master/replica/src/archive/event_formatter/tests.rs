@@ -5,7 +5,7 @@ use barque_state::command::{RecordServiceEvents, ReportTasks, ServiceChanges, St
 use barque_state::{Applied, Command};
 use expect_test::{Expect, expect};
 
-/// A state whose applied entries are all formatted.
+/// Applies commands to a state and collects the formatted events.
 struct Fixture {
     world: Builder,
     formatter: EventFormatter,

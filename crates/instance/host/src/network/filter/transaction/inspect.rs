@@ -92,7 +92,8 @@ fn element_keys(message: &[u8]) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// Sends one request and returns the attributes of each reply. An object that does not exist yields no replies.
+/// Sends one request and returns the attributes of each reply. An object that does not exist yields no
+/// replies.
 fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>> {
     let mut request = Chained::new(0);
     encode(request.request());

@@ -12,18 +12,20 @@ use super::{
 };
 use crate::network::overlay;
 
-/// `NF_INET_LOCAL_IN`. Unlike prerouting, this hook sees packets after reassembly, so fragments cannot hide the VNI.
+/// `NF_INET_LOCAL_IN`. Unlike prerouting, this hook sees packets after reassembly, so fragments cannot hide
+/// the VNI.
 const INPUT: u32 = 1;
 const UDP: u8 = 17;
 /// The VXLAN network identifier, four bytes into the VXLAN header, which follows the eight-byte UDP header.
 const VNI: Field = Field { base: PayloadBase::TransportHeader, offset: 12, length: 3 };
 
 impl Transaction {
-    /// Replaces the table with one that drops the packets of VXLAN network `vni` unless their source address is in `peers`, and
-    /// always if they arrive on one of `local_interfaces` (a trailing `*` matches any suffix). Other VXLAN networks may share the
-    /// port and are not affected.
+    /// Replaces the table with one that drops the packets of VXLAN network `vni` unless their source address
+    /// is in `peers`, and always if they arrive on one of `local_interfaces` (a trailing `*` matches any
+    /// suffix). Other VXLAN networks may share the port and are not affected.
     ///
-    /// Forwarded packets are filtered too: after masquerading, those of a container would have the address of a peer.
+    /// Forwarded packets are filtered too: after masquerading, those of a container would have the address of
+    /// a peer.
     pub(crate) fn restrict_vxlan(&mut self, vni: u32, peers: &BTreeSet<Ipv4Addr>, local_interfaces: &[&str]) {
         self.recreate_table(INET4);
         self.create_set(Set::Peers);
