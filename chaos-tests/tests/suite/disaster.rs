@@ -263,7 +263,7 @@ async fn backs_up_to_s3_and_requires_passphrase() {
     // A backup is due because none exists.
     wait::until("a scheduled backup is created", TIMEOUT, async || {
         let listed = json(inst, &["backup", "ls"]);
-        if listed["backups"].as_array().is_some_and(|backup_name| backup_name.len() == 1) {
+        if listed["backups"].as_array().is_some_and(|backups| backups.len() == 1) {
             Ok(())
         } else {
             Err(listed.to_string())
@@ -276,11 +276,8 @@ async fn backs_up_to_s3_and_requires_passphrase() {
         let stored = call(&["s3api", "list-objects-v2", "--bucket", "backups", "--prefix", "of/barque/"]);
         assert!(stored.contains(backup_name.trim()), "{backup_name}: {stored}");
     }
-    assert_eq!(
-        json(inst, &["backup", "ls"])["backups"].as_array().map(Vec::len),
-        Some(2),
-        "two backups are retained"
-    );
+    let retained = json(inst, &["backup", "ls"])["backups"].as_array().map(Vec::len);
+    assert_eq!(retained, Some(2));
 
     master.kill_and_restart();
     wait::until("the restarted master rejects a wrong passphrase", TIMEOUT, async || {

@@ -227,7 +227,7 @@ async fn autopilot_promotes_and_replaces_masters() {
     wait::until("the replacement appears in the events and the audit trail", TIMEOUT, async || {
         let events = command_line::json(&installation, &["events"]).to_string();
         let calls = command_line::text(&installation, &["audit", "export"]);
-        let has_event = events.contains("master master-4 has the vote of master master-2");
+        let has_event = events.contains("master master-4 has replaced master master-2 as a voter");
         let is_recorded = calls.contains("barque:ReplaceMaster") && calls.contains("barque:autopilot");
         if has_event && is_recorded { Ok(()) } else { Err(events + &calls) }
     })

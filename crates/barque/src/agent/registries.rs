@@ -128,7 +128,7 @@ mod tests {
         assert!(malformed.contains("expected a JSON object"), "{malformed}");
         let path_scoped =
             settings(&tables("[\"r.example/team\"]\nplain_http = true\n")).unwrap_err().to_string();
-        assert!(path_scoped.contains("scoped to a registry path"), "{path_scoped}");
+        assert!(path_scoped.contains("can be set for part of a registry"), "{path_scoped}");
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ca.pem");
         std::fs::write(&path, "nothing\n").unwrap();

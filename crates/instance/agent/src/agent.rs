@@ -26,6 +26,7 @@ use barque_model_codec::ToProto;
 use barque_proto::agent::v1::{Hello, MetadataListenerRecord};
 use barque_runtime::{MetadataListener, Runtime};
 use futures::FutureExt;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::sync::Arc;
@@ -79,19 +80,12 @@ impl Agent {
         // Use a child token, so that a failing component stops only this agent.
         let stop = shutdown.child_token();
         let _stops_on_drop = stop.clone().drop_guard();
-        let listener = match config.introspection {
-            Some(address) => Some(introspection::bind(address).await?),
-            None => None,
-        };
+        let listener = OptionFuture::from(config.introspection.map(introspection::bind)).await.transpose()?;
         let checkpoint = Checkpoint::open(&config.state).await?;
-        let RestoredState {
-            identity,
-            tasks,
-            last_contact: heard,
-            log_positions: delivered,
-            metadata_endpoint,
-        } = checkpoint.read()?;
-        let restored = (naming::scope(&identity), LastContact::resume(heard), LogDeliveries::new(delivered));
+        let RestoredState { identity, tasks, last_contact, log_positions, metadata_endpoint } =
+            checkpoint.read()?;
+        let restored =
+            (naming::scope(&identity), LastContact::resume(last_contact), LogDeliveries::new(log_positions));
         let endpoint_setup =
             EndpointSetup::prepare(&config, &checkpoint, &metadata_endpoint, runtime.metadata_listeners())
                 .await?;

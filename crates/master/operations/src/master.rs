@@ -139,7 +139,7 @@ impl Operations {
     pub async fn promote_learner(&self, name: &str) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
         self.replica().consensus().promote(id).await?;
-        self.emit_membership_event(name, "has a vote").await;
+        self.emit_membership_event(name, "is now a voter").await;
         Ok(())
     }
 
@@ -152,7 +152,7 @@ impl Operations {
     pub async fn remove_master(&self, name: &str) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
         self.replica().consensus().remove(id).await?;
-        self.emit_membership_event(name, "was taken out").await;
+        self.emit_membership_event(name, "was removed").await;
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl Operations {
         let old_id = self.master_id(old)?;
         self.validate_new_member(id, node)?;
         self.replica().consensus().replace(old_id, id, node).await?;
-        self.emit_membership_event(&node.name, &format!("has the vote of master {old}, which was taken out"))
+        self.emit_membership_event(&node.name, &format!("has replaced master {old}, which was removed"))
             .await;
         Ok(())
     }

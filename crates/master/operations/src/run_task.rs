@@ -355,7 +355,7 @@ impl Operations {
         token: Option<&ClientToken>,
     ) -> Result<Outcome, OperationError> {
         let mut started = Started { tasks: Vec::new(), failures: Vec::new() };
-        let mut token_task_count = 0;
+        let (mut token_task_count, distinct_instance) = (0, request.distinct_instance);
         for _ in 0..PLACEMENT_ROUNDS_MAX {
             // Only the first command that starts tasks carries the token.
             let token = token.filter(|_| token_task_count == 0);
@@ -365,26 +365,22 @@ impl Operations {
                 if let Some(started) = self.previous_result(state, &resolved.cluster, token)? {
                     return Ok(Round::Repeated(started));
                 }
-                let present = count_by_provider(&started.tasks);
-                let shares = ProviderShares {
-                    launch_type: resolved.launch.launch_type,
-                    strategy: &resolved.strategy,
-                    present: &present,
-                };
+                let (launch_type, present) = (resolved.launch.launch_type, count_by_provider(&started.tasks));
+                let shares = ProviderShares { launch_type, strategy: &resolved.strategy, present: &present };
                 let placement =
                     assign(self.replica(), state, &resolved.cluster, &request, shares, rand::random());
                 Ok::<_, OperationError>(Round::Placed(placement))
             })?;
-            let BatchAssignment { assignments: seats, unplaced: refused } = match round {
+            let BatchAssignment { assignments, unplaced } = match round {
                 Round::Repeated(started) => return Ok(Outcome::Repeated(started)),
                 Round::Placed(placement) => placement,
             };
             let tasks: Vec<NewTask> =
-                seats.into_iter().map(|seat| new_task(resolved, seat, request.distinct_instance)).collect();
+                assignments.into_iter().map(|target| new_task(resolved, target, distinct_instance)).collect();
             let mut conflicts = 0;
             if !tasks.is_empty() {
                 let round = self.start(caller, &resolved.cluster, &tasks, token.cloned()).await;
-                let Batches { accepted, rejected: refused, with_token, error } = match round {
+                let Batches { accepted, rejected, with_token, error } = match round {
                     Ok(outcome) => outcome,
                     Err(error) if started.tasks.is_empty() => return Err(error),
                     // Earlier rounds started tasks, and an error would imply that nothing changed.
@@ -394,12 +390,12 @@ impl Operations {
                     }
                 };
                 let is_ours = |task: &Arc<Task>| tasks.iter().any(|new| new.id == task.id);
+                let views = self.task_views(&accepted);
                 if !accepted.iter().all(is_ours) {
                     // A concurrent duplicate of this call committed first.
-                    let tasks = self.task_views(&accepted);
-                    return Ok(Outcome::Repeated(Started { tasks, failures: Vec::new() }));
+                    return Ok(Outcome::Repeated(Started { tasks: views, failures: Vec::new() }));
                 }
-                started.tasks.extend(self.task_views(&accepted));
+                started.tasks.extend(views);
                 if token_task_count == 0 {
                     token_task_count = with_token;
                 }
@@ -407,19 +403,16 @@ impl Operations {
                     started.failures.push(failure::from_error(&error));
                     return Ok(Outcome::Started { started, token_task_count });
                 }
-                conflicts = u32::try_from(refused.len()).unwrap_or(u32::MAX);
+                conflicts = u32::try_from(rejected.len()).unwrap_or(u32::MAX);
             }
-            match refused {
+            match unplaced {
                 None if conflicts == 0 => return Ok(Outcome::Started { started, token_task_count }),
                 Some(failure) if conflicts == 0 => {
                     if failure.reasons.is_empty() && started.tasks.is_empty() {
                         return Err(OperationError::invalid(NO_INSTANCES));
                     }
-                    started.failures.extend(from_placement_failure(
-                        self.scope(),
-                        &resolved.cluster,
-                        &failure,
-                    ));
+                    let failures = from_placement_failure(self.scope(), &resolved.cluster, &failure);
+                    started.failures.extend(failures);
                     return Ok(Outcome::Started { started, token_task_count });
                 }
                 failure => request.count = conflicts + failure.map_or(0, |failure| failure.count),
@@ -428,7 +421,7 @@ impl Operations {
         started.failures.push(Failure {
             arn: String::new(),
             reason: "RESOURCE:CONTENTION".into(),
-            detail: format!("{} tasks found no place before others took it: try again", request.count),
+            detail: format!("concurrent requests took the capacity for {} tasks: try again", request.count),
         });
         Ok(Outcome::Started { started, token_task_count })
     }

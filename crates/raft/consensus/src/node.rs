@@ -26,6 +26,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Server;
 
 /// Consensus and its timers run on one dedicated thread. A second thread would be woken for work that the
@@ -101,10 +102,11 @@ impl<S: StateMachine> Consensus<S> {
             outcomes: Vec::new(),
         };
         let machine = storage.machine(applier)?;
-        let cluster_id =
-            config.cluster_id.parse().map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?;
+        let cluster_id = config.cluster_id.parse::<AsciiMetadataValue>();
+        let cluster_id = cluster_id.map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?;
         let (node_id, security) = (config.node_id, config.security.clone());
-        let peers = Arc::new(Peers::new(handle.clone(), cluster_id, node_id, security, config.timing));
+        let peers =
+            Arc::new(Peers::new(handle.clone(), cluster_id.clone(), node_id, security, config.timing));
         let network = Network { peers: Arc::clone(&peers), node_id, workers: Arc::clone(&workers) };
         let log = storage.log.clone();
         // openraft spawns its tasks on the runtime where it is created.
@@ -121,10 +123,7 @@ impl<S: StateMachine> Consensus<S> {
         let core = Arc::new(Core {
             raft,
             node_id,
-            cluster_id: config
-                .cluster_id
-                .parse()
-                .map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?,
+            cluster_id,
             timing: config.timing,
             snapshots: Arc::downgrade(&storage.snapshots),
             peers,

@@ -118,7 +118,7 @@ async fn revokes_and_lists_identities() {
     };
     assert_eq!(revoke("operator/ann").await.unwrap(), "operator/ann");
     assert_eq!(revoke("agent/machine-1").await.unwrap(), format!("agent/{INSTANCE}"));
-    expect!["Master m1 is still a member. Remove it first with `barque master remove`."]
+    expect!["Master m1 is still a member. Remove it first with `barque master rm`."]
         .assert_eq(&revoke("master/m1").await.unwrap_err());
     expect!["invalid identity 'ann': expected operator/NAME, agent/ID or master/NAME"]
         .assert_eq(&revoke("ann").await.unwrap_err());

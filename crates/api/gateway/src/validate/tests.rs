@@ -171,9 +171,9 @@ fn rejects_unsupported_fields_by_name() {
     );
     check(
         json!({"containerDefinitions": [{"name": "a"}, {"name": "b", "user": "0"}]}),
-        expect![[
-            r#"The field 'containerDefinitions.2.member.user' is not supported by this server yet. Leave it out."#
-        ]],
+        expect![
+            "The field 'containerDefinitions.2.member.user' is not supported by this server yet. Omit it."
+        ],
     );
     check(
         json!({"containerDefinitions": [{"privileged": false, "linuxParameters": {"swappiness": null}}]}),
@@ -181,9 +181,9 @@ fn rejects_unsupported_fields_by_name() {
     );
     check(
         json!({"containerDefinitions": [{"linuxParameters": {"initProcessEnabled": true}}]}),
-        expect![[
-            r#"The field 'containerDefinitions.1.member.linuxParameters' is not supported by this server yet. Leave it out."#
-        ]],
+        expect![
+            "The field 'containerDefinitions.1.member.linuxParameters' is not supported by this server yet. Omit it."
+        ],
     );
     check(json!({"unheardOf": true}), expect![["fine"]]);
 

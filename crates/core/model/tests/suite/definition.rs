@@ -111,20 +111,20 @@ fn validates_volumes_and_mounts() {
         expect![[r#"
             scratch: barque.capability.scratch-volumes
             host: barque.capability.host-volumes
-            host, relative: refused: Invalid 'sourcePath' of volume 'a': 'srv' is no absolute path without '..'.
-            host, upwards: refused: Invalid 'sourcePath' of volume 'a': '/srv/../etc' is no absolute path without '..'.
-            twice: refused: Duplicate volume name: 'a'.
-            unknown: refused: Unknown volume 'b'.
-            over the root: refused: Invalid 'mountPoints' setting for container 'main': '/' is no absolute path of a directory below the root.
-            one path twice: refused: Invalid 'mountPoints' setting for container 'main': '/a' is used twice.
+            host, relative: rejected: Invalid 'sourcePath' of volume 'a': 'srv' must be an absolute path without '..'.
+            host, parent traversal: rejected: Invalid 'sourcePath' of volume 'a': '/srv/../etc' must be an absolute path without '..'.
+            twice: rejected: Duplicate volume name: 'a'.
+            unknown: rejected: Unknown volume 'b'.
+            mounted at the root: rejected: Invalid 'mountPoints' setting for container 'main': '/' is not an absolute path below the root directory.
+            one path twice: rejected: Invalid 'mountPoints' setting for container 'main': '/a' is used twice.
             named: ecs.capability.docker-plugin.rexray/ebs
             named with its tag: ecs.capability.docker-plugin.rexray/ebs.latest
-            autoprovision of a task's own: refused: Invalid 'dockerVolumeConfiguration' of volume 'a': autoprovision is only for the scope 'shared'.
-            EFS with IAM in the clear: refused: EFS IAM authorization requires TransitEncryption to be enabled.
-            at launch, not mounted: refused: Volumes [a] are not referenced by any of the containers.
+            autoprovision with task scope: rejected: Invalid 'dockerVolumeConfiguration' of volume 'a': autoprovision is only for the scope 'shared'.
+            EFS with IAM, unencrypted: rejected: EFS IAM authorization requires TransitEncryption to be enabled.
+            at launch, not mounted: rejected: Volumes [a] are not referenced by any of the containers.
             from another: barque.capability.volumes-from
-            from itself: refused: Invalid 'volumesFrom' setting. Unknown container: 'main'.
-            from each other: refused: Invalid 'volumesFrom' setting. Containers must not form a cycle.
+            from itself: rejected: Invalid 'volumesFrom' setting. Unknown container: 'main'.
+            from each other: rejected: Invalid 'volumesFrom' setting. Containers must not form a cycle.
         "#]],
     );
 }
@@ -186,17 +186,17 @@ fn validates_settings_against_network_mode() {
         ],
         expect![[r#"
             awsvpc: com.amazonaws.ecs.capability.docker-remote-api.1.18 ecs.capability.task-eni
-            awsvpc with links: refused: Links are not supported when networkMode=awsvpc.
-            awsvpc with another host port: refused: When networkMode=awsvpc, the host ports and container ports in port mappings must match.
+            awsvpc with links: rejected: Links are not supported when networkMode=awsvpc.
+            awsvpc with another host port: rejected: When networkMode=awsvpc, the host ports and container ports in port mappings must match.
             links: barque.capability.links
-            link to unknown container: refused: Invalid 'links' setting. Unknown container: 'missing'.
+            link to unknown container: rejected: Invalid 'links' setting. Unknown container: 'missing'.
             a range: ecs.capability.container-port-range
-            ranges that overlap: refused: container port is used multiple times in task
-            one name twice: refused: port mapping name is already used: 'web'
-            a host that is none: refused: Invalid 'extraHosts' setting for container 'main': 'here' is no address for 'db'.
-            the host's kernel: refused: Invalid 'systemControls' setting for container 'main': net.core.somaxconn is not supported when networkMode=host.
-            non-namespaced sysctl: refused: Invalid 'systemControls' setting for container 'main': kernel.panic belongs to no namespace of a container.
-            a proxy in bridge mode: refused: APPMESH proxy configuration is only supported in networkMode=awsvpc.
+            ranges that overlap: rejected: container port is used multiple times in task
+            one name twice: rejected: port mapping name is already used: 'web'
+            invalid extra host address: rejected: Invalid 'extraHosts' setting for container 'main': 'here' is not a valid address for 'db'.
+            network sysctl in host mode: rejected: Invalid 'systemControls' setting for container 'main': net.core.somaxconn is not supported when networkMode=host.
+            non-namespaced sysctl: rejected: Invalid 'systemControls' setting for container 'main': kernel.panic is not a namespaced kernel parameter.
+            a proxy in bridge mode: rejected: APPMESH proxy configuration is only supported in networkMode=awsvpc.
         "#]],
     );
 }
@@ -255,9 +255,9 @@ fn validates_linux_parameters() {
         ],
         expect![[r#"
             everything: barque.capability.devices barque.capability.init-process barque.capability.kernel-capabilities barque.capability.shared-memory-size barque.capability.swap com.amazonaws.ecs.capability.docker-remote-api.1.25
-            no such capabilities: refused: Unrecognized Linux capabilities in drop: [CAP_KILL, kill]
-            no such mount option: refused: The NOEXEC tmpfs mount option specified is invalid.
-            soft above hard: refused: Invalid 'ulimits' setting for container 'main': the soft limit of nofile is above the hard one.
+            no such capabilities: rejected: Unrecognized Linux capabilities in drop: [CAP_KILL, kill]
+            no such mount option: rejected: The NOEXEC tmpfs mount option specified is invalid.
+            soft above hard: rejected: Invalid 'ulimits' setting for container 'main': the soft limit of nofile is above the hard one.
             without limit: barque.capability.ulimits
             namespaces: barque.capability.task-namespaces ecs.capability.pid-ipc-namespace-sharing
             processors: ecs.cpu-architecture=arm64 ecs.os-type=linux
@@ -316,18 +316,18 @@ fn validates_secrets_restarts_logs_and_gpus() {
             ("no GPU", |spec| gpu(spec, "0")),
         ],
         expect![[r#"
-            secrets without a role: refused: When you are specifying container secrets, you must also specify a value for 'executionRoleArn'.
+            secrets without a role: rejected: When you are specifying container secrets, you must also specify a value for 'executionRoleArn'.
             secrets: ecs.capability.secrets.asm.environment-variables ecs.capability.secrets.ssm.environment-variables
-            a secret that is no secret: refused: The secret name must be unique and not shared with any new or existing environment variables set on the container, such as 'A'.
-            eleven files: refused: The maximum number of environment files was exceeded. Specify ten or less and try again.
+            secret name collides with a variable: rejected: The secret name must be unique and not shared with any new or existing environment variables set on the container, such as 'A'.
+            eleven files: rejected: The maximum number of environment files was exceeded. Specify ten or less and try again.
             a role: com.amazonaws.ecs.capability.task-iam-role
             restarts: ecs.capability.container-restart-policy
-            restarts at once: refused: the 'restartAttemptPeriod' setting for container 'main' must be between 60 and 1800.
-            logs without a group: refused: Log driver awslogs requires options: awslogs-group
+            restart period too short: rejected: the 'restartAttemptPeriod' setting for container 'main' must be between 60 and 1800.
+            logs without a group: rejected: Log driver awslogs requires options: awslogs-group
             logs to a file: com.amazonaws.ecs.capability.logging-driver.json-file
             half a GPU: barque.capability.gpu
-            one and a half: refused: Invalid 'resourceRequirements' setting for container 'main': '1.5' is no number of GPUs.
-            no GPU: refused: Invalid 'resourceRequirements' setting for container 'main': '0' is no number of GPUs.
+            one and a half GPUs: rejected: Invalid 'resourceRequirements' setting for container 'main': '1.5' is no number of GPUs.
+            no GPU: rejected: Invalid 'resourceRequirements' setting for container 'main': '0' is no number of GPUs.
         "#]],
     );
 }
@@ -378,14 +378,14 @@ fn enforces_fargate_restrictions() {
         ],
         expect![[r#"
             fine: com.amazonaws.ecs.capability.docker-remote-api.1.18 ecs.capability.task-eni
-            bridge: refused: Fargate only supports network mode ‘awsvpc’.
-            no CPU: refused: Fargate requires that 'cpu' be defined at the task level.
-            no such size: refused: No Fargate configuration exists for given values: 256 CPU, 4096 memory. See the Amazon ECS documentation for the valid values.
-            privileged: refused: Fargate requires that the 'privileged' setting be 'false'.
-            host's processes: refused: Tasks using the Fargate launch type do not support pidMode 'host'. The supported value for pidMode is 'task'.
-            too small a disk: refused: EphemeralStorage size should be at least 21.
-            a disk elsewhere: refused: Tasks using the EC2 launch type do not support EphemeralStorage.
-            host's files: refused: Fargate compatible task definitions do not support sourcePath
+            bridge: rejected: Fargate only supports network mode ‘awsvpc’.
+            no CPU: rejected: Fargate requires that 'cpu' be defined at the task level.
+            no such size: rejected: No Fargate configuration exists for given values: 256 CPU, 4096 memory. See the Amazon ECS documentation for the valid values.
+            privileged: rejected: Fargate requires that the 'privileged' setting be 'false'.
+            host PID mode: rejected: Tasks using the Fargate launch type do not support pidMode 'host'. The supported value for pidMode is 'task'.
+            ephemeral storage too small: rejected: EphemeralStorage size should be at least 21.
+            ephemeral storage on EC2: rejected: Tasks using the EC2 launch type do not support EphemeralStorage.
+            host volume: rejected: Fargate compatible task definitions do not support sourcePath
         "#]],
     );
 }

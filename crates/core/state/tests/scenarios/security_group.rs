@@ -132,12 +132,12 @@ fn restrictive_group_requires_filtering_instance() {
             commands.map(|command| apply_and_show(world, command)).concat()
         },
         expect![[r#"
-            refused 1: Container instance 00000000000000000000000000000002 does not have the attribute barque.capability.security-groups, which the task definition requires.
+            rejected 1: Container instance 00000000000000000000000000000002 does not have the attribute barque.capability.security-groups, which the task definition requires.
             task 1 PROVISIONING->RUNNING v1
               TaskStarted 1
             task 2 PROVISIONING->RUNNING v1
               TaskStarted 2
-            refused 3: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
+            rejected 3: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
             rejected: Task 00000000000000000000000000000002 of the security group is on container instance 00000000000000000000000000000002, which cannot filter what reaches it.
         "#]],
     );

@@ -45,7 +45,7 @@ fn batch_starts_fitting_tasks_and_rejects_rest() {
         expect![[r#"
             task 1 PENDING->RUNNING v1
             task 2 PENDING->RUNNING v1
-            refused 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
               TaskStarted 1
               TaskStarted 2
             instance 1 ACTIVE connected cpu=800/1024 mem=256/1024 ports=[] running=0 pending=2
@@ -70,8 +70,8 @@ fn resources_and_ports_are_released_only_when_stopped() {
             text + &apply_and_show(world, start(vec![new_task(4, &web, i1)]))
         },
         expect![[r#"
-            refused 2: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
-            refused 3: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
+            rejected 2: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
+            rejected 3: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
             task 4 PENDING->RUNNING v1
               TaskStarted 4
         "#]],
@@ -114,7 +114,7 @@ fn dynamic_port_is_in_use_until_task_stops() {
             text
         },
         expect![[r#"
-            refused 2: Port 40000/tcp of container instance 00000000000000000000000000000001 is taken.
+            rejected 2: Port 40000/tcp of container instance 00000000000000000000000000000001 is taken.
             task 3 PENDING->RUNNING v1
               TaskStarted 3
         "#]],
@@ -149,12 +149,12 @@ fn reports_each_task_rejection() {
         },
         expect![[r#"
             task 6 PENDING->RUNNING v1
-            refused 1: Task 00000000000000000000000000000001 exists already.
-            refused 2: The specified container instance was not found.
-            refused 3: The agent of container instance 00000000000000000000000000000002 is not connected.
-            refused 4: Unable to describe task definition.
-            refused 5: Container instance 00000000000000000000000000000001 already has a task of this group.
-            refused 7: Override for container named missing is not a container in the TaskDefinition.
+            rejected 1: Task 00000000000000000000000000000001 exists already.
+            rejected 2: The specified container instance was not found.
+            rejected 3: The agent of container instance 00000000000000000000000000000002 is not connected.
+            rejected 4: Unable to describe task definition.
+            rejected 5: Container instance 00000000000000000000000000000001 already has a task of this group.
+            rejected 7: Override for container named missing is not a container in the TaskDefinition.
               TaskStarted 6
         "#]],
     );
@@ -212,13 +212,13 @@ fn repeated_token_returns_current_tasks() {
         expect![[r#"
             task 1 PENDING->RUNNING v1
             task 2 PENDING->RUNNING v1
-            refused 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
               TaskStarted 1
               TaskStarted 2
             task 1 RUNNING->RUNNING v2
             task 2 PENDING->RUNNING v1
             rejected: The client token was used before with other parameters.
-            refused 21: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 21: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
             task 21 PENDING->RUNNING v1
               TaskStarted 21
             task 31 PENDING->RUNNING v1
@@ -241,7 +241,7 @@ fn stopping_keeps_the_first_reason() {
         },
         expect![[r#"
             task 1 PENDING->STOPPED v2
-            refused 9: The referenced task was not found.
+            rejected 9: The referenced task was not found.
               TaskStopRequested 1
             task 1 PENDING->STOPPED v2
             instance 1 ACTIVE connected cpu=0/1024 mem=0/1024 ports=[] running=0 pending=0
@@ -292,10 +292,10 @@ fn service_task_requires_accepting_deployment() {
         expect![[r#"
             task 4 PENDING->RUNNING v1
             task 5 PENDING->RUNNING v1
-            refused 1: Service not found.
-            refused 2: Service default/site has no deployment ecs-svc/0000000000000000005.
-            refused 3: Service default/site has changed since the decision was made.
-            refused 6: Service default/site has changed since the decision was made.
+            rejected 1: Service not found.
+            rejected 2: Service default/site has no deployment ecs-svc/0000000000000000005.
+            rejected 3: Service default/site has changed since the decision was made.
+            rejected 6: Service default/site has changed since the decision was made.
               TaskStarted 4
               TaskStarted 5
         "#]],

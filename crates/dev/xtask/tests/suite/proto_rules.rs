@@ -103,10 +103,10 @@ fn removal_renumbering_and_redefinition_are_breaking() {
         "string a = 1;",
         "string a = 7;",
         expect![[r#"
-        breaking: `field p.v1.M #00001 = a: string` is gone
-        new: field p.v1.M #00007 = a: string; run `cargo xtask proto-lock`"#]],
+            breaking: `field p.v1.M #00001 = a: string` was removed
+            new: field p.v1.M #00007 = a: string; run `cargo xtask proto-lock`"#]],
     );
-    check("// A.\n  string a = 1;", "", expect!["breaking: `field p.v1.M #00001 = a: string` is gone"]);
+    check("// A.\n  string a = 1;", "", expect!["breaking: `field p.v1.M #00001 = a: string` was removed"]);
     check(
         "string a",
         "bytes a",
@@ -131,7 +131,7 @@ fn removal_renumbering_and_redefinition_are_breaking() {
             r#"breaking: `rpc p.v1.S/Call = (stream p.v1.M) returns (p.v1.M)` became `rpc p.v1.S/Call = (p.v1.M) returns (p.v1.M)`"#
         ]],
     );
-    check("reserved 9;", "", expect!["breaking: `reserved p.v1.M #00009` is gone"]);
+    check("reserved 9;", "", expect!["breaking: `reserved p.v1.M #00009` was removed"]);
 }
 
 #[test]
@@ -156,17 +156,18 @@ fn reports_missing_comments() {
     let findings: Vec<String> =
         files.iter().flat_map(check_comments).map(|finding| finding.to_string()).collect();
     expect![[r#"
-        proto/p.proto:3: message M has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:5: field M.a has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:6: field M.b has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:7: field M.c has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:9: field M.d has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:10: field M.f has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:13: enum E has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:14: value E.E_UNSPECIFIED has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:15: value E.E_ONE has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:17: service S has no comment: say above it what it means, with its unit and its limits
-        proto/p.proto:18: rpc S/Call has no comment: say above it what it means, with its unit and its limits"#]].assert_eq(&findings.join("\n"));
+        proto/p.proto:3: message M has no comment: document its meaning, unit and limits
+        proto/p.proto:5: field M.a has no comment: document its meaning, unit and limits
+        proto/p.proto:6: field M.b has no comment: document its meaning, unit and limits
+        proto/p.proto:7: field M.c has no comment: document its meaning, unit and limits
+        proto/p.proto:9: field M.d has no comment: document its meaning, unit and limits
+        proto/p.proto:10: field M.f has no comment: document its meaning, unit and limits
+        proto/p.proto:13: enum E has no comment: document its meaning, unit and limits
+        proto/p.proto:14: value E.E_UNSPECIFIED has no comment: document its meaning, unit and limits
+        proto/p.proto:15: value E.E_ONE has no comment: document its meaning, unit and limits
+        proto/p.proto:17: service S has no comment: document its meaning, unit and limits
+        proto/p.proto:18: rpc S/Call has no comment: document its meaning, unit and limits"#]]
+    .assert_eq(&findings.join("\n"));
     let files = compile(project(BEFORE).path()).expect("protocol should compile");
     assert_eq!(files.iter().flat_map(check_comments).count(), 0);
 }

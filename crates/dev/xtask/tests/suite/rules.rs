@@ -34,8 +34,8 @@ fn limits_file_length() {
         path,
         &long,
         expect![[r#"
-        crates/instance/agent/src/x.rs: 701 lines without tests, at most 700: split it by subject into a folder of modules
-    "#]],
+            crates/instance/agent/src/x.rs: 701 non-test lines exceed the limit of 700: split the file into modules by subject
+        "#]],
     );
     check(path, &format!("// @generated\n{long}"), expect![""]);
     check("crates/instance/agent/tests/x.rs", &long, expect![""]);
@@ -46,8 +46,8 @@ fn limits_file_length() {
         path,
         &format!("{with_tests}{half}"),
         expect![[r#"
-        crates/instance/agent/src/x.rs: 721 lines without tests, at most 700: split it by subject into a folder of modules
-    "#]],
+            crates/instance/agent/src/x.rs: 721 non-test lines exceed the limit of 700: split the file into modules by subject
+        "#]],
     );
 }
 
@@ -86,16 +86,16 @@ fn requires_crate_documentation() {
         "crates/instance/agent/src/lib.rs",
         "use core::fmt;\n//! # Not here\n",
         expect![[r#"
-        crates/instance/agent/src/lib.rs:1: begins without `//!`: say in one sentence what it is for
-        crates/instance/agent/src/lib.rs:1: its `//!` has no part `Invariants`: say what always holds, and what lives elsewhere
-    "#]],
+            crates/instance/agent/src/lib.rs:1: does not start with `//!`: describe the crate's purpose in one sentence
+            crates/instance/agent/src/lib.rs:1: crate documentation lacks the `Invariants` part: state the crate's invariants and what is out of scope
+        "#]],
     );
     check(
         "crates/barque/src/main.rs",
         "fn main() {}\n",
         expect![[r#"
-        crates/barque/src/main.rs:1: begins without `//!`: say in one sentence what it is for
-    "#]],
+            crates/barque/src/main.rs:1: does not start with `//!`: describe the crate's purpose in one sentence
+        "#]],
     );
 }
 
@@ -116,9 +116,9 @@ fn reports_trailing_whitespace() {
         "README.md",
         "a \nb\t\nc\n",
         expect![[r#"
-        README.md:1: ends in a space: remove it (`cargo xtask fix`)
-        README.md:2: ends in a space: remove it (`cargo xtask fix`)
-    "#]],
+            README.md:1: trailing whitespace: remove it (`cargo xtask fix`)
+            README.md:2: trailing whitespace: remove it (`cargo xtask fix`)
+        "#]],
     );
     check("crates/api/gateway/model/ecs.json", "a \n", expect![""]);
 }
@@ -129,22 +129,22 @@ fn reports_generic_names() {
         "crates/instance/agent/src/utils.rs",
         "",
         expect![[r#"
-        crates/instance/agent/src/utils.rs: `utils` says nothing: name it after the noun it holds
-    "#]],
+            crates/instance/agent/src/utils.rs: `utils` is too generic: name the module after its contents
+        "#]],
     );
     check(
         "crates/instance/agent/src/common/mod.rs",
         "",
         expect![[r#"
-        crates/instance/agent/src/common/mod.rs: `common` says nothing: name it after the noun it holds
-    "#]],
+            crates/instance/agent/src/common/mod.rs: `common` is too generic: name the module after its contents
+        "#]],
     );
     check(
         "crates/instance/agent/src/x.rs",
         "    pub(crate) mod helpers {\n",
         expect![[r#"
-        crates/instance/agent/src/x.rs:1: `helpers` says nothing: name it after the noun it holds
-    "#]],
+            crates/instance/agent/src/x.rs:1: `helpers` is too generic: name the module after its contents
+        "#]],
     );
 }
 
@@ -154,8 +154,8 @@ fn requires_reason_for_allowed_lint() {
         "crates/instance/agent/src/x.rs",
         "#[allow(dead_code)]\nfn f() {}\n// reason = none\n",
         expect![[r#"
-        crates/instance/agent/src/x.rs:1: allows a lint without a reason: write `#[expect(LINT, reason = "..")]`
-    "#]],
+            crates/instance/agent/src/x.rs:1: lint allowed without a reason: write `#[expect(LINT, reason = "..")]`
+        "#]],
     );
     check(
         "crates/instance/agent/src/x.rs",
@@ -174,22 +174,22 @@ fn reports_sleeps_in_tests() {
         "crates/instance/agent/tests/x.rs",
         sleep,
         expect![[r#"
-        crates/instance/agent/tests/x.rs:1: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
-    "#]],
+            crates/instance/agent/tests/x.rs:1: sleep in test code: wait for a condition instead, or put `// polls: WHAT` above the sleep of a polling loop
+        "#]],
     );
     check(
         "chaos-tests/src/wait.rs",
         &format!("    {name}_until(then).await;\n"),
         expect![[r#"
-        chaos-tests/src/wait.rs:1: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
-    "#]],
+            chaos-tests/src/wait.rs:1: sleep in test code: wait for a condition instead, or put `// polls: WHAT` above the sleep of a polling loop
+        "#]],
     );
     check(
         "crates/instance/agent/src/x.rs",
         &format!("#[cfg(test)]\nmod tests {{\n{sleep}}}\n"),
         expect![[r#"
-        crates/instance/agent/src/x.rs:3: sleeps: wait until a condition holds; a primitive that looks again after a pause says `// polls: WHAT` in the line above
-    "#]],
+            crates/instance/agent/src/x.rs:3: sleep in test code: wait for a condition instead, or put `// polls: WHAT` above the sleep of a polling loop
+        "#]],
     );
     check("crates/instance/agent/src/x.rs", sleep, expect![""]);
     check(
@@ -210,15 +210,15 @@ fn requires_no_std_in_pure_crates() {
         "crates/core/model/src/lib.rs",
         &GOOD_ROOT.replace("#![no_std]", ""),
         expect![[r#"
-        crates/core/model/src/lib.rs:1: is pure and lacks `#![no_std]`: add it, and use `core` and `alloc`
-    "#]],
+            crates/core/model/src/lib.rs:1: pure crate lacks `#![no_std]`: add it, and use `core` and `alloc`
+        "#]],
     );
     check(
         "crates/core/state/src/x.rs",
         "extern crate std;\n",
         expect![[r#"
-        crates/core/state/src/x.rs:1: brings `std` into a pure crate: use `core` and `alloc`, and take what is left as an argument
-    "#]],
+            crates/core/state/src/x.rs:1: pure crate imports `std`: use `core` and `alloc`, and pass anything else in as an argument
+        "#]],
     );
     check("crates/core/state/src/x.rs", "#[cfg(test)]\nextern crate std;\n", expect![""]);
     check("crates/instance/agent/src/x.rs", "extern crate std;\n", expect![""]);
@@ -232,8 +232,8 @@ fn requires_workspace_dependencies_with_reason() {
         "Cargo.toml",
         text,
         expect![[r#"
-        Cargo.toml:8: has no reason: say in a comment above it why it is used
-    "#]],
+            Cargo.toml:8: dependency has no reason: add a comment above it that explains why it is used
+        "#]],
     );
     let text = "[package]\nname = \"x\"\n[dependencies]\na.workspace = true\nb = \"1\"\n[dev-dependencies]\n\
                 c = { workspace = true, features = [\"x\"] }\nbarque-state = { workspace = true, features = [\"x\"] }\n";
@@ -241,9 +241,9 @@ fn requires_workspace_dependencies_with_reason() {
         "crates/instance/agent/Cargo.toml",
         text,
         expect![[r#"
-        crates/instance/agent/Cargo.toml:5: has a version of its own: declare it in the workspace's Cargo.toml and write `.workspace = true`
-        crates/instance/agent/Cargo.toml:7: chooses features: choose them in the workspace's Cargo.toml
-    "#]],
+            crates/instance/agent/Cargo.toml:5: dependency is not inherited: declare it in the workspace's Cargo.toml and write `.workspace = true`
+            crates/instance/agent/Cargo.toml:7: dependency selects features: select them in the workspace's Cargo.toml
+        "#]],
     );
 }
 
@@ -253,7 +253,7 @@ fn reports_host_specific_paths() {
     let bad =
         SourceFile::new("README.md", "see `/srv/clone/x`\nand ok/srv/clone/x /srv/cloned/x /srv/clone\n");
     expect![[r#"
-        README.md:1: names `/srv/clone`, a path of this machine: take it from an argument, or from a temporary directory
+        README.md:1: `/srv/clone` is specific to this host: take the path from an argument or use a temporary directory
     "#]].assert_eq(&format_findings(&words::check_machine_paths(&[bad], &host_paths)));
     assert!(!files::machine_paths(&xtask::root()).is_empty());
 }
@@ -263,9 +263,9 @@ fn checks_top_level_entries() {
     let paths =
         ["Cargo.toml", "Cargo.lock", "LICENSE", "crates/x", "docs/y.md", ".ci/run", "deploy/x", "proto/x"];
     expect![[r#"
-        docs: does not belong at the top: move it into crates, deploy or chaos-tests
-        README.md: is missing at the top of the repository
-        chaos-tests: is missing at the top of the repository
+        docs: is not allowed at the top level: move it into crates, deploy or chaos-tests
+        README.md: is missing from the top level of the repository
+        chaos-tests: is missing from the top level of the repository
     "#]]
     .assert_eq(&format_findings(&files::check_top_level(&paths)));
 }
@@ -289,7 +289,7 @@ fn reports_orphan_files_and_unlisted_crates() {
     bad.push(SourceFile::new("crates/a/src/b/orphan.rs", ""));
     bad.push(SourceFile::new("crates/README.md", "| `model` |\n"));
     expect![[r#"
-        crates/README.md: its map lacks `a`: add a line for the crate
+        crates/README.md: crate `a` is not listed: add a line for it
         crates/a/src/orphan.rs: is never compiled: add `mod orphan;` to its parent module, or delete the file
         crates/a/src/b/orphan.rs: is never compiled: add `mod orphan;` to its parent module, or delete the file
     "#]]
@@ -309,10 +309,11 @@ fn reports_unknown_options_in_deploy_files() {
     assert_eq!(deploy::check(&files), []);
     files.push(SourceFile::new("crates/barque/src/config.rs", "struct Config { data_dir: PathBuf }"));
     expect![[r#"
-        deploy/x.toml:3: `none` is nothing that crates/barque reads: name what it reads, or remove it
-        deploy/x.toml:5: `lists` is nothing that crates/barque reads: name what it reads, or remove it
-        deploy/x.service:2: `no_such_thing` is nothing that crates/barque reads: name what it reads, or remove it
-    "#]].assert_eq(&format_findings(&deploy::check(&files)));
+        deploy/x.toml:3: `none` is not an option or key of crates/barque: correct or remove it
+        deploy/x.toml:5: `lists` is not an option or key of crates/barque: correct or remove it
+        deploy/x.service:2: `no_such_thing` is not an option or key of crates/barque: correct or remove it
+    "#]]
+    .assert_eq(&format_findings(&deploy::check(&files)));
 }
 
 #[test]
@@ -320,15 +321,18 @@ fn reports_references_to_missing_tests() {
     let page = "`x::y`\n## What must not happen\n| `a::b::holds` `a::holds_too` |\n| `a::b::lost` `a::b::plain` |\n## Else\n`x::y`\n";
     let files = [
         SourceFile::new("chaos-tests/README.md", page),
-        SourceFile::new("crates/a/src/b/tests.rs", "#[test]\n#[ignore]\nfn holds() {}\n\nfn plain() {}\n"),
         SourceFile::new(
-            "crates/a/src/lib.rs",
+            "crates/core/a/src/b/tests.rs",
+            "#[test]\n#[ignore]\nfn holds() {}\n\nfn plain() {}\n",
+        ),
+        SourceFile::new(
+            "crates/core/a/src/lib.rs",
             "mod tests {\n    #[tokio::test]\n    async fn holds_too() {}\n}\n",
         ),
     ];
     expect![[r#"
-        chaos-tests/README.md:4: `a::b::lost` is no test: name one, or say that there is none
-        chaos-tests/README.md:4: `a::b::plain` is no test: name one, or say that there is none
+        chaos-tests/README.md:4: test `a::b::lost` does not exist: cite an existing test, or state that there is none
+        chaos-tests/README.md:4: test `a::b::plain` does not exist: cite an existing test, or state that there is none
     "#]]
     .assert_eq(&format_findings(&test_references::check(&files)));
 }
@@ -372,19 +376,19 @@ fn enforces_dependency_layers() {
         ("barque-stray", &["barque-model"]),
     ]);
     expect![[r#"
-        barque-model: layer 0 imports barque-state of layer 1: imports go only downwards; move the type down, or invert the call with a trait
-        barque-model: is pure and imports serde: take what it computes as an argument, or do it in a crate of layer 3 or above
-        barque-state: layer 1 imports barque-codec of layer 3: imports go only downwards; move the type down, or invert the call with a trait
-        barque-state: is pure and imports tokio: take what it computes as an argument, or do it in a crate of layer 3 or above
-        barque-controller: imports barque-agent beside it in layer 6: what both need belongs below; what joins them, in barque
-        barque-gateway: imports barque-control beside it in layer 7: what both need belongs below; what joins them, in barque
-        barque-gateway: imports openraft, which only barque-storage and barque-consensus may: propose and read through barque-consensus
-        barque-gateway: imports sled, which only barque-records may: keep records in barque-records, state in memory or in the log through barque-replica
-        barque-agent: imports bollard, which only barque-runtime-docker may: use the trait of barque-runtime
-        barque-agent: imports libcontainer, which only barque-runtime-oci may: use the trait of barque-runtime
-        barque-agent: imports oci-client, which only barque-image may: use the image store of barque-image
-        barque-agent: imports raft-engine, which only barque-storage may: use the log of barque-storage
-        barque-stray: has no layer: give it one in crates/dev/xtask/src/layers.rs and in crates/README.md
+        barque-model: layer 0 depends on barque-state in higher layer 1: move the type to a lower layer, or invert the dependency with a trait
+        barque-model: is pure but depends on serde: pass the result in as an argument, or move the code to a crate in layer 3 or above
+        barque-state: layer 1 depends on barque-codec in higher layer 3: move the type to a lower layer, or invert the dependency with a trait
+        barque-state: is pure but depends on tokio: pass the result in as an argument, or move the code to a crate in layer 3 or above
+        barque-controller: depends on barque-agent, which is also in layer 6: move shared code to a lower layer and wiring code to barque
+        barque-gateway: depends on barque-control, which is also in layer 7: move shared code to a lower layer and wiring code to barque
+        barque-gateway: depends on openraft, which only barque-storage and barque-consensus may use: propose and read through barque-consensus
+        barque-gateway: depends on sled, which only barque-records may use: store records in barque-records, and state in memory or in the log through barque-replica
+        barque-agent: depends on bollard, which only barque-runtime-docker may use: use the trait of barque-runtime
+        barque-agent: depends on libcontainer, which only barque-runtime-oci may use: use the trait of barque-runtime
+        barque-agent: depends on oci-client, which only barque-image may use: use the image store of barque-image
+        barque-agent: depends on raft-engine, which only barque-storage may use: use the log of barque-storage
+        barque-stray: has no layer: assign one in crates/dev/xtask/src/layers.rs and in crates/README.md
     "#]].assert_eq(&format_findings(&layers::check(&bad)));
 }
 
@@ -433,7 +437,7 @@ fn reports_unknown_crates_in_layer_table() {
     assert_eq!(layers::check(&crates), []);
     crates.retain(|krate| krate.name != "barque-cli");
     expect![[r#"
-        barque-cli: has a layer but is no crate: remove it from the table
+        barque-cli: is in the layer table but not in the workspace: remove it from the table
     "#]]
     .assert_eq(&format_findings(&layers::check(&crates)));
 }

@@ -34,9 +34,9 @@ async fn resolves_instances_by_name_and_id_prefix() {
     assert_eq!(get(&two.arn).await.unwrap(), two);
     assert_rejected(
         get(&id(2)[..31]).await,
-        expect![[
-            r#"InvalidParameter: '0000000000000000000000000000000' is the beginning of more than one container instance: write more of the id."#
-        ]],
+        expect![
+            "InvalidParameter: '0000000000000000000000000000000' matches more than one container instance. Specify more characters of the ID."
+        ],
     );
     assert_rejected(
         get("000").await,

@@ -43,7 +43,7 @@ const DEFAULT_CONCURRENCY: u16 = 16;
 pub struct Run {
     #[command(flatten)]
     selection: Selection,
-    /// Run a built-in action instead of a command; all agents allow these
+    /// Run a built-in action instead of a command
     #[arg(long, value_enum, conflicts_with = "command")]
     action: Option<Action>,
     /// Kill the command and its child processes after this many seconds

@@ -215,13 +215,13 @@ fn rejects_invalid_task_definitions() {
     );
     check(
         with_container(serde_json::json!({"portMappings": [{"containerPortRange": "80-70"}]})),
-        expect_test::expect![[
-            r#"Invalid 'containerPortRange' setting: '80-70'. Write the first and the last port, such as 8000-8010."#
-        ]],
+        expect_test::expect![
+            "Invalid 'containerPortRange' setting: '80-70'. Specify the first and last port, such as 8000-8010."
+        ],
     );
     check(
         with_container(serde_json::json!({"portMappings": [{"containerPort": 65536}]})),
-        expect_test::expect!["containerPort must be between 0 and 65535: 65536 is not."],
+        expect_test::expect!["containerPort must be between 0 and 65535: 65536."],
     );
     check(
         with_container(serde_json::json!({"command": ["x".repeat(65536)]})),

@@ -73,17 +73,17 @@ fn rejects_unsafe_upgrades() {
         2,
         "a b c",
         1..=1,
-        &expect![[
-            r#"refused: Cannot downgrade to release 0.2.0: it supports feature levels up to 1, and the masters are at level 2."#
-        ]],
+        &expect![
+            "rejected: Cannot downgrade to release 0.2.0: it supports feature levels up to 1, and the masters are at level 2."
+        ],
     );
     check(
         1,
         "a b c",
         1..=3,
-        &expect![[
-            r#"refused: Cannot upgrade directly to release 0.2.0: it supports feature levels 1 to 3, and the masters are at level 1. Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first."#
-        ]],
+        &expect![
+            "rejected: Cannot upgrade directly to release 0.2.0: it supports feature levels 1 to 3, and the masters are at level 1. Finalize the previous upgrade (`barque upgrade --finalize`), or upgrade to an intermediate release first."
+        ],
     );
 }
 
