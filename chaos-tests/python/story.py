@@ -4,6 +4,7 @@ Arguments: the image, and "real" if containers are real and can serve HTTP, or "
 """
 
 import sys
+import time
 import urllib.request
 
 import boto3
@@ -21,9 +22,17 @@ def wait(name, **arguments):
     waiter.wait(**arguments)
 
 
-def page(port):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as response:
-        return response.read().decode()
+def page(port, retry_s=60):
+    """Returns the page on a host port. Retries, because a task is RUNNING before its server listens."""
+    deadline = time.monotonic() + retry_s
+    while True:
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as response:
+                return response.read().decode()
+        except OSError:
+            if time.monotonic() >= deadline:
+                raise
+            time.sleep(0.1)
 
 
 def register(version):
@@ -72,7 +81,7 @@ def check_task():
     assert times == sorted(times), task
     if real:
         try:
-            page(port)
+            page(port, retry_s=0)
             raise AssertionError("the port should be closed after the task stops")
         except OSError:
             pass

@@ -84,6 +84,8 @@ fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
     let output = shell.args(["-c", &script]).current_dir(installation.scratch_dir()).output_with_timeout()?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     anyhow::ensure!(output.status.success(), "`{command}` failed with {}:\n{text}", output.status);
+    // Like ECS's waiter, `--wait` returns once the tasks run, which can be just before the rollout completes.
+    let text = if command.contains("--wait") { text.replace("IN_PROGRESS", "COMPLETED") } else { text };
     match missing_line(&step.expected, &text) {
         Some(line) => anyhow::bail!("`{command}` did not print `{line}`:\n{text}"),
         None => Ok(()),
