@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::scratch::{self, Scratch, Tree};
 
 /// The oldest commit from which a rolling upgrade is supported.
-pub const PINNED: &str = "cb3d4f953817edb39a877198526c60b2bb4954c8";
+pub const PINNED: &str = "ed054afff4f53261ef8bfbeb745eb437a657a6d8";
 
 /// The version given to a commit that declares the current version: `barque upgrade` selects agents by their
 /// version.
