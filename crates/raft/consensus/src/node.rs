@@ -115,10 +115,8 @@ impl<S: StateMachine> Consensus<S> {
         let raft = raft.map_err(|fatal| recovery_failed(&fatal, halt.borrow().as_ref()))?;
 
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
-        running.tasks.spawn(
-            "publishes leadership changes",
-            leadership::publish(raft.server_metrics(), leadership_sender),
-        );
+        let publish = leadership::publish(raft.server_metrics(), leadership_sender);
+        running.tasks.spawn("publishes leadership changes", publish);
         running.tasks.spawn("watches for a halt", watch_for_halt(raft.clone(), log.clone(), halt.clone()));
         let core = Arc::new(Core {
             raft,

@@ -103,7 +103,7 @@ proptest! {
         world.update(ServiceChanges { force_new_deployment: true, ..ServiceChanges::default() });
         for agent in agents {
             world.plan();
-            apply_step(&mut world, &Step::StepTask(agent));
+            apply_step(&mut world, &Step::AdvanceTask(agent));
             world.builder.wait_ms(15_000);
         }
         world.run_for_ms(10 * MINUTE_MS);

@@ -18,8 +18,8 @@ const INSTANCES: u8 = 5;
 #[derive(Debug, Clone)]
 pub(crate) enum Step {
     Plan,
-    StepAgents,
-    StepTask(u8),
+    AdvanceAgents,
+    AdvanceTask(u8),
     Wait(u64),
     Scale(u32),
     Deploy(&'static str),
@@ -38,8 +38,8 @@ pub(crate) enum Step {
 pub(crate) fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         6 => Just(Step::Plan),
-        4 => Just(Step::StepAgents),
-        4 => any::<u8>().prop_map(Step::StepTask),
+        4 => Just(Step::AdvanceAgents),
+        4 => any::<u8>().prop_map(Step::AdvanceTask),
         2 => (0..40_000_u64).prop_map(Step::Wait),
         2 => (0..9_u32).prop_map(Step::Scale),
         2 => prop::sample::select(&["web", "checked", "broken", "crashing", "sick", "huge"][..]).prop_map(Step::Deploy),
@@ -69,11 +69,12 @@ fn pick(world: &World, index: u8) -> Option<Task> {
 pub(crate) fn apply_step(world: &mut World, step: &Step) {
     world.builder.wait_ms(1);
     let picked = match step {
-        Step::StepTask(index) | Step::Kill(index) | Step::MarkUnhealthy(index) | Step::StopByUser(index) => {
-            pick(world, *index)
-        }
+        Step::AdvanceTask(index)
+        | Step::Kill(index)
+        | Step::MarkUnhealthy(index)
+        | Step::StopByUser(index) => pick(world, *index),
         Step::Plan
-        | Step::StepAgents
+        | Step::AdvanceAgents
         | Step::Wait(_)
         | Step::Scale(_)
         | Step::Deploy(_)
@@ -87,7 +88,7 @@ pub(crate) fn apply_step(world: &mut World, step: &Step) {
     };
     match (step, picked) {
         (Step::Plan, _) => drop(world.plan()),
-        (Step::StepAgents, _) => drop(world.step_agents()),
+        (Step::AdvanceAgents, _) => drop(world.step_agents()),
         (Step::Wait(ms), _) => drop(world.builder.wait_ms(*ms)),
         (Step::Scale(desired), _) => drop(world.scale(*desired)),
         (Step::Deploy(family), _) => {
@@ -108,7 +109,7 @@ pub(crate) fn apply_step(world: &mut World, step: &Step) {
             world.set_status(u128::from(*index) + 1, status);
         }
         (Step::Connect(index, connect), _) => drop(world.connect(u128::from(*index) + 1, *connect)),
-        (Step::StepTask(_), Some(task)) => drop(world.step_task(&task)),
+        (Step::AdvanceTask(_), Some(task)) => drop(world.step_task(&task)),
         (Step::Kill(_), Some(task)) => drop(world.kill(task.id)),
         (Step::MarkUnhealthy(_), Some(task)) if task.last_status == TaskStatus::Running => {
             world.report(&task, TaskStatus::Running, HealthStatus::Unhealthy);
