@@ -250,7 +250,7 @@ pub struct DeploymentConfiguration {
     /// Circuit breaker settings.
     pub circuit_breaker: CircuitBreaker,
     /// How long a task without a health check must be RUNNING to count as healthy. A Barque extension: see
-    /// [`healthy_after`](crate::healthy_after).
+    /// [`healthy_after`].
     pub healthy_after_s: Option<u32>,
     /// Strategy, stages, hooks and alarms.
     pub rollout: Rollout,

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use thiserror::Error;
 
-/// The error of an [`ImageLoader`](crate::ImageLoader) or a [`Program`](crate::Program). Each implementation
-/// has its own error type; the agent reports its message to the caller.
+/// The error of an [`ImageLoader`](crate::ImageLoader) or an [`AgentBinary`](crate::AgentBinary).
+/// Each implementation has its own error type; the agent reports its message to the caller.
 pub type ProviderError = Box<dyn std::error::Error + Send + Sync>;
 
 /// An error that terminates the agent. Its containers keep running in every case.

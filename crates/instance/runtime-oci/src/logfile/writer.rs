@@ -15,7 +15,7 @@ pub struct Rotation {
     pub segment_bytes: u64,
     /// Number of segments to retain, including the current one; at least 1.
     pub segments: usize,
-    /// Whether to retain a segment until all its lines are delivered ([`super::mark_delivered`]).
+    /// Whether to retain a segment until all its lines are delivered (see `mark_delivered`).
     pub retains_undelivered: bool,
 }
 
