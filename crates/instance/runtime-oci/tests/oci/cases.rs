@@ -925,7 +925,7 @@ async fn logs_exec_failure_of_invalid_executable() {
     world.start_spec(&spec).await;
     assert_eq!(world.wait_for_exit(&spec.id).await, (255, false));
     let text = world.text(&spec.id).await.join(" ");
-    assert!(text.contains("failed to run the container's command") && text.contains("no-program"), "{text}");
+    assert!(text.contains("cannot run the program") && text.contains("no-program"), "{text}");
 }
 
 async fn outbound_traffic_is_masqueraded() {
