@@ -166,9 +166,12 @@ impl Cluster {
 
     /// Waits until every running node has applied exactly the same lines as node `id`.
     pub(crate) async fn wait_for_convergence(&self, id: u64) {
-        let expected = self.members[&id].lines();
+        let applied = self.members[&id].lines();
         self.wait_until("all nodes have applied the same lines", |members| {
-            members.values().all(|member| member.lines() == expected).then_some(())
+            // Node `id` may itself have been behind when the wait began.
+            let expected = members[&id].lines();
+            let is_equal = members.values().all(|member| member.lines() == expected);
+            (is_equal && expected.starts_with(&applied)).then_some(())
         })
         .await;
     }
