@@ -1,5 +1,8 @@
 //! The master configuration file.
 
+#[cfg(test)]
+mod reference;
+
 use super::backup::BackupConfig;
 use super::encryption::EncryptionConfig;
 use super::machines::MachinesConfig;
@@ -63,11 +66,12 @@ pub(crate) struct ServerConfig {
     /// Secret of the root access key, 40 characters long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret_access_key: Option<String>,
-    /// Raft cluster ID. Required for a master that joins later; the initial masters derive it from `masters`.
+    /// Raft cluster ID. If unset, initial masters derive it from `masters`, and a joining master fetches it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster_id: Option<String>,
-    /// `lan`, `regional` or `wan`: the tolerated round trip between masters, which determines the failover
-    /// time. The default is not serialized, because earlier releases do not know its name.
+    /// `lan`, `regional` (if unset) or `wan`: the tolerated round trip between masters, which determines the
+    /// failover time.
+    // The default is not serialized, because earlier releases do not know its name.
     #[serde(default, skip_serializing_if = "TimingName::is_default")]
     pub(crate) timing: TimingName,
     /// The heartbeat timeout, after which an agent is considered lost. Agents send eight heartbeats per
@@ -350,29 +354,6 @@ mod tests {
         let config: ServerConfig = crate::config::read(path.as_ref()).unwrap();
         assert_eq!(config.initial_members().len(), 3);
         assert!(config.initial_members().contains_key(&config.master().id()));
-    }
-
-    /// serde lists the keys of a table when it rejects an unknown one.
-    #[test]
-    fn every_setting_is_documented() {
-        let page = include_str!("../../../../deploy/docs/reference/master-settings.md");
-        let drivers =
-            ["command", "webhook", "process"].map(|name| ("machines", format!("driver = '{name}'")));
-        let tables = ["", "encryption", "backup", "operators", "[masters]"].map(|name| (name, String::new()));
-        for (table, content) in tables.into_iter().chain(drivers) {
-            let header = if table.is_empty() { String::new() } else { format!("[{table}]") };
-            let error =
-                toml::from_str::<ServerConfig>(&format!("{header}\n{content}\nunknown = 1")).unwrap_err();
-            let (_, expected) = error.message().split_once("expected").unwrap();
-            let keys: Vec<&str> = expected.split('`').skip(1).step_by(2).collect();
-            assert!(!keys.is_empty(), "{error}");
-            let prefix =
-                if table.is_empty() { String::new() } else { format!("{}.", table.trim_matches(['[', ']'])) };
-            for key in keys {
-                let is_listed = ["`", "."].iter().any(|end| page.contains(&format!(" `{prefix}{key}{end}")));
-                assert!(is_listed, "master-settings.md does not list `{prefix}{key}`");
-            }
-        }
     }
 
     /// A malformed file must produce either an error or a configuration whose accessors do not panic.

@@ -23,9 +23,9 @@ pub(crate) enum MachinesConfig {
         #[serde(default)]
         zones: Vec<String>,
     },
-    /// Runs a user-supplied program that calls the machine provider.
+    /// Runs a user-supplied executable that calls the machine provider.
     Command {
-        /// Program and arguments.
+        /// Executable and arguments.
         command: Vec<String>,
     },
     /// Sends the desired state to a user-supplied service as a signed POST request.
