@@ -95,6 +95,13 @@ fn definitions(installation: &Installation) {
     text(installation, &["taskdef", "deregister", "web:1"]);
     assert!(!text(installation, &["taskdef", "ls"]).contains("web:1"));
     assert!(text(installation, &["taskdef", "ls", "--inactive"]).contains("web:1"));
+
+    // The output of `aws ecs describe-task-definition`, with members that a request does not have.
+    let file = write_definition(installation, "saved");
+    let mut saved: Value = serde_json::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
+    (saved["revision"], saved["ipcMode"]) = (7.into(), Value::Null);
+    fs::write(&file, serde_json::json!({ "taskDefinition": saved, "tags": [] }).to_string()).unwrap();
+    assert_eq!(json(installation, &["taskdef", "register", &file])["task_definition"]["revision"], 1);
 }
 
 fn services(installation: &Installation) {

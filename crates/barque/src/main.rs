@@ -60,7 +60,11 @@ fn main() -> ExitCode {
         Command::Unlock(options) => unlock::run(&options),
         Command::DemoWeb(options) => demo_web::run(options),
         Command::Doctor(options) => return doctor::run(options),
-        Command::Client(command) => return client::run(barque_cli::run(*command)),
+        Command::Client(command) => {
+            let decode: barque_cli::DefinitionDecoder =
+                |text| Ok(barque_gateway::decode_definition_file(text)?);
+            return client::run(barque_cli::run(*command, decode));
+        }
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -28,7 +28,6 @@ mod status;
 mod tag;
 mod task;
 mod taskdef;
-mod taskdef_file;
 mod taskset;
 mod top;
 mod upgrade;
@@ -128,7 +127,7 @@ pub enum Command {
 
 impl Command {
     /// Runs the command. The exit code is 0 if everything requested succeeded.
-    pub(crate) async fn run(self) -> Result<ExitCode, Error> {
+    pub(crate) async fn run(self, decode: crate::DefinitionDecoder) -> Result<ExitCode, Error> {
         match self {
             Self::Status(command) => command.run().await.map(success),
             Self::Events(command) => command.run().await.map(success),
@@ -136,7 +135,7 @@ impl Command {
             Self::Top(command) => command.run().await.map(success),
             Self::Instance(command) => command.run().await,
             Self::Capacity(command) => command.run().await.map(success),
-            Self::Taskdef(command) => command.run().await.map(success),
+            Self::Taskdef(command) => command.run(decode).await.map(success),
             Self::Task(command) => command.run().await.map(success),
             Self::Service(command) => command.run().await.map(success),
             Self::Taskset(command) => command.run().await.map(success),

@@ -30,11 +30,17 @@ mod wait;
 pub use command::{Command, Revocation};
 pub use output::Output;
 
+use barque_model::task_definition::TaskDefinitionSpec;
 use std::process::ExitCode;
 
+/// Decodes the text of a task definition file, and also returns the paths of the members that it ignored. The
+/// binary supplies the AWS endpoint's decoder, so that both accept the same documents.
+pub type DefinitionDecoder =
+    fn(&str) -> Result<(TaskDefinitionSpec, Vec<String>), Box<dyn std::error::Error>>;
+
 /// Runs a command, printing its result to standard output and any error to standard error.
-pub async fn run(command: Command) -> ExitCode {
-    exit_code(command.run().await)
+pub async fn run(command: Command, decode: DefinitionDecoder) -> ExitCode {
+    exit_code(command.run(decode).await)
 }
 
 /// Runs a `barque authority` subcommand that calls the masters, with the same output handling as [`run`].

@@ -57,3 +57,4 @@ pub use credentials::{
 pub use gateway::Gateway;
 pub use limits::Limits;
 pub use serve::serve;
+pub use service::ecs::definition_file::{DefinitionFileError, decode_definition_file};

@@ -67,7 +67,10 @@ pub(crate) async fn verify(
     credentials: &Arc<dyn Credentials>,
     now: SystemTime,
 ) -> Result<Signer, ApiError> {
-    let id = scope(&parts.headers)?.access_key_id;
+    let Scope { access_key_id: id, region: signed_region, .. } = scope(&parts.headers)?;
+    if signed_region != region {
+        return Err(wrong_region(signed_region, region));
+    }
     let token = parts.headers.get(SESSION_TOKEN).map(|token| token.to_str().unwrap_or_default().to_owned());
     let key = match &token {
         Some(token) => credentials.find_session(id, token),
@@ -134,6 +137,18 @@ fn signed_request(parts: &request::Parts, body: Bytes) -> Request<Bytes> {
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
+/// Returns AWS's error, followed by the two ways to resolve it. Other regions are not served, because every ARN
+/// contains the region.
+fn wrong_region(signed: &str, served: &str) -> ApiError {
+    let signed = crate::validate::path::truncate(signed, REGION_BYTES_MAX);
+    let message = format!(
+        "Credential should be scoped to a valid region, not '{signed}'. This endpoint serves '{served}': set \
+         the client's region to it (AWS_REGION={served}), or start a new installation with \
+         `barque dev --region {signed} --data-dir DIR`."
+    );
+    ApiError::new(Code::InvalidSignature, message)
+}
+
 fn unknown_key() -> ApiError {
     ApiError::new(Code::UnrecognizedClient, UNKNOWN_KEY)
 }
@@ -157,6 +172,8 @@ fn signing_key(request: &GetSigningKeyRequest, key: Option<&Key>) -> Result<GetS
     Ok(GetSigningKeyResponse::builder().signing_key(signing_key).build()?)
 }
 
+/// Maximum length of a client's region in an error message.
+const REGION_BYTES_MAX: usize = 64;
 const SESSION_TOKEN: &str = "x-amz-security-token";
 const UNKNOWN_KEY: &str = "The security token included in the request is invalid.";
 

@@ -34,7 +34,8 @@ pub(super) fn ready(layout: &Layout) {
         println!("  export AWS_CA_BUNDLE={}", tls.certificate.display());
     }
     println!("  barque status");
-    println!("  export AWS_ENDPOINT_URL={aws} AWS_DEFAULT_REGION={}", layout.region);
+    // Clients differ in which variable they read, and either overrides a profile's region.
+    println!("  export AWS_ENDPOINT_URL={aws} AWS_DEFAULT_REGION={0} AWS_REGION={0}", layout.region);
     println!("  export AWS_ACCESS_KEY_ID={}", layout.access.access_key_id);
     println!("  export AWS_SECRET_ACCESS_KEY={}", layout.access.secret_access_key);
     println!("  aws ecs list-container-instances");

@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::server::encryption::EncryptionConfig;
 use crate::server::{MachinesConfig, MasterConfig, OperatorsConfig, ServerConfig, TimingName};
 use barque_agent::{AwsLogs, OperatorPolicy, RoleCredentials, Secrets, TaskPolicy};
+use barque_model::attribute;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -240,6 +241,9 @@ impl Layout {
             // Agents on one host share the image store.
             images_dir: Some(self.data_dir.join("images")),
             runtime: self.runtime.into(),
+            // The agents and the capacity providers' machines share this configuration, so a task that no
+            // machine could run is rejected before one is launched.
+            attributes: BTreeMap::from([(attribute::MACHINE_TEMPLATE.to_owned(), String::new())]),
             introspection_addr: agent.introspection_addr.clone(),
             // Each agent offers all cores and an equal share of the memory.
             cpu_units: Some(host.cpu_units),

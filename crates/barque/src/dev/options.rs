@@ -28,7 +28,7 @@ pub(crate) struct DevOptions {
     /// Account ID used in ARNs
     #[arg(long, default_value = "000000000000", value_parser = parse_account)]
     pub(super) account: String,
-    /// Region used in ARNs and zone names
+    /// Region used in ARNs and zone names; AWS clients must be configured for the same region
     #[arg(long, default_value = "us-east-1")]
     pub(super) region: String,
     /// Deploy a small web service from a locally built image

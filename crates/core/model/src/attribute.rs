@@ -13,6 +13,8 @@ pub const OS_TYPE: &str = "ecs.os-type";
 pub const CPU_ARCHITECTURE: &str = "ecs.cpu-architecture";
 /// Built-in attribute: instance type.
 pub const INSTANCE_TYPE: &str = "ecs.instance-type";
+/// The ID of the machine image that the host was started from.
+pub const AMI_ID: &str = "ecs.ami-id";
 
 /// Built-in attribute: `LINUX` or a Windows release.
 pub const OS_FAMILY: &str = "ecs.os-family";
@@ -36,6 +38,13 @@ pub const AGENT_UPDATE: &str = "barque.agent-update";
 /// Built-in attribute: identifies the host's boot and the agent's data directory. It survives an agent
 /// restart or upgrade, and changes with a reboot or a copy of the directory.
 pub const INCARNATION: &str = "barque.incarnation";
+
+/// Built-in attribute: the agent keeps a task PENDING until stopping tasks have released what it needs.
+pub const TASK_QUEUE: &str = "barque.capability.task-queue";
+
+/// Built-in attribute, set in an agent's configuration: the machines that capacity providers launch have the
+/// capabilities and the size of this instance.
+pub const MACHINE_TEMPLATE: &str = "barque.machine-template";
 
 /// Prefixes of attribute names that only agents may set.
 const BUILT_IN_PREFIXES: [&str; 3] = ["ecs.", "com.amazonaws.ecs.", "barque."];

@@ -7,6 +7,7 @@ use crate::resource::{Port, Resources};
 use crate::status::InstanceStatus;
 use crate::tag::Tag;
 use crate::time::Timestamp;
+use crate::verbatim::Verbatim;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -43,6 +44,8 @@ pub struct ContainerInstance {
     pub version: u64,
     /// Resource tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 impl ContainerInstance {
@@ -91,6 +94,14 @@ impl ContainerInstance {
         let advertised =
             self.attribute(crate::attribute::NETWORK_INTERFACES).and_then(|count| count.parse().ok());
         advertised.unwrap_or(crate::limits::INTERFACES_PER_INSTANCE)
+    }
+
+    /// Returns whether the agent keeps a task PENDING until stopping tasks have released what it needs. AWS's
+    /// agent does, and has no incarnation. Barque's agents of earlier releases do not.
+    #[must_use]
+    pub fn queues_tasks(&self) -> bool {
+        self.attribute(crate::attribute::TASK_QUEUE).is_some()
+            || self.attribute(crate::attribute::INCARNATION).is_none()
     }
 
     /// Returns whether a disk of the host is nearly full.

@@ -1,6 +1,8 @@
 //! A container instance as placement evaluates it.
 
 use crate::devices::Devices;
+use crate::request::Request;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -27,6 +29,9 @@ pub struct Candidate {
     /// The instance's tasks by group. An indexed view has all groups; other views have at least
     /// [`Request::required_groups`](crate::Request::required_groups).
     pub groups: BTreeMap<String, GroupCount>,
+    /// The instance with the reservations of its stopping tasks released, if it has such tasks and its agent
+    /// can queue their successors. Used only for tasks that fit on no instance now.
+    pub after_stops: Option<Box<Self>>,
 }
 
 impl Candidate {
@@ -43,6 +48,30 @@ impl Candidate {
             free_interfaces,
             task_count: 0,
             groups: BTreeMap::new(),
+            after_stops: None,
+        }
+    }
+
+    /// Returns the instance as it will be once its stopping tasks have released their reservations.
+    #[must_use]
+    pub fn eventual(&self) -> &Self {
+        self.after_stops.as_deref().unwrap_or(self)
+    }
+
+    /// Subtracts one task of the request.
+    pub(crate) fn charge(&mut self, request: &Request) {
+        self.free = self.free.checked_sub(request.resources).unwrap_or_default();
+        if !request.devices.is_empty() {
+            self.devices = self.devices.checked_sub(&request.devices).unwrap_or_default();
+        }
+        self.used_ports.extend(request.ports.iter().copied());
+        self.free_interfaces = self.free_interfaces.saturating_sub(request.interfaces);
+        self.task_count += 1;
+        let count = self.groups.entry(request.group.clone()).or_default();
+        count.present += 1;
+        count.staying += 1;
+        if let Some(after_stops) = &mut self.after_stops {
+            after_stops.charge(request);
         }
     }
 

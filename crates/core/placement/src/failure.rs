@@ -189,6 +189,8 @@ pub struct PlacementFailure {
     pub count: u32,
     /// The failure on each instance, sorted by instance ID. Empty if there are no instances.
     pub reasons: Vec<(InstanceId, FilterFailure)>,
+    /// Why a machine that a capacity provider launches could not run the tasks either.
+    pub new_machine: Option<FilterFailure>,
 }
 
 impl PlacementFailure {
@@ -202,6 +204,9 @@ impl PlacementFailure {
 impl fmt::Display for PlacementFailure {
     /// Formats a summary such as `3 instances: 2 memory, 1 port 8080/tcp taken`, most frequent reason first.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(failure) = &self.new_machine {
+            return write!(f, "the capacity provider's machines cannot run the task: {failure}");
+        }
         let total = self.reasons.len();
         if total == 0 {
             return f.write_str("no instances");

@@ -36,6 +36,8 @@ pub struct Placed {
 
 /// Places the tasks of a request one by one. Each is charged to the view, so the view can be reused for
 /// further requests of the same decision.
+///
+/// Capacity that stopping tasks are releasing is used last, because a task placed there must wait for them.
 #[must_use]
 pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
     let tie_breaker = TieBreaker::new(view.candidates().len(), seed);
@@ -46,10 +48,12 @@ pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
     } else {
         None
     };
-    let positions = match indexed_result {
+    let mut positions = match indexed_result {
         Some(positions) => positions,
         None => place_by_scan(request, view, tie_breaker),
     };
+    let remaining = request.count.saturating_sub(u32::try_from(positions.len()).unwrap_or(u32::MAX));
+    positions.extend(place_after_stops(request, remaining, view, tie_breaker));
     let mut placement = Placement::default();
     for position in positions {
         let slot = u32::try_from(placement.placed.len()).unwrap_or(u32::MAX);
@@ -57,14 +61,30 @@ pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
     }
     let placed = u32::try_from(placement.placed.len()).unwrap_or(u32::MAX);
     if placed < request.count {
-        let reason_for =
-            |candidate: &Candidate| Some((candidate.instance.id, check(request, candidate).err()?));
+        let reason_for = |candidate: &Candidate| {
+            Some((candidate.instance.id, check(request, candidate.eventual()).err()?))
+        };
         // Do not reveal Fargate instances that the request cannot use.
         let visible = view.in_order().filter(|candidate| is_open(request, candidate));
         let reasons = visible.filter_map(reason_for).collect();
-        placement.unplaced = Some(PlacementFailure { count: request.count - placed, reasons });
+        placement.unplaced =
+            Some(PlacementFailure { count: request.count - placed, reasons, new_machine: None });
     }
     placement
+}
+
+/// Places up to `count` tasks on capacity that stopping tasks are releasing, charging each, and returns their
+/// positions in the view.
+fn place_after_stops(request: &Request, count: u32, view: &mut View, tie_breaker: TieBreaker) -> Vec<usize> {
+    let mut releasing = view.candidates().iter().filter_map(|candidate| candidate.after_stops.as_deref());
+    if count == 0 || !releasing.any(|candidate| admits(request, candidate)) {
+        return Vec::new();
+    }
+    let positions = place_by_scan(&Request { count, ..request.clone() }, &mut view.eventual(), tie_breaker);
+    for position in &positions {
+        view.charge(*position, request);
+    }
+    positions
 }
 
 /// Places the tasks with one scan of all instances, charging each, and returns their positions in the view.

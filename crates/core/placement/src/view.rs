@@ -38,6 +38,12 @@ impl View {
         Self { index: Some(Index::default()), ..self }
     }
 
+    /// Returns a copy without an index in which each position holds its [`Candidate::eventual`].
+    pub(crate) fn eventual(&self) -> Self {
+        let candidates = self.candidates.iter().map(|candidate| candidate.eventual().clone()).collect();
+        Self { candidates, positions: self.positions.clone(), index: None }
+    }
+
     /// Returns all candidates, in unspecified order.
     #[must_use]
     pub fn candidates(&self) -> &[Candidate] {
@@ -124,18 +130,9 @@ impl View {
     pub(crate) fn charge(&mut self, slot: usize, request: &Request) {
         let Some(candidate) = self.candidates.get_mut(slot) else { return };
         let free = candidate.free;
-        candidate.free = free.checked_sub(request.resources).unwrap_or_default();
-        if !request.devices.is_empty() {
-            candidate.devices = candidate.devices.checked_sub(&request.devices).unwrap_or_default();
-        }
-        candidate.used_ports.extend(request.ports.iter().copied());
-        candidate.free_interfaces = candidate.free_interfaces.saturating_sub(request.interfaces);
-        candidate.task_count += 1;
-        let count = candidate.groups.entry(request.group.clone()).or_default();
-        count.present += 1;
-        count.staying += 1;
-        let staying = count.staying;
+        candidate.charge(request);
         if let Some(index) = &mut self.index {
+            let staying = candidate.group(&request.group).staying;
             index.charge(slot, candidate, free, (&request.group, staying));
         }
     }

@@ -3,6 +3,7 @@
 mod assignment;
 mod disconnected;
 mod fargate;
+mod launchable;
 mod scaling;
 mod strategy;
 mod waiting;
@@ -11,6 +12,7 @@ pub use assignment::{BatchAssignment, ProviderShares, TaskAssignment, assign};
 pub use disconnected::instances_to_deregister;
 pub use fargate::prospective_instance;
 pub(crate) use fargate::prospective_instances;
+pub use launchable::new_machine_failure;
 pub use scaling::size_for;
 pub use strategy::distribute;
 

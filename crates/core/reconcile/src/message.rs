@@ -261,6 +261,9 @@ pub(crate) fn unplaced(key: &ServiceKey, failure: &PlacementFailure) -> String {
     let prefix = format!(
         "(service {name}) was unable to place a task because no container instance met all of its requirements."
     );
+    if let Some(new_machine) = &failure.new_machine {
+        return format!("{prefix} Reason: {}.{DETAIL}{failure}.", new_machine.reason());
+    }
     match failure.closest() {
         None => format!("{prefix} Reason: No Container Instances were found in your cluster."),
         Some((id, filter_failure)) => {

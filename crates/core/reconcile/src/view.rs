@@ -2,11 +2,12 @@
 
 use crate::daemon::reserve::DaemonReserve;
 use crate::workload::{self, with_gpu_workload};
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{ContainerInstance, Port, Resources, Task};
 use barque_placement::{Candidate, Devices, GroupCount, Placement, Request, RequiredGroups, View, place};
-use barque_state::State;
+use barque_state::{State, Usage};
 use core::cell::RefCell;
 
 /// Prefix of a service's task group name.
@@ -57,6 +58,7 @@ pub fn for_cluster(state: &State, cluster: &ClusterName, request: &Request) -> V
     let daemons = DaemonReserve::of(state, cluster);
     let candidates = candidates(state, cluster, request);
     View::new(candidates.map(|mut candidate| {
+        add_after_stops(&mut candidate, state);
         daemons.subtract_from(state, &mut candidate);
         candidate
     }))
@@ -99,6 +101,7 @@ pub(crate) fn candidate_with_daemon_reserve(
     daemons: &DaemonReserve,
 ) -> Candidate {
     let mut candidate = candidate_with_groups(state, instance);
+    add_after_stops(&mut candidate, state);
     daemons.subtract_from(state, &mut candidate);
     candidate
 }
@@ -130,7 +133,7 @@ pub(crate) fn candidate_without(state: &State, id: InstanceId, tasks: &[&Task]) 
         candidate.free_interfaces += u32::from(task.interface.is_some());
     }
     if !instance.devices.is_empty() {
-        candidate.devices = devices(state, instance, tasks);
+        candidate.devices = devices(instance, state.usage(id), tasks);
     }
     Some(candidate)
 }
@@ -149,8 +152,7 @@ pub(crate) fn release(candidate: &mut Candidate, reserved: Resources, ports: &[P
 }
 
 /// Returns an instance's free devices as if the given tasks were removed.
-fn devices(state: &State, instance: &ContainerInstance, excluded: &[&Task]) -> Devices {
-    let usage = state.usage(instance.id);
+fn devices(instance: &ContainerInstance, usage: Option<&Usage>, excluded: &[&Task]) -> Devices {
     Devices::remaining(&instance.devices, |device| {
         let taken = usage.and_then(|usage| usage.devices.get(device)).copied().unwrap_or_default();
         let shares = excluded.iter().flat_map(|task| &task.devices).filter(|share| share.device == *device);
@@ -160,16 +162,29 @@ fn devices(state: &State, instance: &ContainerInstance, excluded: &[&Task]) -> D
 
 /// Builds a candidate without group counts.
 pub(crate) fn base_candidate(state: &State, instance: &Arc<ContainerInstance>) -> Candidate {
+    candidate_with_usage(instance, state.usage(instance.id))
+}
+
+/// Adds the capacity that the instance's stopping tasks are releasing.
+fn add_after_stops(candidate: &mut Candidate, state: &State) {
+    let instance = &candidate.instance;
+    let has_stopping = state.usage(instance.id).is_some_and(|usage| usage.terminating_tasks > 0);
+    if has_stopping && state.releases_early(instance) {
+        let released = candidate_with_usage(instance, state.claimed_usage(instance).as_deref());
+        candidate.after_stops = Some(Box::new(Candidate { groups: candidate.groups.clone(), ..released }));
+    }
+}
+
+fn candidate_with_usage(instance: &Arc<ContainerInstance>, usage: Option<&Usage>) -> Candidate {
     let mut candidate = Candidate::empty(Arc::clone(instance));
-    if let Some(usage) = state.usage(instance.id) {
+    if let Some(usage) = usage {
         candidate.free = instance.registered.checked_sub(usage.reserved).unwrap_or_default();
-        candidate.used_ports.clone_from(&usage.ports);
-        candidate.used_ports.extend(usage.dynamic_ports.keys().copied());
-        candidate.task_count = usage.running_tasks + usage.pending_tasks;
+        candidate.used_ports.extend(usage.ports.keys().chain(usage.dynamic_ports.keys()));
+        candidate.task_count = usage.tasks;
         candidate.free_interfaces = candidate.free_interfaces.saturating_sub(usage.interfaces);
     }
     if !instance.devices.is_empty() {
-        candidate.devices = devices(state, instance, &[]);
+        candidate.devices = devices(instance, usage, &[]);
     }
     candidate
 }

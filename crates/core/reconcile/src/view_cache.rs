@@ -63,7 +63,8 @@ impl ViewCache {
                     self.clusters.remove(name);
                 }
                 // Security groups determine which instances a daemon is eligible for, and thus its reserve.
-                Event::SecurityGroupChanged(_) => self.clusters.clear(),
+                // The feature level determines whether stopping tasks release their capacity early.
+                Event::SecurityGroupChanged(_) | Event::FeatureLevelRaised(_) => self.clusters.clear(),
                 Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) => {
                     changed_clusters.insert(&key.cluster);
                 }
@@ -80,8 +81,7 @@ impl ViewCache {
                 | Event::AccountSettingChanged(_)
                 | Event::NetworkChanged
                 | Event::AccessChanged(_)
-                | Event::MasterChanged(_)
-                | Event::FeatureLevelRaised(_) => {}
+                | Event::MasterChanged(_) => {}
             }
         }
         for cluster in changed_clusters {

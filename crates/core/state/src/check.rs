@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use barque_model::device::WHOLE_DEVICE;
 use barque_model::id::InstanceId;
 use barque_model::security_group::groups_of;
-use barque_model::{Cluster, Port, Resources, ServiceStatus, TaskId};
+use barque_model::{Cluster, Port, Resources, ServiceStatus, Task, TaskId};
 
 impl State {
     /// Returns all invariant violations, such as stale indexes, oversubscribed capacity, duplicate ports or
@@ -83,9 +83,15 @@ fn check_capacity(state: &State, violations: &mut Vec<String>) {
     }
 }
 
+/// Returns the tasks whose ports and devices no other task may have.
+fn exclusive_tasks(state: &State) -> impl Iterator<Item = &Arc<Task>> {
+    let releases_early = state.feature_level() >= crate::EARLY_RELEASE_LEVEL;
+    state.tasks().filter(move |task| if releases_early { !task.is_terminating() } else { !task.is_stopped() })
+}
+
 fn check_unique_ports(state: &State, violations: &mut Vec<String>) {
     let mut allocated: BTreeMap<(InstanceId, Port), TaskId> = BTreeMap::new();
-    for task in state.tasks().filter(|task| !task.is_stopped()) {
+    for task in exclusive_tasks(state) {
         let Some(instance) = task.instance else { continue };
         for port in &task.ports {
             if let Some(other) = allocated.insert((instance, *port), task.id) {
@@ -97,11 +103,16 @@ fn check_unique_ports(state: &State, violations: &mut Vec<String>) {
 }
 
 fn check_device_capacity(state: &State, violations: &mut Vec<String>) {
-    for (id, usage) in state.tasks.usages() {
-        for (device, allocated) in usage.devices.iter().filter(|(_, allocated)| **allocated > WHOLE_DEVICE) {
-            violations
-                .push(format!("{} {} of {id} has {allocated} thousandths allocated", device.kind, device.id));
+    let mut totals: BTreeMap<_, u32> = BTreeMap::new();
+    for task in exclusive_tasks(state) {
+        let Some(instance) = task.instance else { continue };
+        for share in &task.devices {
+            *totals.entry((instance, &share.device)).or_default() += share.thousandths;
         }
+    }
+    for ((id, device), allocated) in totals.into_iter().filter(|(_, allocated)| *allocated > WHOLE_DEVICE) {
+        violations
+            .push(format!("{} {} of {id} has {allocated} thousandths allocated", device.kind, device.id));
     }
 }
 

@@ -14,7 +14,8 @@
 //! - Controller decisions are validated again on apply, however stale the controller's view was: an
 //!   instance's CPU, memory, ports and devices are never oversubscribed, `distinctInstance` is never
 //!   violated, and the scheduler never leaves a service fewer healthy tasks than `minimumHealthyPercent`
-//!   requires.
+//!   requires. From [`EARLY_RELEASE_LEVEL`], a stopping task's successor may be assigned before it has
+//!   stopped; see [`State::claimed_usage`].
 //! - An address in the task network belongs to at most one task, until its agent reports the task as fully
 //!   removed.
 //! - A task's `last_status` never decreases, STOPPED is final, and `stopped_reason` is set once.
@@ -95,3 +96,10 @@ pub use table::{
 /// The feature level from which unplaced tasks count towards the circuit breaker, and from which `apply`
 /// enforces a service's lower bound for RUNNING tasks that are not healthy yet.
 pub const SCHEDULING_LEVEL: u32 = 3;
+
+/// The feature level from which a task's CPU, memory, static ports and devices can be assigned to another task
+/// as soon as its desired status is STOPPED.
+pub const EARLY_RELEASE_LEVEL: u32 = 4;
+
+/// The feature level from which the state retains deleted capacity providers.
+pub const DELETED_PROVIDERS_LEVEL: u32 = 4;

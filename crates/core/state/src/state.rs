@@ -6,7 +6,7 @@ use crate::table::{
     InstanceSummary, Instances, Requests, SecurityGroups, Services, TaskSummary, Tasks, Tokens, Usage, Users,
     service_key,
 };
-use alloc::borrow::ToOwned;
+use alloc::borrow::{Cow, ToOwned};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -31,6 +31,8 @@ pub struct State {
     pub(crate) digest: u64,
     pub(crate) clusters: BTreeMap<ClusterName, Arc<Cluster>>,
     pub(crate) capacity_providers: BTreeMap<CapacityProviderName, Arc<CapacityProvider>>,
+    /// The most recently deleted capacity providers whose names have not been reused, oldest first.
+    pub(crate) deleted_capacity_providers: Vec<Arc<CapacityProvider>>,
     pub(crate) task_definitions: BTreeMap<Family, BTreeMap<u32, Arc<TaskDefinition>>>,
     /// The highest deleted revision of each family, so that revision numbers are never reused.
     pub(crate) last_revisions: BTreeMap<Family, u32>,
@@ -69,6 +71,8 @@ pub struct StateParts {
     pub clusters: Vec<Arc<Cluster>>,
     /// Capacity providers, sorted by name.
     pub capacity_providers: Vec<Arc<CapacityProvider>>,
+    /// Recently deleted capacity providers, oldest first.
+    pub deleted_capacity_providers: Vec<Arc<CapacityProvider>>,
     /// Task definitions, sorted by family and revision.
     pub task_definitions: Vec<Arc<TaskDefinition>>,
     /// The highest deleted revision of each family, sorted by family.
@@ -143,6 +147,12 @@ impl State {
     #[must_use]
     pub fn capacity_provider(&self, name: &CapacityProviderName) -> Option<&Arc<CapacityProvider>> {
         self.capacity_providers.get(name)
+    }
+
+    /// Returns a recently deleted capacity provider, unless its name has been reused.
+    #[must_use]
+    pub fn deleted_capacity_provider(&self, name: &CapacityProviderName) -> Option<&Arc<CapacityProvider>> {
+        self.deleted_capacity_providers.iter().find(|provider| provider.name == *name)
     }
 
     /// Returns all capacity providers, sorted by name.
@@ -263,6 +273,31 @@ impl State {
     #[must_use]
     pub fn usage(&self, instance: InstanceId) -> Option<&Usage> {
         self.tasks.usage(instance)
+    }
+
+    /// Returns the reservations that a new task on the instance must fit beside, or `None` if it has no tasks.
+    ///
+    /// If the instance [releases early](Self::releases_early), this is [`usage`](Self::usage) without the CPU,
+    /// memory, static ports and devices of tasks whose desired status is STOPPED. Network interfaces, dynamic
+    /// ports and group membership last until a task is STOPPED.
+    #[must_use]
+    pub fn claimed_usage(&self, instance: &ContainerInstance) -> Option<Cow<'_, Usage>> {
+        let usage = self.tasks.usage(instance.id)?;
+        if usage.terminating_tasks == 0 || !self.releases_early(instance) {
+            return Some(Cow::Borrowed(usage));
+        }
+        let tasks = self.tasks.assigned_to(instance.id).filter_map(|(id, _)| self.tasks.get(id));
+        let stopping = tasks.map(AsRef::as_ref).filter(|task: &&Task| task.is_terminating());
+        Some(Cow::Owned(usage.without_reservations_of(stopping)))
+    }
+
+    /// Returns whether the reservations of the instance's stopping tasks can be assigned to new tasks, which
+    /// its agent then keeps PENDING. A `FARGATE` task gets a machine of its own instead.
+    #[must_use]
+    pub fn releases_early(&self, instance: &ContainerInstance) -> bool {
+        self.feature_level() >= crate::EARLY_RELEASE_LEVEL
+            && instance.queues_tasks()
+            && !instance.is_fargate()
     }
 
     /// Returns a task.
@@ -499,6 +534,7 @@ impl State {
             digest: self.digest,
             clusters: self.clusters.values().cloned().collect(),
             capacity_providers: self.capacity_providers.values().cloned().collect(),
+            deleted_capacity_providers: self.deleted_capacity_providers.clone(),
             task_definitions: self.task_definitions(None).cloned().collect(),
             last_revisions: self
                 .last_revisions
@@ -530,6 +566,7 @@ impl State {
             last_applied: parts.last_applied,
             feature_level: parts.feature_level,
             digest: parts.digest,
+            deleted_capacity_providers: parts.deleted_capacity_providers,
             network: parts.network,
             audit: parts.audit,
             ..Self::default()
@@ -580,9 +617,9 @@ impl State {
 
     /// Returns the instances whose tasks reserve more than is registered.
     pub(crate) fn oversubscribed(&self) -> impl Iterator<Item = InstanceId> + '_ {
-        self.tasks.usages().filter_map(|(id, usage)| {
-            let registered = self.instances.get(id)?.registered;
-            registered.checked_sub(usage.reserved).is_none().then_some(id)
+        self.tasks.usages().filter_map(|(id, _)| {
+            let instance = self.instances.get(id)?;
+            (!instance.registered.covers(self.claimed_usage(instance)?.reserved)).then_some(id)
         })
     }
 }

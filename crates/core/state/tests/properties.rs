@@ -38,6 +38,12 @@ fn live(state: &State) -> impl Iterator<Item = (InstanceId, &Arc<Task>)> {
     state.tasks().filter(|task| !task.is_stopped()).filter_map(|task| Some((task.instance?, task)))
 }
 
+/// Returns the tasks whose CPU, memory, ports and devices no other task may have.
+fn claiming(state: &State) -> impl Iterator<Item = (InstanceId, &Arc<Task>)> {
+    let releases_early = state.feature_level() >= barque_state::EARLY_RELEASE_LEVEL;
+    live(state).filter(move |(_, task)| !(releases_early && task.is_terminating()))
+}
+
 /// Returns whether a task had no instance in `before`.
 fn is_newly_placed(before: &State, task: &Task) -> bool {
     before.task(task.id).is_none_or(|old| old.instance.is_none())
@@ -80,7 +86,7 @@ proptest! {
     fn capacity_is_never_oversubscribed(log in log(100)) {
         for_each_step(&log, |before, _, _, state| {
             let mut taken: BTreeMap<InstanceId, (u64, u64)> = BTreeMap::new();
-            for (instance, task) in live(state) {
+            for (instance, task) in claiming(state) {
                 let (cpu, memory) = taken.entry(instance).or_default();
                 *cpu += u64::from(task.reserved.cpu_units);
                 *memory += u64::from(task.reserved.memory_mib);
@@ -98,7 +104,7 @@ proptest! {
     fn ports_are_never_reserved_twice(log in log(100)) {
         for_each_step(&log, |before, _, _, state| {
             let mut taken = BTreeSet::new();
-            for (instance, task) in live(state) {
+            for (instance, task) in claiming(state) {
                 for port in &task.ports {
                     assert!(taken.insert((instance, *port)), "{port} is reserved twice");
                     let instance = state.instance(instance).unwrap();
@@ -114,7 +120,7 @@ proptest! {
     fn gpus_are_never_oversubscribed(log in log(100)) {
         for_each_step(&log, |before, _, _, state| {
             let mut taken: BTreeMap<(InstanceId, &Device), u32> = BTreeMap::new();
-            for (instance, task) in live(state) {
+            for (instance, task) in claiming(state) {
                 for share in &task.devices {
                     let sum = taken.entry((instance, &share.device)).or_default();
                     *sum += share.thousandths;

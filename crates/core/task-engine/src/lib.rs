@@ -23,6 +23,7 @@
 //! - An action in flight is not issued again. Every action has a deadline, so a hanging runtime is reported.
 //! - A task is STOPPED only when none of its containers can be running. A task with a container that cannot
 //!   be killed stays STOPPING and reports the reason.
+//! - A task starts only when it fits beside the host's other tasks, including stopping ones ([`Reservations`]).
 //! - The same facts at the same times give the same steps.
 //!
 //! **Not here**: Docker, clocks, disks and the network (`barque-agent`); the desired state (`barque-state`).
@@ -61,6 +62,7 @@ mod graph;
 mod health;
 mod observe;
 mod report;
+mod reservations;
 mod restart;
 mod retry;
 pub mod run;
@@ -70,5 +72,6 @@ mod stop;
 
 pub use action::{Action, Step};
 pub use fact::{Fact, Failure, FailureKind, Observed, ObservedState, Started};
+pub use reservations::Reservations;
 pub use run::{ContainerProgress, Phase, Progress, StopCause, TaskRun};
 pub use settings::Settings;

@@ -24,6 +24,7 @@ pub struct TaskRun {
     /// Containers that received SIGTERM since the agent started. After an agent restart the signal is sent
     /// again.
     pub(crate) sigterm_sent: BTreeSet<String>,
+    pub(crate) is_queued: bool,
 }
 
 /// The persistent part of a run, which survives an agent restart.
@@ -192,6 +193,7 @@ impl TaskRun {
             in_flight: BTreeMap::new(),
             retries: BTreeMap::new(),
             sigterm_sent: BTreeSet::new(),
+            is_queued: false,
         }
     }
 
@@ -211,6 +213,12 @@ impl TaskRun {
     #[must_use]
     pub fn status(&self) -> TaskStatus {
         self.progress.last_status.unwrap_or(TaskStatus::Pending)
+    }
+
+    /// Returns whether the task waits for other tasks to release its [`Reservations`](crate::Reservations).
+    #[must_use]
+    pub const fn is_queued(&self) -> bool {
+        self.is_queued
     }
 
     /// Returns whether the task is STOPPED.

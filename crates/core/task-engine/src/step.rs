@@ -24,7 +24,7 @@ impl TaskRun {
             if self.status() == TaskStatus::Deprovisioning {
                 self.remove(&mut step, now);
             }
-        } else {
+        } else if !self.is_queued {
             let ended_before = self.ended_count();
             self.start_containers(&mut step, now);
             // An unsatisfiable dependency changes the task's state, so step again immediately.

@@ -90,9 +90,15 @@ fn is_healthy(state: &State, task: &Task) -> bool {
     is_connected && runs && task.health != HealthStatus::Unhealthy
 }
 
+/// Returns whether no other task may have the task's reservations. The agent queues the successor of a stopping
+/// task, which the logic simulator checks against the containers of each machine.
+fn should_run(task: &&Arc<Task>) -> bool {
+    task.desired_status == DesiredStatus::Running
+}
+
 fn find_overcommit(state: &State) -> Option<RuleViolation> {
     let is_overcommitted = |instance: &&Arc<ContainerInstance>| {
-        let live = state.tasks_on(instance.id).filter(|task| !task.is_stopped());
+        let live = state.tasks_on(instance.id).filter(should_run);
         let taken = live.fold(Resources::default(), |sum, task| sum.saturating_add(task.reserved));
         instance.registered.checked_sub(taken).is_none()
     };
@@ -117,7 +123,7 @@ fn find_conflict(state: &State) -> Option<RuleViolation> {
         }
     }
     let mut taken = BTreeSet::new();
-    let live = state.tasks().filter(|task| !task.is_stopped());
+    let live = state.tasks().filter(should_run);
     let mut ports = live.flat_map(|task| task.ports.iter().map(move |port| (task.instance, *port)));
     let duplicate = ports.find(|port| !taken.insert(*port));
     duplicate.map(|(instance, port)| ("no port is allocated twice", format!("port {port} of {instance:?}")))

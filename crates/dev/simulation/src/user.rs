@@ -9,12 +9,13 @@ use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     ClusterName, ContainerDefinition, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
     Family, LaunchType, PlacementConstraint, SchedulingStrategy, ServiceName, ServiceSettings, StopCode,
+    Verbatim,
 };
 use barque_replica::{Consistency, Replica};
 use barque_state::command::{
     CreateCluster, CreateService, RegisterTaskDefinition, ServiceChanges, StopTasks, UpdateService,
 };
-use barque_state::{Command, Output, SCHEDULING_LEVEL, State};
+use barque_state::{Command, EARLY_RELEASE_LEVEL, Output, State};
 
 use crate::oracle::Oracle;
 use crate::system;
@@ -181,8 +182,8 @@ fn next_command(state: &State) -> Option<Command> {
     if state.cluster(&cluster).is_none() {
         return Some(Command::CreateCluster(CreateCluster { name: cluster, tags: Vec::new() }));
     }
-    if state.feature_level() < SCHEDULING_LEVEL {
-        return Some(Command::RaiseFeatureLevel(SCHEDULING_LEVEL));
+    if state.feature_level() < EARLY_RELEASE_LEVEL {
+        return Some(Command::RaiseFeatureLevel(EARLY_RELEASE_LEVEL));
     }
     let (service, family, tasks_max) =
         *SERVICES.get(usize::try_from(system::below(SERVICES.len() as u64)).ok()?)?;
@@ -213,6 +214,7 @@ fn next_command(state: &State) -> Option<Command> {
             deployment,
             created_by: USER.to_owned(),
             token: None,
+            verbatim: Verbatim::default(),
         }));
     }
     change(state, key, definition, desired_count)

@@ -5,7 +5,7 @@ use crate::master::{Down, Up};
 use crate::world::{Event, World};
 use barque_agent::simulation::{AssignmentGate, AssignmentUpdate};
 use barque_model::{DesiredStatus, Task, TaskDefinition, TaskId, TaskReport, TaskStatus, Timestamp};
-use barque_task_engine::{Action, Fact, Phase, Progress, Settings, TaskRun};
+use barque_task_engine::{Action, Fact, Phase, Progress, Reservations, Settings, TaskRun};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -57,6 +57,7 @@ impl TaskRecord {
 pub(crate) struct Agent {
     gate: AssignmentGate,
     runs: BTreeMap<TaskId, Run>,
+    reservations: Reservations,
     /// Tasks that the runtime has but the agent has no record of.
     orphans: BTreeSet<TaskId>,
     /// Unassigned tasks that must be removed from the runtime.
@@ -95,6 +96,7 @@ impl World {
         machine.incarnation += 1;
         let found: BTreeSet<TaskId> = machine.containers.keys().map(|(task, _)| *task).collect();
         let mut runs = BTreeMap::new();
+        let mut reservations = Reservations::new(machine.resources);
         for (id, record) in &machine.disk.tasks {
             let containers = record.definition.spec.containers.clone();
             let mut run = TaskRun::resume(*id, containers, SETTINGS, record.progress.clone());
@@ -103,6 +105,7 @@ impl World {
             if record.should_stop {
                 run.observe(Fact::StopRequested, now);
             }
+            reservations.restore(&record.task, &run);
             runs.insert(*id, Run { run, reported: None, wake_at: None });
         }
         let generations = machine.disk.tasks.iter().map(|(id, record)| (*id, record.generation)).collect();
@@ -113,6 +116,7 @@ impl World {
         machine.agent = Some(Agent {
             gate: AssignmentGate::new(machine.disk.seen, generations, newest_container),
             runs,
+            reservations,
             orphans,
             leftovers: BTreeSet::new(),
             reports: BTreeMap::new(),
@@ -268,7 +272,10 @@ impl World {
         if is_complete_set {
             self.start_exemption_countdown(machine_index);
         }
-        for (generation, task, definition) in orders.assigned {
+        // Tasks that already have containers hold their reservations before any new task is admitted.
+        let mut assigned = orders.assigned;
+        assigned.sort_by_cached_key(|(_, task, _)| self.machines[machine_index].observed(task.id).is_empty());
+        for (generation, task, definition) in assigned {
             self.check_generation(machine_index, task.id, generation);
             self.assign(machine_index, generation, task, definition);
         }
@@ -303,6 +310,7 @@ impl World {
             }
             Run { run, reported: None, wake_at: None }
         });
+        agent.reservations.restore(&task, &run.run);
         if should_stop {
             run.run.observe(Fact::StopRequested, now);
         }
@@ -350,8 +358,10 @@ impl World {
         let (incarnation, boot) = (machine.incarnation, machine.boot);
         let Some(agent) = &mut machine.agent else { return };
         let Some(run) = agent.runs.get_mut(&task) else { return };
-        let step = run.run.step(Timestamp(now));
         let Some(record) = machine.disk.tasks.get_mut(&task) else { return };
+        agent.reservations.admit(&record.task, &mut run.run);
+        let step = run.run.step(Timestamp(now));
+        let has_released = agent.reservations.release(&run.run);
         let removes = step.actions.contains(&Action::RemoveSandbox);
         let mut ends = record.progress.containers.iter().zip(&run.run.progress().containers);
         let is_reverted = ends.any(|(before, now)| before.phase == Phase::Ended && now.phase != Phase::Ended);
@@ -398,6 +408,17 @@ impl World {
             self.check_stopped(machine_index, task);
         }
         self.send_reports(machine_index);
+        if has_released {
+            self.step_queued_tasks(machine_index);
+        }
+    }
+
+    fn step_queued_tasks(&mut self, machine_index: usize) {
+        let runs = self.machines[machine_index].agent.iter().flat_map(|agent| &agent.runs);
+        let queued: Vec<TaskId> = runs.filter(|(_, run)| run.run.is_queued()).map(|(id, _)| *id).collect();
+        for task in queued {
+            self.step_task(machine_index, task);
+        }
     }
 
     /// Sends the reports that are not in an in-flight batch.

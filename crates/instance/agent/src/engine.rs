@@ -40,7 +40,7 @@ use barque_log_driver::DRIVERS;
 use barque_model::{ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
 use barque_runtime::{PullBehavior, Runtime, SecurityGroups, TaskNetwork};
-use barque_task_engine::Settings;
+use barque_task_engine::{Reservations, Settings};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -66,6 +66,8 @@ pub(crate) struct Shared {
     task_pids_max: u32,
     pub(crate) pulls: pulls::PullLimiter,
     pub(crate) starts: Semaphore,
+    /// What the admitted tasks hold. Receivers are notified when a task releases its share.
+    reservations: watch::Sender<Reservations>,
     /// The region and account, once received from a master.
     pub(crate) scope: Mutex<Scope>,
     pub(crate) views: Views,
@@ -138,6 +140,7 @@ impl Shared {
             task_pids_max: config.task_pids_max,
             pulls: pulls::PullLimiter::new(config.pulls_max),
             starts: Semaphore::new(config.starts_max.max(1)),
+            reservations: watch::Sender::new(Reservations::new(crate::machine::resources(config))),
             scope: Mutex::new(scope),
             views: Views::default(),
             locator,

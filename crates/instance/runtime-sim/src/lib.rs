@@ -19,7 +19,8 @@
 //! The recognized commands are `exit N`, `sleep S`, `echo WORD...`, `err WORD...`, `trap N`, `stubborn` and
 //! `alloc MIB`; any other command runs forever. The environment variables `BARQUE_SIM_LIFETIME_MS`,
 //! `BARQUE_SIM_EXIT_CODE` and `BARQUE_SIM_STOP_MS` override the command. Every image exists unless its
-//! registry name ends in `.invalid`.
+//! registry name ends in `.invalid`. A health check passes unless it fails explicitly, as `exit 1` does; see
+//! `exec`.
 
 mod access;
 mod behaviour;

@@ -12,7 +12,7 @@ use barque_state::{CapacityRejection, NetworkRejection, Rejection};
 const FAILURES_MAX: usize = 100;
 
 /// Returns one failure per instance, as ECS does. Above the limit, keeps the instances that came closest to
-/// fitting.
+/// fitting. If new machines cannot run the task either, that failure comes first and has no ARN.
 pub(crate) fn from_placement_failure(
     scope: &Scope,
     cluster: &ClusterName,
@@ -24,10 +24,15 @@ pub(crate) fn from_placement_failure(
         evaluations.truncate(FAILURES_MAX);
         evaluations.sort_by_key(|(id, _)| *id);
     }
-    evaluations
+    let new_machine = failure.new_machine.iter().map(|cause| Failure {
+        arn: String::new(),
+        reason: cause.reason().into(),
+        detail: failure.to_string(),
+    });
+    let instances = evaluations
         .into_iter()
-        .map(|(instance, evaluation)| from_evaluation(scope, cluster, *instance, evaluation))
-        .collect()
+        .map(|(instance, evaluation)| from_evaluation(scope, cluster, *instance, evaluation));
+    new_machine.chain(instances).take(FAILURES_MAX).collect()
 }
 
 pub(crate) fn from_evaluation(

@@ -18,12 +18,14 @@ pub struct InstanceView {
     pub instance: Arc<ContainerInstance>,
     /// Its ARN.
     pub arn: String,
-    /// The unreserved resources.
+    /// The resources available to new tasks, including those that stopping tasks are releasing.
     pub remaining: Resources,
     /// Ports used by tasks, sorted.
     pub used_ports: Vec<Port>,
     /// Devices, such as GPUs, that tasks use fully or partly, sorted.
     pub used_devices: Vec<Device>,
+    /// Number of tasks whose desired status is RUNNING, which is ECS's `runningTasksCount` of an instance.
+    pub desired_running_task_count: u32,
     /// Number of RUNNING tasks.
     pub running_task_count: u32,
     /// Number of tasks that have not reached RUNNING yet.
@@ -66,7 +68,8 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in instances {
-                let id = self.scope().parse_instance(cluster, text)?;
+                let parsed = self.scope().parse_instance(cluster, text);
+                let Some(id) = described.id_or_missing(text, parsed)? else { continue };
                 let known = state.instance(id).or_else(|| state.deregistered_instance(id));
                 match known.filter(|instance| instance.cluster == *cluster) {
                     Some(instance) => described.found.push(self.instance_view(state, instance)),
@@ -215,15 +218,16 @@ impl Operations {
     }
 
     pub(crate) fn instance_view(&self, state: &State, instance: &Arc<ContainerInstance>) -> InstanceView {
-        let usage = state.usage(instance.id).cloned().unwrap_or_default();
+        let usage = state.claimed_usage(instance).unwrap_or_default().into_owned();
         InstanceView {
             arn: self.scope().instance(&instance.cluster, instance.id),
             remaining: Resources {
                 cpu_units: instance.registered.cpu_units.saturating_sub(usage.reserved.cpu_units),
                 memory_mib: instance.registered.memory_mib.saturating_sub(usage.reserved.memory_mib),
             },
-            used_ports: usage.ports.into_iter().collect(),
+            used_ports: usage.ports.into_keys().collect(),
             used_devices: usage.devices.into_keys().collect(),
+            desired_running_task_count: usage.tasks - usage.terminating_tasks,
             running_task_count: usage.running_tasks,
             pending_task_count: usage.pending_tasks,
             capacity_provider: state.provider_of(instance).map(|provider| provider.name.clone()),

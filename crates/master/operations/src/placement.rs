@@ -9,7 +9,7 @@ use barque_model::{
 };
 use barque_placement::{Candidate, FilterFailure, Placement, Request, check, place, service_strategies};
 use barque_reconcile::Move;
-use barque_reconcile::capacity::prospective_instance;
+use barque_reconcile::capacity::{new_machine_failure, prospective_instance};
 use barque_reconcile::view::{self, SERVICE_GROUP_PREFIX};
 use barque_state::State;
 use std::collections::BTreeMap;
@@ -38,8 +38,8 @@ pub struct PlacementPlan {
     /// One entry per instance of the cluster, ordered by ID, followed by any instance that would be
     /// provisioned.
     pub evaluations: Vec<InstanceEvaluation>,
-    /// The instance of each placed task, in order. `FARGATE` tasks are always placed, if necessary on a
-    /// placeholder for an instance that would be provisioned.
+    /// The instance of each placed task, in order. A `FARGATE` task may be placed on a placeholder for an
+    /// instance that would be provisioned.
     pub placements: Vec<Arc<ContainerInstance>>,
     /// Number of tasks that cannot be placed.
     pub unplaced: u32,
@@ -135,7 +135,7 @@ impl Operations {
             let mut view = view::for_cluster(state, cluster, &request);
             let before: Vec<(Candidate, Option<FilterFailure>)> = view
                 .in_order()
-                .map(|candidate| (candidate.clone(), check(&request, candidate).err()))
+                .map(|candidate| (candidate.clone(), check(&request, candidate.eventual()).err()))
                 .collect();
             let Placement { placed, unplaced: mut refused } = place(&request, &mut view, rand::random());
             let mut tasks: BTreeMap<_, u32> = BTreeMap::new();
@@ -152,16 +152,24 @@ impl Operations {
             let placements = placed.iter().filter_map(|placed| state.instance(placed.instance).cloned());
             let mut placements: Vec<Arc<ContainerInstance>> = placements.collect();
             let mut evaluations: Vec<InstanceEvaluation> = before.into_iter().map(evaluate).collect();
-            if let Some(failure) = refused.take_if(|_| is_fargate) {
+            if let Some(failure) = refused.as_mut().filter(|_| is_fargate) {
                 let instance = Arc::new(prospective_instance(cluster, &request));
-                placements.extend((0..failure.count).map(|_| Arc::clone(&instance)));
+                failure.new_machine = new_machine_failure(state, cluster, &instance.name, &request);
+                let ineligibility = failure.new_machine.clone();
+                let tasks = refused.take_if(|_| ineligibility.is_none()).map_or(0, |failure| failure.count);
+                placements.extend((0..tasks).map(|_| Arc::clone(&instance)));
                 let arn = self.scope().instance(cluster, instance.id);
-                evaluations.push(InstanceEvaluation {
-                    instance,
-                    arn,
-                    ineligibility: None,
-                    tasks: failure.count,
-                });
+                evaluations.push(InstanceEvaluation { instance, arn, ineligibility, tasks });
+            } else if let Some((failure, name)) = refused.as_mut().zip(plan.service.as_deref()) {
+                let strategy =
+                    &resolve::service(state, self.scope(), cluster, name)?.capacity_provider_strategy;
+                failure.new_machine = strategy
+                    .iter()
+                    .filter_map(|item| state.capacity_provider(&item.provider))
+                    .filter(|provider| provider.settings.scaling.enabled)
+                    .find_map(|provider| {
+                        new_machine_failure(state, cluster, provider.group_name(), &request)
+                    });
             }
             Ok(PlacementPlan {
                 evaluations,

@@ -408,7 +408,8 @@ impl Operations {
             match unplaced {
                 None if conflicts == 0 => return Ok(Outcome::Started { started, token_task_count }),
                 Some(failure) if conflicts == 0 => {
-                    if failure.reasons.is_empty() && started.tasks.is_empty() {
+                    if failure.reasons.is_empty() && failure.new_machine.is_none() && started.tasks.is_empty()
+                    {
                         return Err(OperationError::invalid(NO_INSTANCES));
                     }
                     let failures = from_placement_failure(self.scope(), &resolved.cluster, &failure);

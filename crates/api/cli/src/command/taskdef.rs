@@ -1,18 +1,19 @@
 //! `barque taskdef`.
 
 use super::scope::CommonArgs;
-use super::taskdef_file;
+use crate::DefinitionDecoder;
 use crate::error::Error;
 use crate::output::{age, key_values, table, time};
+use barque_model_codec::ToProto;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeregisterTaskDefinitionRequest, GetTaskDefinitionRequest,
     GetTaskDefinitionResponse, ListTaskDefinitionFamiliesRequest, ListTaskDefinitionFamiliesResponse,
     ListTaskDefinitionsRequest, ListTaskDefinitionsResponse, RegisterTaskDefinitionRequest,
 };
-use barque_proto::types::v1::TaskDefinition;
+use barque_proto::types::v1::{TaskDefinition, TaskDefinitionSpec};
 use clap::Subcommand;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Manage task definitions.
 #[derive(Debug, Subcommand)]
@@ -36,7 +37,7 @@ pub enum Taskdef {
         scope: CommonArgs,
     },
     /// Register a revision from a JSON file, in the format of `aws ecs register-task-definition
-    /// --cli-input-json`
+    /// --cli-input-json` or of the output of `aws ecs describe-task-definition`
     Register {
         /// JSON file, or - for standard input
         file: PathBuf,
@@ -69,7 +70,7 @@ pub enum Taskdef {
 }
 
 impl Taskdef {
-    pub(super) async fn run(self) -> Result<(), Error> {
+    pub(super) async fn run(self, decode: DefinitionDecoder) -> Result<(), Error> {
         match self {
             Self::Ls { family, inactive, scope } => {
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
@@ -97,7 +98,7 @@ impl Taskdef {
                 scope.output.print(&found, render_details)
             }
             Self::Register { file, scope } => {
-                let spec = taskdef_file::read(&file)?;
+                let spec = read_definition(&file, decode)?;
                 let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
                 let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
                 let registered = client.register_task_definition(request).await?.into_inner();
@@ -124,6 +125,22 @@ impl Taskdef {
             Self::Families { prefix, scope } => families(prefix, scope).await,
         }
     }
+}
+
+/// Reads a task definition from a file, or from standard input for `-`.
+fn read_definition(file: &Path, decode: DefinitionDecoder) -> Result<TaskDefinitionSpec, Error> {
+    let text = crate::file::text(file)?;
+    let (spec, ignored) =
+        decode(&text).map_err(|cause| Error::Input(format!("{}: {cause}", file.display())))?;
+    for path in ignored {
+        eprintln!("barque: warning: {}: ignored the unknown field {path}", file.display());
+    }
+    let mut spec = spec.to_proto();
+    // In a request, an omitted network mode is an empty one.
+    if !spec.network_mode_given {
+        spec.network_mode.clear();
+    }
+    Ok(spec)
 }
 
 async fn families(prefix: String, scope: CommonArgs) -> Result<(), Error> {

@@ -10,11 +10,13 @@
 mod access;
 mod always_sent;
 mod decode;
+pub(crate) mod definition_file;
 mod dispatch;
 mod encode;
 mod error;
 mod operation;
 pub(crate) mod shapes;
+mod verbatim;
 
 use barque_model::Scope;
 use barque_operations::Operations;

@@ -6,7 +6,7 @@ use barque_model::container_definition::ResourceType;
 use barque_model::placement::{PlacementConstraint, PlacementStrategy};
 use barque_model::{
     Attribute, ClusterName, ContainerInstance, InstanceId, InstanceStatus, Port, Protocol, Resources,
-    Timestamp, attribute,
+    Timestamp, Verbatim, attribute,
 };
 use barque_placement::{Candidate, Devices, GroupCount, Request, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +44,7 @@ pub(crate) fn candidate(line: &str) -> Candidate {
         registered_at: Timestamp(0),
         version: 1,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     };
     let mut free = instance.registered;
     let mut used_ports = BTreeSet::new();
@@ -76,7 +77,7 @@ pub(crate) fn candidate(line: &str) -> Candidate {
     let task_count = groups.values().map(|count| count.present).sum();
     let devices = Devices::of(ResourceType::Gpu, gpus);
     let instance = Arc::new(instance);
-    Candidate { instance, free, devices, used_ports, free_interfaces, task_count, groups }
+    Candidate { instance, free, devices, used_ports, free_interfaces, task_count, groups, after_stops: None }
 }
 
 /// Parses GPU amounts in thousandths, such as `1000,500`.

@@ -10,6 +10,7 @@ use barque_placement::{Placement, PlacementFailure, Request};
 use barque_state::State;
 
 use super::fargate::machine_for;
+use super::launchable::new_machine_failure;
 use super::strategy::distribute;
 
 /// The instance or provider assigned to one task of a batch.
@@ -47,7 +48,7 @@ impl TaskAssignment {
 pub struct BatchAssignment {
     /// Tasks that are placed or wait for capacity.
     pub assignments: Vec<TaskAssignment>,
-    /// Tasks that do not fit and cannot wait, because managed scaling is off.
+    /// Tasks that do not fit and cannot wait, because managed scaling is off or a new machine could not run them.
     pub unplaced: Option<PlacementFailure>,
 }
 
@@ -66,7 +67,7 @@ pub struct ProviderShares<'a> {
 ///
 /// Without a strategy, any instance may be used. With one, each provider gets its share, counting the
 /// existing tasks, on its own instances; tasks that do not fit wait if managed scaling is on. `FARGATE` tasks
-/// are always either placed or wait for a machine.
+/// that do not fit wait for a machine. A task that a new machine could not run never waits.
 #[must_use]
 pub fn assign(
     placer: &dyn Placer,
@@ -81,13 +82,20 @@ pub fn assign(
     let mut batch = BatchAssignment::default();
     if launch_type == LaunchType::Fargate {
         let group = machine_for(request).group(cluster);
-        let placed = place_in_group(placer, state, cluster, (request, request.count), &group, seed).placed;
+        let Placement { placed, unplaced } =
+            place_in_group(placer, state, cluster, (request, request.count), &group, seed);
+        // The instances are not visible to users, so their reasons are omitted.
+        batch.unplaced = unplaced.and_then(|PlacementFailure { count, .. }| {
+            let new_machine = Some(new_machine_failure(state, cluster, &group, request)?);
+            Some(PlacementFailure { count, reasons: Vec::new(), new_machine })
+        });
+        let accepted = request.count - batch.unplaced.as_ref().map_or(0, |failure| failure.count);
         let subnet = match request.zones.as_deref() {
             Some([only]) => Some(SubnetId::of(only)),
             _ => None,
         };
-        let waiting = (placed.len()..request.count as usize)
-            .map(|_| TaskAssignment { subnet, ..TaskAssignment::default() });
+        let waiting =
+            (placed.len()..accepted as usize).map(|_| TaskAssignment { subnet, ..TaskAssignment::default() });
         batch.assignments =
             placed.iter().map(|placed| TaskAssignment::on(placed.instance)).chain(waiting).collect();
         let providers = parts.flat_map(|(name, count)| (0..count).map(move |_| name.clone()));
@@ -109,15 +117,19 @@ pub fn assign(
         let placement = place_in_group(placer, state, cluster, (request, count), group, seed);
         let seat = |instance| TaskAssignment { instance, provider: Some(name.clone()), subnet: None };
         batch.assignments.extend(placement.placed.iter().map(|placed| seat(Some(placed.instance))));
-        let Some(failure) = placement.unplaced else { continue };
+        let Some(mut failure) = placement.unplaced else { continue };
         if provider.is_some_and(|provider| provider.settings.scaling.enabled) {
-            batch.assignments.extend((0..failure.count).map(|_| seat(None)));
-            continue;
+            failure.new_machine = new_machine_failure(state, cluster, group, request);
+            if failure.new_machine.is_none() {
+                batch.assignments.extend((0..failure.count).map(|_| seat(None)));
+                continue;
+            }
         }
         match &mut batch.unplaced {
             Some(unplaced) => {
                 unplaced.count += failure.count;
                 unplaced.reasons.extend(failure.reasons);
+                unplaced.new_machine = unplaced.new_machine.take().or(failure.new_machine);
             }
             unplaced @ None => *unplaced = Some(failure),
         }

@@ -111,8 +111,8 @@ fn idle_since(state: &State, instance: &ContainerInstance) -> Timestamp {
     last_stopped_at.unwrap_or_default().max(instance.registered_at)
 }
 
-/// Returns the minimum number of additional instances, of the largest existing size, that could hold all
-/// waiting tasks, or `None` if no task is waiting.
+/// Returns the minimum number of additional instances, with the largest existing CPU and memory, that could
+/// hold all waiting tasks, or `None` if no task is waiting.
 ///
 /// Tasks that would not fit even on an empty instance are ignored. An empty fleet needs one instance to learn
 /// its size; that instance is kept while tasks wait, or it would be requested again. Fargate machines hold
@@ -127,7 +127,8 @@ fn needed_for_waiting(
     if provider.machine.is_some() {
         return Some(count(waiting()));
     }
-    let Some(largest) = members.iter().map(|instance| instance.registered).reduce(larger) else {
+    let sizes = members.iter().map(|instance| instance.registered);
+    let Some(largest) = sizes.reduce(Resources::componentwise_max) else {
         return Some(1);
     };
     let mut sum = (0_u64, 0_u64);
@@ -143,10 +144,6 @@ fn needed_for_waiting(
     };
     let by_amount = instances_for(sum.0, largest.cpu_units).max(instances_for(sum.1, largest.memory_mib));
     Some(by_amount.max(conflicts.into_values().max().unwrap_or_default()))
-}
-
-fn larger(one: Resources, other: Resources) -> Resources {
-    one.max(other)
 }
 
 /// A reason why tasks cannot share an instance.

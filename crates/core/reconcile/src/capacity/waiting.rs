@@ -1,6 +1,8 @@
-//! Tasks that wait for capacity: placed when it becomes available, and stopped after a timeout.
+//! Tasks that wait for capacity: placed when it becomes available, and stopped after a timeout or as soon as
+//! it is known that the machines cannot run them.
 
 use super::assignment::place_in_group;
+use super::launchable::new_machine_failure;
 use crate::census::count;
 use crate::plan::{Note, Plan};
 use crate::view::Placer;
@@ -81,6 +83,8 @@ pub(super) fn plan(placer: &dyn Placer, state: &State, now: Timestamp, seed: u64
             placed = place_batch(placer, state, &mut plan, batch, seed);
             if placed > 0 {
                 placed_groups.push(&batch.group);
+            } else if stop_unlaunchable(state, &mut plan, batch) {
+                continue;
             }
         }
         stop_overdue(&mut plan, batch, placed, now);
@@ -132,6 +136,20 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
     Some(request.with_strategies(first.placement.strategy.clone()))
 }
 
+/// Stops the batch if a new machine could not run its tasks, and returns whether it did.
+fn stop_unlaunchable(state: &State, plan: &mut Plan, batch: &Batch<'_>) -> bool {
+    let Some((first, request)) = batch.tasks.first().zip(request(state, batch)) else { return false };
+    let Some(failure) = new_machine_failure(state, &first.cluster, &batch.group, &request) else {
+        return false;
+    };
+    let (code, provider) = (failure.reason(), provider_name(first));
+    let reason = format!(
+        "TaskFailedToStart: {code}: the machines of capacity provider {provider} cannot run the task: {failure}"
+    );
+    stop(plan, first, batch.tasks.iter().take(BATCH_MAX as usize).map(|task| task.id).collect(), reason);
+    true
+}
+
 /// Stops the unplaced tasks that have waited too long, and schedules a wake-up for the next timeout.
 fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestamp) {
     let waiting = batch.tasks.iter().skip(placed);
@@ -142,15 +160,20 @@ fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestam
         plan.wake_by(next.times.created_at.plus_ms(WAITING_TASK_MS_MAX));
     }
     let Some(first) = batch.tasks.first().filter(|_| !tasks.is_empty()) else { return };
+    let (minutes, provider) = (WAITING_TASK_MS_MAX / 60_000, provider_name(first));
+    let reason = format!(
+        "Timed out waiting for capacity: the capacity provider {provider} had no room for the task within {minutes} minutes."
+    );
+    stop(plan, first, tasks, reason);
+}
+
+/// Stops tasks of the batch whose first task is `first`.
+fn stop(plan: &mut Plan, first: &Task, tasks: Vec<TaskId>, reason: String) {
     plan.note(Note::Stopping(count(tasks.iter())));
-    let minutes = WAITING_TASK_MS_MAX / 60_000;
-    let provider = first.capacity_provider.as_ref().map_or("FARGATE", |provider| provider.as_str());
-    plan.commands.push(Command::StopTasks(StopTasks {
-        cluster: first.cluster.clone(),
-        tasks,
-        stop_code: StopCode::TaskFailedToStart,
-        reason: format!(
-            "Timed out waiting for capacity: the capacity provider {provider} had no room for the task within {minutes} minutes."
-        ),
-    }));
+    let (cluster, stop_code) = (first.cluster.clone(), StopCode::TaskFailedToStart);
+    plan.commands.push(Command::StopTasks(StopTasks { cluster, tasks, stop_code, reason }));
+}
+
+fn provider_name(task: &Task) -> &str {
+    task.capacity_provider.as_ref().map_or("FARGATE", |provider| provider.as_str())
 }

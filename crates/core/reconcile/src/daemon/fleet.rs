@@ -69,8 +69,11 @@ impl Fleet {
         let mut failures = core::mem::take(&mut self.failures);
         failures.extend(vacancies);
         failures.sort_unstable_by_key(|(instance, _)| *instance);
-        (!failures.is_empty())
-            .then(|| PlacementFailure { count: crate::census::count(failures.iter()), reasons: failures })
+        (!failures.is_empty()).then(|| PlacementFailure {
+            count: crate::census::count(failures.iter()),
+            reasons: failures,
+            new_machine: None,
+        })
     }
 }
 

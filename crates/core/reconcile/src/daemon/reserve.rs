@@ -9,7 +9,7 @@ use barque_model::{
     NetworkConfiguration, PlacementConstraint, SchedulingStrategy, Service, ServiceStatus, Task,
 };
 use barque_placement::{Candidate, Request};
-use barque_state::State;
+use barque_state::{GroupUsage, State};
 
 /// The capacity that a cluster's DAEMON services will need on instances where they do not run yet.
 #[derive(Debug)]
@@ -42,9 +42,17 @@ impl DaemonReserve {
     /// Subtracts the reserve from an instance's free capacity. Nothing is reserved for a daemon that would
     /// not fit even on the empty instance.
     pub(crate) fn subtract_from(&self, state: &State, candidate: &mut Candidate) {
+        if let Some(after_stops) = &mut candidate.after_stops {
+            // The capacity of a stopping daemon task is reserved for its replacement.
+            self.subtract_unless(state, after_stops, |tasks| tasks.present > tasks.terminating);
+        }
+        self.subtract_unless(state, candidate, |tasks| tasks.present > 0);
+    }
+
+    fn subtract_unless(&self, state: &State, candidate: &mut Candidate, is_charged: fn(&GroupUsage) -> bool) {
         for (daemon, eligibility) in &self.requests {
             let usage = state.usage(candidate.instance.id);
-            let is_present = usage.is_some_and(|usage| usage.groups.contains_key(&daemon.group));
+            let is_present = usage.and_then(|usage| usage.groups.get(&daemon.group)).is_some_and(is_charged);
             let is_too_small = candidate.instance.registered.checked_sub(daemon.resources).is_none();
             if is_present || is_too_small || !eligibility.is_met_by(candidate) {
                 continue;

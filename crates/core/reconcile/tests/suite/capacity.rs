@@ -175,16 +175,40 @@ fn unplaceable_task_does_not_block_others() {
     world.queue_tasks(2..3);
     world.builder.member(100, "spot", 1024, 1024);
     world.settle();
-    let waiting: Vec<TaskId> = world.builder.state().waiting_tasks().map(|task| task.id).collect();
-    assert_eq!(waiting, [TaskId(1)], "only the GPU task should be waiting");
+    let task = |number| world.builder.state().task(TaskId(number)).unwrap();
+    assert!(task(1).stopped_reason.starts_with("TaskFailedToStart: RESOURCE:GPU"), "{:?}", task(1));
+    assert_eq!(task(2).instance, Some(InstanceId(100)));
 }
 
 #[test]
-fn oversized_task_times_out_without_scale_out() {
-    let mut world = world(0);
-    world.builder.member(100, "spot", 256, 256);
+fn oversized_task_fails_once_the_machine_size_is_known() {
+    let mut world = world(60);
     world.queue_tasks(1..2);
-    assert_eq!(world.settle(), (1, vec![]), "the existing machine should stay, or another would be launched");
+    assert_eq!((world.settle(), world.waiting()), ((1, vec![]), 1));
+    world.builder.member(100, "spot", 1024, 256);
+    assert_eq!((world.settle(), world.waiting()), ((1, vec![]), 0));
+    let task = world.builder.state().task(TaskId(1)).unwrap();
+    assert_eq!(task.stop_code, Some(StopCode::TaskFailedToStart));
+    assert!(task.stopped_reason.contains("RESOURCE:MEMORY"), "{}", task.stopped_reason);
+    assert!(task.stopped_reason.contains("256 free of 512"), "{}", task.stopped_reason);
+}
+
+#[test]
+fn scales_out_for_task_that_fits_only_the_machine_with_less_cpu() {
+    let mut world = world(60);
+    world.builder.member(100, "spot", 4096, 256);
+    world.builder.member(101, "spot", 512, 512);
+    let small = world.builder.definition("small", 1, 1, &[]);
+    world.builder.task(50, &small, InstanceId(100));
+    world.queue_tasks(1..3);
+    assert_eq!((world.settle(), world.waiting()), ((3, vec![]), 1));
+}
+
+#[test]
+fn task_times_out_if_no_machine_registers() {
+    let mut world = world(0);
+    world.queue_tasks(1..2);
+    assert_eq!(world.settle(), (1, vec![]));
     let plan = plan_capacity(&UncachedPlacer, world.builder.state(), world.builder.now(), 1);
     assert!(plan.wake_at.is_some());
     world.builder.wait_ms(WAITING_TASK_MS_MAX);

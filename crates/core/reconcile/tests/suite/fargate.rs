@@ -4,7 +4,7 @@ use barque_model::id::ServiceKey;
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerDefinition, DesiredStatus, Family, InstanceId, LaunchType, NetworkConfiguration,
-    Resources, ServiceSettings, SubnetId, TaskDefinitionId, TaskId, TaskStatus, attribute,
+    Resources, ServiceSettings, SubnetId, TaskDefinitionId, TaskId, TaskStatus, Verbatim, attribute,
 };
 use barque_placement::Request;
 use barque_reconcile::capacity::{ProviderShares, assign, plan_capacity};
@@ -129,6 +129,7 @@ impl World {
                 devices: Vec::new(),
                 agent_version: "1.0.0".into(),
                 runtime_version: "sim".into(),
+                verbatim: Verbatim::default(),
             }));
         }
         self.settle();
@@ -255,4 +256,69 @@ fn service_rebalances_when_zone_has_capacity_again() {
     assert_eq!(targets, ["FARGATE-default-256x512-b"; 2]);
     world.unavailable_zone = None;
     assert_eq!(simulate(&mut world, &key), "aabb");
+}
+
+/// Creates a `FARGATE` service whose tasks need a capability that the provisioned machines lack.
+fn service_with_ephemeral_storage(world: &mut World) -> ServiceKey {
+    let plain = world.definition("web", 256, 512);
+    let spec = world.builder.state().task_definition(&plain).unwrap().spec.clone();
+    let definition = world.builder.register(TaskDefinitionSpec { ephemeral_storage_gib: Some(30), ..spec });
+    let service = world.builder.new_service("web", &definition, 2);
+    let network = network_in_zones(&["a", "b"]);
+    world.builder.create(CreateService { launch_type: LaunchType::Fargate, network, ..service })
+}
+
+/// Applies one plan of the service and returns its latest event.
+fn plan_once(world: &mut World, key: &ServiceKey) -> String {
+    world.seed += 1;
+    for command in plan(world.builder.state(), key, world.builder.now(), world.seed).commands {
+        world.builder.accept(command);
+    }
+    world.settle();
+    world.builder.state().service(key).unwrap().events[0].message.clone()
+}
+
+const MISSING_STORAGE: &str = "attribute barque.capability.ephemeral-storage is missing";
+
+#[test]
+fn missing_capability_fails_waiting_tasks_when_a_machine_registers() {
+    let mut world = world();
+    let key = service_with_ephemeral_storage(&mut world);
+    plan_once(&mut world, &key);
+    assert_eq!(world.builder.state().waiting_tasks().count(), 2, "the machines are not known yet");
+    world.provision(1);
+    assert_eq!(world.builder.state().waiting_tasks().count(), 0);
+    let reason = &world.builder.state().tasks().next().unwrap().stopped_reason;
+    assert!(reason.contains(MISSING_STORAGE), "{reason}");
+    let event = plan_once(&mut world, &key);
+    assert!(event.contains(MISSING_STORAGE), "{event}");
+    assert_eq!(world.builder.state().tasks().count(), 2, "no further task should be created");
+}
+
+#[test]
+fn template_instance_rejects_tasks_before_a_machine_is_launched() {
+    let mut world = world();
+    let names = [attribute::MACHINE_TEMPLATE, "ecs.capability.task-eni"];
+    world.builder.accept(Command::RegisterInstance(RegisterInstance {
+        id: InstanceId(3),
+        cluster: world.builder.key("any").cluster,
+        name: "template".into(),
+        // The size of a template does not limit Fargate machines.
+        registered: Resources { cpu_units: 1, memory_mib: 1 },
+        reserved_ports: Vec::new(),
+        attributes: names.map(|name| Attribute { name: name.into(), value: None }).to_vec(),
+        devices: Vec::new(),
+        agent_version: "1.0.0".into(),
+        runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
+    }));
+    let key = service_with_ephemeral_storage(&mut world);
+    let event = plan_once(&mut world, &key);
+    assert!(event.contains(MISSING_STORAGE), "{event}");
+    let state = world.builder.state();
+    assert_eq!((state.tasks().count(), state.capacity_providers().count()), (0, 0));
+
+    let plain = world.definition("plain", 256, 512);
+    world.run(&plain, 1..2, &["a"]);
+    assert_eq!(world.builder.state().waiting_tasks().count(), 1);
 }

@@ -15,6 +15,7 @@ mod healthy_after;
 mod properties;
 mod protection;
 mod rebalance;
+mod release;
 mod scenarios;
 mod stages;
 mod task_sets;

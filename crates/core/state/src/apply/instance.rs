@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{
-    Attribute, ContainerInstance, InstanceStatus, Invalid, Port, TaskId, Timestamp, attribute,
+    Attribute, ContainerInstance, InstanceStatus, Invalid, Port, TaskId, Timestamp, Verbatim, attribute,
 };
 
 /// Registers an instance; repeating the same registration is a no-op. A host that now has less than its tasks
@@ -39,7 +39,7 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
         change.emit(Event::NetworkChanged);
     }
     change.state.instances.put(Arc::clone(&instance));
-    let usage = change.state.tasks.usage(command.id);
+    let usage = change.state.claimed_usage(&instance);
     if usage.is_some_and(|usage| command.registered.checked_sub(usage.reserved).is_none()) {
         change.state.shrunk.insert(command.id);
     } else {
@@ -93,6 +93,7 @@ fn apply_registration(
         registered_at: existing.registered_at,
         version: existing.version,
         tags: existing.tags.clone(),
+        verbatim: command.verbatim.clone(),
     }
 }
 
@@ -114,6 +115,7 @@ fn new_instance(command: &RegisterInstance, now: Timestamp) -> ContainerInstance
         registered_at: now,
         version: 1,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Per-instance totals of what tasks reserve.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::device::Device;
@@ -11,8 +11,9 @@ use barque_model::{Port, Resources, Task, TaskStatus};
 pub struct Usage {
     /// Reserved CPU and memory.
     pub reserved: Resources,
-    /// Static host ports from task definitions.
-    pub ports: BTreeSet<Port>,
+    /// Static host ports from task definitions, each with the number of tasks that reserve it. All but one of
+    /// those tasks are stopping.
+    pub ports: BTreeMap<Port, u32>,
     /// Dynamic host ports, each with the number of tasks that report it. The count can exceed one because a
     /// task's exit may be reported after its successor on the port has started.
     pub dynamic_ports: BTreeMap<Port, u32>,
@@ -20,9 +21,13 @@ pub struct Usage {
     pub devices: BTreeMap<Device, u32>,
     /// Task counts by group.
     pub groups: BTreeMap<String, GroupUsage>,
+    /// All tasks.
+    pub tasks: u32,
+    /// Tasks whose desired status is STOPPED.
+    pub terminating_tasks: u32,
     /// Tasks that are RUNNING.
     pub running_tasks: u32,
-    /// Tasks that are neither RUNNING nor STOPPED.
+    /// Tasks that have not reached RUNNING.
     pub pending_tasks: u32,
     /// Tasks with their own network interface.
     pub interfaces: u32,
@@ -56,8 +61,8 @@ impl Usage {
     /// Adds a task's reservations. The task must not be STOPPED.
     pub(super) fn add(&mut self, task: &Task) {
         self.reserved = self.reserved.saturating_add(task.reserved);
-        self.ports.extend(task.ports.iter().copied());
-        self.bind(task);
+        bind(&mut self.ports, task.ports.iter().copied());
+        bind(&mut self.dynamic_ports, task.dynamic_ports());
         for share in &task.devices {
             *self.devices.entry(share.device.clone()).or_default() += share.thousandths;
         }
@@ -69,27 +74,13 @@ impl Usage {
             group.terminating += u32::from(task.is_terminating());
         }
         self.interfaces += u32::from(task.interface.is_some());
-        *self.counter(task.last_status) += 1;
+        self.count(task);
     }
 
     /// Releases the reservations that a task held in its previous state, which was not STOPPED.
     pub(super) fn remove(&mut self, task: &Task, before: &PreviousUsage) {
-        self.reserved = Resources {
-            cpu_units: self.reserved.cpu_units.saturating_sub(task.reserved.cpu_units),
-            memory_mib: self.reserved.memory_mib.saturating_sub(task.reserved.memory_mib),
-        };
-        for port in &task.ports {
-            self.ports.remove(port);
-        }
-        self.unbind(&before.dynamic_ports);
-        for share in &task.devices {
-            if let Some(allocated) = self.devices.get_mut(&share.device) {
-                *allocated = allocated.saturating_sub(share.thousandths);
-                if *allocated == 0 {
-                    self.devices.remove(&share.device);
-                }
-            }
-        }
+        self.release(task);
+        unbind(&mut self.dynamic_ports, &before.dynamic_ports);
         if let Some(group) = self.groups.get_mut(&task.group) {
             group.present = group.present.saturating_sub(1);
             group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
@@ -98,8 +89,7 @@ impl Usage {
             }
         }
         self.interfaces = self.interfaces.saturating_sub(u32::from(task.interface.is_some()));
-        let counter = self.counter(before.last_status);
-        *counter = counter.saturating_sub(1);
+        self.discount(before);
     }
 
     /// Updates the counts after a task changed between two states that are not STOPPED.
@@ -108,49 +98,84 @@ impl Usage {
             group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
             group.terminating += u32::from(task.is_terminating());
         }
-        let counter = self.counter(before.last_status);
-        *counter = counter.saturating_sub(1);
-        *self.counter(task.last_status) += 1;
+        self.discount(before);
+        self.count(task);
     }
 
     /// Updates the dynamic ports if the task's have changed.
     pub(super) fn rebind(&mut self, task: &Task, before: &PreviousUsage) {
         if !task.dynamic_ports().eq(before.dynamic_ports.iter().copied()) {
-            self.unbind(&before.dynamic_ports);
-            self.bind(task);
-        }
-    }
-
-    fn bind(&mut self, task: &Task) {
-        for port in task.dynamic_ports() {
-            *self.dynamic_ports.entry(port).or_default() += 1;
-        }
-    }
-
-    fn unbind(&mut self, ports: &[Port]) {
-        for port in ports {
-            if let Some(tasks) = self.dynamic_ports.get_mut(port) {
-                *tasks = tasks.saturating_sub(1);
-                if *tasks == 0 {
-                    self.dynamic_ports.remove(port);
-                }
-            }
+            unbind(&mut self.dynamic_ports, &before.dynamic_ports);
+            bind(&mut self.dynamic_ports, task.dynamic_ports());
         }
     }
 
     /// Returns whether a host port is in use, statically or dynamically.
     #[must_use]
     pub fn is_port_in_use(&self, port: &Port) -> bool {
-        self.ports.contains(port) || self.dynamic_ports.contains_key(port)
+        self.ports.contains_key(port) || self.dynamic_ports.contains_key(port)
     }
 
-    fn counter(&mut self, status: TaskStatus) -> &mut u32 {
-        if status == TaskStatus::Running { &mut self.running_tasks } else { &mut self.pending_tasks }
+    fn count(&mut self, task: &Task) {
+        self.tasks += 1;
+        self.terminating_tasks += u32::from(task.is_terminating());
+        self.running_tasks += u32::from(task.last_status == TaskStatus::Running);
+        self.pending_tasks += u32::from(task.last_status < TaskStatus::Running);
+    }
+
+    fn discount(&mut self, before: &PreviousUsage) {
+        let decrement = |count: &mut u32, applies: bool| *count = count.saturating_sub(u32::from(applies));
+        decrement(&mut self.tasks, true);
+        decrement(&mut self.terminating_tasks, before.is_terminating);
+        decrement(&mut self.running_tasks, before.last_status == TaskStatus::Running);
+        decrement(&mut self.pending_tasks, before.last_status < TaskStatus::Running);
+    }
+
+    /// Returns the totals without the CPU, memory, static ports and devices of the given tasks.
+    pub(crate) fn without_reservations_of<'a>(&self, tasks: impl Iterator<Item = &'a Task>) -> Self {
+        let mut rest = self.clone();
+        for task in tasks {
+            rest.release(task);
+        }
+        rest
+    }
+
+    fn release(&mut self, task: &Task) {
+        self.reserved = Resources {
+            cpu_units: self.reserved.cpu_units.saturating_sub(task.reserved.cpu_units),
+            memory_mib: self.reserved.memory_mib.saturating_sub(task.reserved.memory_mib),
+        };
+        unbind(&mut self.ports, &task.ports);
+        for share in &task.devices {
+            if let Some(allocated) = self.devices.get_mut(&share.device) {
+                *allocated = allocated.saturating_sub(share.thousandths);
+                if *allocated == 0 {
+                    self.devices.remove(&share.device);
+                }
+            }
+        }
     }
 
     /// Returns whether nothing is reserved.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+fn bind(counts: &mut BTreeMap<Port, u32>, ports: impl Iterator<Item = Port>) {
+    for port in ports {
+        *counts.entry(port).or_default() += 1;
+    }
+}
+
+fn unbind(counts: &mut BTreeMap<Port, u32>, ports: &[Port]) {
+    for port in ports {
+        if let Some(tasks) = counts.get_mut(port) {
+            *tasks = tasks.saturating_sub(1);
+            if *tasks == 0 {
+                counts.remove(port);
+            }
+        }
     }
 }

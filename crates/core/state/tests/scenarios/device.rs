@@ -7,6 +7,7 @@ use barque_model::task::ContainerOverride;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     ContainerDefinition, Family, InstanceId, Resources, TaskDefinitionId, TaskId, TaskOverride, TaskStatus,
+    Verbatim,
 };
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{NewTask, RegisterInstance, StartTasks};
@@ -26,6 +27,7 @@ fn register_gpu_instance(world: &mut Builder, gpus: u32) {
         devices: (0..gpus).map(device).collect(),
         agent_version: String::new(),
         runtime_version: String::new(),
+        verbatim: Verbatim::default(),
     }));
 }
 
@@ -133,4 +135,20 @@ fn override_replaces_gpu_requirements() {
             3: c0 GPU-1 500
         "#]],
     );
+}
+
+#[test]
+fn gpu_of_stopping_task_is_reassigned_last() {
+    let mut world = Builder::new("default");
+    world.accept(Command::RaiseFeatureLevel(barque_state::EARLY_RELEASE_LEVEL));
+    register_gpu_instance(&mut world, 2);
+    let definition = gpu_definition(&mut world, &["1"]);
+    let first = world.task(1, &definition, InstanceId(1));
+    world.stop(first);
+    let devices = [2, 3].map(|number| {
+        let task = world.task(number, &definition, InstanceId(1));
+        world.state().task(task).unwrap().devices[0].device.id.clone()
+    });
+    assert_eq!(devices, ["GPU-1", "GPU-0"]);
+    assert_eq!(world.state().check(), Vec::<String>::new());
 }

@@ -15,7 +15,7 @@ use barque_model::{
     LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementRules, PolicyName, Port,
     Protocol, Resources, RolloutChange, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName,
     Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride, TaskReport,
-    TaskSet, TaskStatus, Timestamp, UserName, capability,
+    TaskSet, TaskStatus, Timestamp, UserName, Verbatim, capability,
 };
 use barque_state::command::*;
 use barque_state::{Command, Entry, RequestId};
@@ -145,7 +145,7 @@ fn command() -> impl Strategy<Value = Command> {
         2 => access_command(),
         1 => select(&["10.0.0.0/24", "10.1.0.0/16", "10.0.0.0/28"][..]).prop_map(network_range),
         3 => security_group_command(),
-        1 => (0..4_u32).prop_map(Command::RaiseFeatureLevel),
+        1 => (0..=barque_state::EARLY_RELEASE_LEVEL).prop_map(Command::RaiseFeatureLevel),
         1 => select(&["m-1", "m-2"][..]).prop_map(|master| {
             Command::RecordMasterEvent(RecordMasterEvent { master: master.into(), message: "it left".into() })
         }),
@@ -227,6 +227,7 @@ fn capacity(cluster: &str, providers: Vec<CapacityProviderName>) -> Command {
         container_insights: None,
         execute_command: None,
         capacity: Some(ClusterCapacity { providers, default_strategy: Vec::new() }),
+        verbatim: Verbatim::default(),
     })
 }
 
@@ -408,25 +409,26 @@ fn task_set_command() -> impl Strategy<Value = Command> {
     let scale = || (0..=4_u32).prop_map(|quarters| Share::from_thousandths(quarters * 25_000).unwrap());
     let named = || (any_key(), any_deployment());
     prop_oneof![
-        4 => (named(), any_definition(), scale(), option::weighted(0.2, token())).prop_map(
-            |((key, id), definition, scale, token)| {
-                let task_set = TaskSet {
-                    external_id: String::new(),
-                    scale,
-                    launch_type: LaunchType::Ec2,
-                    capacity_provider_strategy: Vec::new(),
-                    network: None,
-                    tags: Vec::new(),
-                };
-                Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token })
-            }
-        ),
-        2 => (named(), scale())
-            .prop_map(|((key, id), scale)| Command::ScaleTaskSet(ScaleTaskSet { key, id, scale })),
-        2 => named().prop_map(|(key, id)| Command::PromoteTaskSet(PromoteTaskSet { key, id })),
-        2 => (named(), any::<bool>())
-            .prop_map(|((key, id), force)| Command::DeleteTaskSet(DeleteTaskSet { key, id, force })),
-    ]
+            4 => (named(), any_definition(), scale(), option::weighted(0.2, token())).prop_map(
+                |((key, id), definition, scale, token)| {
+                    let task_set = TaskSet {
+                        external_id: String::new(),
+                        scale,
+                        launch_type: LaunchType::Ec2,
+                        capacity_provider_strategy: Vec::new(),
+                        network: None,
+                        tags: Vec::new(),
+    verbatim: Verbatim::default(),
+    };
+                    Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token })
+                }
+            ),
+            2 => (named(), scale())
+                .prop_map(|((key, id), scale)| Command::ScaleTaskSet(ScaleTaskSet { key, id, scale })),
+            2 => named().prop_map(|(key, id)| Command::PromoteTaskSet(PromoteTaskSet { key, id })),
+            2 => (named(), any::<bool>())
+                .prop_map(|((key, id), force)| Command::DeleteTaskSet(DeleteTaskSet { key, id, force })),
+        ]
 }
 
 fn step() -> impl Strategy<Value = DeploymentStep> {
@@ -499,6 +501,7 @@ fn register_instance(
         ),
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
     })
 }
 
@@ -548,6 +551,7 @@ fn create_service(
         deployment,
         created_by: "test".into(),
         token,
+        verbatim: Verbatim::default(),
     })
 }
 

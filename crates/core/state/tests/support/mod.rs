@@ -88,7 +88,7 @@ pub fn render(state: &State) -> String {
     let mut text = String::new();
     for value in state.instances() {
         let usage = state.usage(value.id).cloned().unwrap_or_default();
-        let ports: Vec<String> = usage.ports.iter().map(ToString::to_string).collect();
+        let ports: Vec<String> = usage.ports.keys().map(ToString::to_string).collect();
         writeln!(
             text,
             "instance {} {} {} cpu={}/{} mem={}/{} ports=[{}] running={} pending={}",

@@ -184,7 +184,12 @@ impl Supervisor {
         }
     }
 
-    async fn apply_update(&mut self, update: AssignmentUpdate) {
+    async fn apply_update(&mut self, mut update: AssignmentUpdate) {
+        // Tasks that already have containers hold their reservations before any new task is admitted.
+        update.assigned.sort_by_cached_key(|assigned| {
+            let key = task_key(assigned.task.id);
+            !self.orphans.contains(&key) && !self.claimed.contains(&key)
+        });
         for assigned in update.assigned {
             self.assign(assigned).await;
         }

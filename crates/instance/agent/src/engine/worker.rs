@@ -98,6 +98,10 @@ impl Worker {
             state.progress.clone(),
         );
         run.adopt(observed, now);
+        shared.reservations.send_if_modified(|reservations| {
+            reservations.restore(&state.task, &run);
+            false
+        });
         if state.task.desired_status == DesiredStatus::Stopped {
             run.observe(Fact::StopRequested, now);
         }
@@ -128,13 +132,16 @@ impl Worker {
             return Ok(());
         }
         let mut stopped = pin!(stop.cancelled());
+        let mut releases = self.shared.reservations.subscribe();
         loop {
             let may_fence = self.fence();
+            self.admit();
             let step = self.run.step(self.shared.clock.now());
             self.persist(step.actions.contains(&Action::RemoveSandbox)).await?;
             if stop.run_until_cancelled(self.disconnect()).await.is_none() {
                 return Ok(());
             }
+            self.shared.reservations.send_if_modified(|reservations| reservations.release(&self.run));
             self.report();
             if !std::mem::replace(&mut self.has_resumed, true) {
                 self.resume_log_delivery();
@@ -166,7 +173,20 @@ impl Worker {
                 }
                 () = tokio::time::sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
                 () = tokio::time::sleep(FENCE_CHECK_INTERVAL), if may_fence => {}
+                _ = releases.changed(), if self.run.is_queued() => {}
             }
+        }
+    }
+
+    /// Lets the task start, unless stopping tasks still hold what it reserves.
+    fn admit(&mut self) {
+        let was_queued = self.run.is_queued();
+        self.shared.reservations.send_if_modified(|reservations| {
+            reservations.admit(&self.state.task, &mut self.run);
+            false
+        });
+        if self.run.is_queued() && !was_queued {
+            tracing::info!(task = %self.run.id(), "waiting for stopping tasks to release resources or ports");
         }
     }
 

@@ -6,7 +6,7 @@ use barque_model::container_definition::{
 };
 use barque_model::device::{Device, DeviceShare, WHOLE_DEVICE};
 use barque_model::network::SubnetId;
-use barque_model::{ContainerDefinition, NetworkInterface, TaskId};
+use barque_model::{ContainerDefinition, NetworkInterface, Port, Protocol, Resources, TaskId};
 use barque_model_codec::ToProto;
 use barque_runtime::{ContainerId, TaskKey};
 use std::time::Duration;
@@ -305,4 +305,37 @@ async fn reports_container_usage() {
     let assigned = fixture.control.read(|state| state.tasks[&TASK].clone());
     fixture.control.assign(stop(assigned));
     fixture.control.until("no usage is reported after the task stops", |state| state.usage.is_empty()).await;
+}
+
+/// The old task is still running when its successor arrives, and is adopted by a restarted agent.
+#[tokio::test]
+async fn task_stays_pending_until_its_reservation_is_released() {
+    let cpu = Resources { cpu_units: 1500, memory_mib: 64 };
+    let port = Port { protocol: Protocol::Tcp, number: 8080 };
+    for (reserved, ports) in [(cpu, Vec::new()), (Resources::default(), vec![port])] {
+        let mut fixture = Fixture::new(1);
+        fixture.config.resources = Some(Resources { cpu_units: 2048, memory_mib: 1024 });
+        let reserving = |id| {
+            let mut assignment = assignment(id, "serve");
+            let task = assignment.task.as_mut().expect("assignment has a task");
+            (task.reserved, task.ports) = (Some(reserved.to_proto()), ports.to_proto());
+            assignment
+        };
+        let (old, new) = (TaskId(9), TaskId(2));
+        let agent = fixture.start();
+        fixture.control.assign(reserving(old));
+        fixture.running(old).await;
+        fixture.control.assign(reserving(new));
+        // Later tasks that fit are not held up, and show that the agent has processed the queued one.
+        fixture.control.assign(assignment(TaskId(3), "serve"));
+        fixture.running(TaskId(3)).await;
+        agent.stop().await.expect("agent stops cleanly");
+        let _agent = fixture.start();
+        fixture.control.assign(assignment(TaskId(4), "serve"));
+        fixture.running(TaskId(4)).await;
+        assert!(!fixture.created().contains(&new));
+
+        fixture.control.assign(stop(reserving(old)));
+        fixture.running(new).await;
+    }
 }

@@ -3,6 +3,7 @@
 mod access;
 mod boto3;
 mod capacity;
+mod coverage;
 mod exec;
 mod flow;
 mod master;
@@ -11,6 +12,9 @@ mod metadata;
 mod network;
 mod one_cluster;
 mod plugin;
+mod responses;
+mod round_trip;
+mod scheduling;
 mod table;
 mod task_sets;
 mod update_agent;

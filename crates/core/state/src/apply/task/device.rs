@@ -2,6 +2,7 @@
 
 use crate::rejection::{CapacityRejection, Rejection};
 use crate::state::State;
+use crate::table::Usage;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::container_definition::ResourceType;
@@ -12,7 +13,8 @@ use core::cmp::Reverse;
 /// Allocates devices on `instance` to a task's containers.
 ///
 /// Requests are served largest first, each from the device with the least sufficient capacity. Placement uses
-/// the same best-fit rule, so a task that it found to fit does fit.
+/// the same best-fit rule, so a task that it found to fit does fit. Devices of stopping tasks are used only if
+/// the free ones do not suffice.
 ///
 /// # Errors
 ///
@@ -28,7 +30,22 @@ pub(super) fn assign(
         return Ok(Vec::new());
     }
     requests.sort_by_key(|(_, _, thousandths)| Reverse(*thousandths));
-    let allocated = state.tasks.usage(instance.id).map(|usage| &usage.devices);
+    let mut shares = allocate(instance, state.usage(instance.id), &requests)
+        .or_else(|_| allocate(instance, state.claimed_usage(instance).as_deref(), &requests))?;
+    // Sort by container order rather than allocation order.
+    let position =
+        |name: &str| definition.spec.containers.iter().position(|container| container.name == name);
+    shares.sort_by(|a, b| (position(&a.container), &a.device).cmp(&(position(&b.container), &b.device)));
+    Ok(shares)
+}
+
+/// Serves the requests in order, from the devices that `usage` leaves free.
+fn allocate(
+    instance: &ContainerInstance,
+    usage: Option<&Usage>,
+    requests: &[(&str, ResourceType, u32)],
+) -> Result<Vec<DeviceShare>, Rejection> {
+    let allocated = usage.map(|usage| &usage.devices);
     let remaining = |device| {
         WHOLE_DEVICE
             .saturating_sub(allocated.and_then(|allocated| allocated.get(device)).copied().unwrap_or(0))
@@ -36,7 +53,7 @@ pub(super) fn assign(
     let mut free: BTreeMap<&Device, u32> =
         instance.devices.iter().map(|device| (device, remaining(device))).collect();
     let mut shares = Vec::new();
-    for (container, kind, thousandths) in requests {
+    for &(container, kind, thousandths) in requests {
         let fitting =
             free.iter_mut().filter(|(device, remaining)| device.kind == kind && **remaining >= thousandths);
         let Some((device, remaining)) = fitting.min_by_key(|(_, remaining)| **remaining) else {
@@ -45,10 +62,6 @@ pub(super) fn assign(
         *remaining -= thousandths;
         shares.push(DeviceShare { container: container.into(), device: (*device).clone(), thousandths });
     }
-    // Sort by container order rather than allocation order.
-    let position =
-        |name: &str| definition.spec.containers.iter().position(|container| container.name == name);
-    shares.sort_by(|a, b| (position(&a.container), &a.device).cmp(&(position(&b.container), &b.device)));
     Ok(shares)
 }
 

@@ -249,7 +249,8 @@ pub(super) fn check_fit(
     requirements: &TaskRequirements<'_>,
 ) -> Result<(), Rejection> {
     let &TaskRequirements { group, distinct_instance, required, ports } = requirements;
-    let usage = state.tasks.usage(instance.id);
+    let usage = state.claimed_usage(instance);
+    let usage = usage.as_deref();
     let has_group = usage.is_some_and(|usage| usage.groups.contains_key(group));
     if distinct_instance && has_group {
         return Err(Rejection::NotDistinct(instance.id));

@@ -19,8 +19,8 @@ use barque_model::{
     DeploymentController, DesiredStatus, Service, ServiceStatus, StopCode, Task, TaskDefinition, TaskStatus,
 };
 
-/// Requests that tasks stop. A task keeps its resources and ports until its agent reports it STOPPED. A task
-/// waiting for capacity has no agent and is STOPPED immediately.
+/// Requests that tasks stop. A task stays on its instance until its agent reports it STOPPED. A task waiting
+/// for capacity has no agent and is STOPPED immediately.
 pub(in crate::apply) fn stop(change: &mut Change<'_>, command: &StopTasks) -> Result<Output, Rejection> {
     let mut accepted = Vec::new();
     let mut rejected = Vec::new();

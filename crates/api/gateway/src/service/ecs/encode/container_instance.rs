@@ -2,12 +2,13 @@
 
 use barque_model::attribute::{AGENT_UPDATE, FULL_DISK};
 use barque_model::device::Device;
-use barque_model::{Attribute, ContainerInstance, Port, Protocol};
+use barque_model::{Attribute, ContainerInstance, Port, Protocol, Timestamp};
 use barque_operations::instance::InstanceView;
 use std::collections::BTreeMap;
 
 use super::scalar::{count, tags, text, time, version};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 pub(in crate::service::ecs) fn container_instance(
     view: &InstanceView,
@@ -15,7 +16,7 @@ pub(in crate::service::ecs) fn container_instance(
 ) -> shapes::ContainerInstance {
     let instance = &view.instance;
     let used_ports: Vec<Port> = instance.reserved_ports.iter().chain(&view.used_ports).copied().collect();
-    shapes::ContainerInstance {
+    let shape = shapes::ContainerInstance {
         container_instance_arn: Some(view.arn.clone()),
         ec2_instance_id: text(&instance.name),
         version: version(instance.version),
@@ -42,23 +43,28 @@ pub(in crate::service::ecs) fn container_instance(
             .attribute(AGENT_UPDATE)
             .and_then(|update| update.split_whitespace().next())
             .map(str::to_owned),
-        running_tasks_count: count(view.running_task_count),
+        running_tasks_count: count(view.desired_running_task_count),
         pending_tasks_count: count(view.pending_task_count),
         attributes: Some(instance.attributes.iter().map(attribute).collect()),
         registered_at: Some(time(instance.registered_at)),
         attachments: Some(Vec::new()),
         capacity_provider_name: view.capacity_provider.as_ref().map(ToString::to_string),
-        tags: tags(&instance.tags, include_tags),
+        tags: Some(tags(&instance.tags, include_tags).unwrap_or_default()),
         ..Default::default()
-    }
+    };
+    restore(shape, &instance.verbatim)
 }
 
-/// Encodes an instance's health. ECS has no disk check, so a full disk is reported as an impaired container
-/// runtime.
-pub(in crate::service::ecs) fn health(instance: &ContainerInstance) -> shapes::ContainerInstanceHealthStatus {
+/// Encodes an instance's health as of `now`. ECS has no disk check, so a full disk is reported as an impaired
+/// container runtime.
+pub(in crate::service::ecs) fn health(
+    instance: &ContainerInstance,
+    now: Timestamp,
+) -> shapes::ContainerInstanceHealthStatus {
     let check = |kind: &str, status: &str| shapes::InstanceHealthCheckResult {
         r#type: Some(kind.to_owned()),
         status: Some(status.to_owned()),
+        last_updated: Some(time(now)),
         ..Default::default()
     };
     let agent = shapes::InstanceHealthCheckResult {
