@@ -1,4 +1,4 @@
-use barque_model::Share;
+use barque_model::{Share, Verbatim};
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::task_set::{TaskSetRequest, TaskSetView};
@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{capacity, non_empty, tags, value};
+use crate::input::{capacity, network, non_empty, tags};
 
 #[tonic::async_trait]
 impl TaskSets for Api {
@@ -25,8 +25,9 @@ impl TaskSets for Api {
                 scale: share(request.scale_thousandths)?,
                 launch_type,
                 capacity,
-                network: value(request.network_configuration)?,
+                network: network(request.network_configuration)?,
                 tags: tags(request.tags)?,
+                verbatim: Verbatim::default(),
             };
             let (cluster, token) = (non_empty(&request.cluster), non_empty(&request.client_token));
             let created =

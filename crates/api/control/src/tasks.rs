@@ -216,7 +216,7 @@ fn start_task_launch(request: StartTaskRequest) -> Result<Launch, Status> {
         group: non_empty_owned(request.group),
         started_by: non_empty_owned(request.started_by),
         launch_type: LaunchType::Ec2,
-        network: value(request.network_configuration)?,
+        network: input::network(request.network_configuration)?,
         tags: input::tags(request.tags)?,
         propagate_tags: parse_propagate_tags(&request.propagate_tags)?,
         enable_managed_tags: request.enable_managed_tags,

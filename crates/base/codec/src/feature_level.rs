@@ -22,13 +22,14 @@
 
 use std::ops::RangeInclusive;
 
+use barque_model::{TaggedResource, Verbatim};
 use barque_model_codec::Release;
-use barque_state::command::{AdvanceDeployment, DeploymentStep};
+use barque_state::command::{AdvanceDeployment, ChangeTags, DeploymentStep};
 use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
 
 /// The feature levels that this release supports.
-pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=3;
+pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=4;
 
 /// Returns whether this release supports `level`. A new state has level 0, which is treated as 1.
 #[must_use]
@@ -38,11 +39,15 @@ pub fn supports(level: u32) -> bool {
 
 /// Returns the lowest feature level at which `command` may be proposed.
 #[must_use]
-pub const fn level_of(command: &Command) -> u32 {
+pub fn level_of(command: &Command) -> u32 {
+    if has_verbatim(command) {
+        return VERBATIM;
+    }
     match command {
         Command::AdvanceDeployment(AdvanceDeployment { step: DeploymentStep::Unplaced { .. }, .. }) => {
             SCHEDULING_LEVEL
         }
+        Command::ChangeTags(ChangeTags { resource: TaggedResource::TaskSet(..), .. }) => TASK_SET_TAGS,
         Command::CreateCluster(_)
         | Command::DeleteCluster(_)
         | Command::RegisterTaskDefinition(_)
@@ -101,6 +106,51 @@ pub const fn level_of(command: &Command) -> u32 {
 
 /// The feature level that introduces permanent non-voters. Earlier releases would promote them to voters.
 pub const NON_VOTERS: u32 = 2;
+
+/// The feature level from which the tags of a task set can be changed.
+const TASK_SET_TAGS: u32 = 4;
+
+/// The feature level that introduces [`Verbatim`] members.
+pub const VERBATIM: u32 = 4;
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no such field")]
+fn has_verbatim(command: &Command) -> bool {
+    let verbatim = match command {
+        Command::StartTasks(start) => {
+            return start.tasks.iter().any(|task| !task.overrides.verbatim.is_empty());
+        }
+        Command::RegisterTaskDefinition(register) => &register.spec.verbatim,
+        Command::RegisterInstance(register) => &register.verbatim,
+        Command::UpdateCluster(update) => &update.verbatim,
+        Command::CreateService(create) => &create.verbatim,
+        Command::UpdateService(update) => &update.changes.verbatim,
+        Command::CreateTaskSet(create) => &create.task_set.verbatim,
+        _ => return false,
+    };
+    !verbatim.is_empty()
+}
+
+/// Removes the [`Verbatim`] members of `command` if `level` does not allow them yet. They have no effect, so
+/// a request that succeeded before a rolling upgrade also succeeds during it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no such field")]
+pub fn drop_unavailable_fields(command: &mut Command, level: u32) {
+    if level >= VERBATIM {
+        return;
+    }
+    let clear = |verbatim: &mut Verbatim| verbatim.0.clear();
+    match command {
+        Command::StartTasks(start) => {
+            start.tasks.iter_mut().map(|task| &mut task.overrides.verbatim).for_each(clear);
+        }
+        Command::RegisterTaskDefinition(register) => clear(&mut register.spec.verbatim),
+        Command::RegisterInstance(register) => clear(&mut register.verbatim),
+        Command::UpdateCluster(update) => clear(&mut update.verbatim),
+        Command::CreateService(create) => clear(&mut create.verbatim),
+        Command::UpdateService(update) => clear(&mut update.changes.verbatim),
+        Command::CreateTaskSet(create) => clear(&mut create.task_set.verbatim),
+        _ => {}
+    }
+}
 
 /// Checks that `command` may be proposed while the state is at `level`. Every proposer calls this before
 /// encoding.

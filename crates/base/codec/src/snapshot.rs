@@ -129,6 +129,10 @@ fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value
     }
     lazy_records(parts.clusters.iter().map(|value| &**value), Value::Cluster)
         .chain(lazy_records(parts.capacity_providers.iter().map(|value| &**value), Value::CapacityProvider))
+        .chain(lazy_records(
+            parts.deleted_capacity_providers.iter().map(|value| &**value),
+            Value::DeletedCapacityProvider,
+        ))
         .chain(lazy_records(parts.task_definitions.iter().map(|value| &**value), Value::TaskDefinition))
         .chain(lazy_records(&parts.last_revisions, Value::LastRevision))
         .chain(lazy_records(parts.instances.iter().map(|value| &**value), Value::Instance))
@@ -172,6 +176,7 @@ fn decode_value(value: Value) -> Result<Insertion, DecodeError> {
     match value {
         Value::Cluster(proto) => shared(proto, |parts| &mut parts.clusters),
         Value::CapacityProvider(proto) => shared(proto, |parts| &mut parts.capacity_providers),
+        Value::DeletedCapacityProvider(proto) => shared(proto, |parts| &mut parts.deleted_capacity_providers),
         Value::TaskDefinition(proto) => shared(proto, |parts| &mut parts.task_definitions),
         Value::LastRevision(proto) => owned(proto, |parts, value| parts.last_revisions.push(value)),
         Value::Instance(proto) => shared(proto, |parts| &mut parts.instances),

@@ -2,6 +2,7 @@
 //!
 //! A value that this installation cannot honour is rejected with a reason. A value that is trivially
 //! satisfied is accepted: tasks are never retired here, so any retirement wait period is honoured.
+//! `containerInsights` only supplies the setting of new clusters, and accepts the same values.
 
 use crate::error::Invalid;
 use crate::status::wire_enum;
@@ -86,14 +87,14 @@ impl AccountSettingName {
                 Self::ServiceLongArnFormat | Self::TaskLongArnFormat | Self::ContainerInstanceLongArnFormat,
                 "disabled",
             ) => return Err(Invalid::parameter(LONG_ARNS)),
-            (Self::ContainerInsights, "enabled" | "enhanced") => "This server collects no metrics.",
             (Self::FargateFipsMode, "enabled") => "This server has no cryptography that keeps to FIPS 140.",
             (Self::DefaultLogDriverMode, "blocking") => {
                 "Say `mode` in the log configurations of the containers that should block."
             }
             (Self::ServiceLongArnFormat | Self::TaskLongArnFormat, "enabled")
             | (Self::ContainerInstanceLongArnFormat, "enabled")
-            | (Self::ContainerInsights | Self::FargateFipsMode, "disabled")
+            | (Self::ContainerInsights, "disabled" | "enabled" | "enhanced")
+            | (Self::FargateFipsMode, "disabled")
             | (Self::AwsvpcTrunking | Self::FargateEventWindows, "enabled" | "disabled")
             | (Self::TagResourceAuthorization, "on" | "off")
             | (Self::FargateTaskRetirementWaitPeriod, "0" | "7" | "14")

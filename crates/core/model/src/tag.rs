@@ -3,7 +3,8 @@
 use crate::error::Invalid;
 use crate::healthy_after::{self, HEALTHY_AFTER_TAG};
 use crate::id::{
-    CapacityProviderName, ClusterName, Family, InstanceId, ServiceKey, ServiceName, TaskDefinitionId, TaskId,
+    CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, ServiceKey, ServiceName,
+    TaskDefinitionId, TaskId,
 };
 use crate::limits;
 use crate::on_disconnect::{ON_DISCONNECT_TAG, OnDisconnect};
@@ -37,6 +38,8 @@ pub enum TaggedResource {
     TaskDefinition(TaskDefinitionId),
     /// A capacity provider.
     CapacityProvider(CapacityProviderName),
+    /// A task set of a service.
+    TaskSet(ServiceKey, DeploymentId),
 }
 
 impl TaggedResource {
@@ -45,7 +48,7 @@ impl TaggedResource {
     pub const fn cluster(&self) -> Option<&ClusterName> {
         match self {
             Self::Cluster(name) | Self::Instance(name, _) | Self::Task(name, _) => Some(name),
-            Self::Service(key) => Some(&key.cluster),
+            Self::Service(key) | Self::TaskSet(key, _) => Some(&key.cluster),
             Self::TaskDefinition(_) | Self::CapacityProvider(_) => None,
         }
     }
@@ -60,6 +63,7 @@ impl fmt::Display for TaggedResource {
             Self::Task(cluster, id) => write!(f, "task/{cluster}/{id}"),
             Self::TaskDefinition(id) => write!(f, "task-definition/{id}"),
             Self::CapacityProvider(name) => write!(f, "capacity-provider/{name}"),
+            Self::TaskSet(key, id) => write!(f, "task-set/{key}/{id}"),
         }
     }
 }
@@ -86,6 +90,11 @@ impl FromStr for TaggedResource {
             ("service", Some((cluster, name))) => {
                 let (cluster, name) = (ClusterName::new(cluster)?, ServiceName::new(name)?);
                 Ok(Self::Service(ServiceKey { cluster, name }))
+            }
+            ("task-set", Some((cluster, rest))) => {
+                let (name, id) = rest.split_once('/').ok_or_else(malformed)?;
+                let (cluster, name) = (ClusterName::new(cluster)?, ServiceName::new(name)?);
+                Ok(Self::TaskSet(ServiceKey { cluster, name }, id.parse()?))
             }
             ("task", Some((cluster, id))) => Ok(Self::Task(ClusterName::new(cluster)?, id.parse()?)),
             ("container-instance" | "service" | "task", None) => {

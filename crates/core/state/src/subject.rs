@@ -79,7 +79,9 @@ impl Subject {
         match resource {
             TaggedResource::Cluster(name) => wrap_resource(state.cluster(name), Self::Cluster),
             TaggedResource::Instance(_, id) => wrap_resource(state.instance(*id), Self::Instance),
-            TaggedResource::Service(key) => wrap_resource(state.service(key), Self::Service),
+            TaggedResource::Service(key) | TaggedResource::TaskSet(key, _) => {
+                wrap_resource(state.service(key), Self::Service)
+            }
             TaggedResource::Task(_, id) => wrap_resource(state.task(*id), Self::Task),
             TaggedResource::TaskDefinition(id) => {
                 wrap_resource(state.task_definition(id), Self::TaskDefinition)

@@ -19,6 +19,8 @@ pub struct CapacityProviderView {
     pub provider: Arc<CapacityProvider>,
     /// Its ARN.
     pub arn: String,
+    /// Whether the provider has been deleted.
+    pub is_deleted: bool,
     /// The cluster that the provider is associated with.
     pub cluster: Option<ClusterName>,
     /// Number of registered instances in its group.
@@ -140,15 +142,15 @@ impl Operations {
         self.read(Consistency::Linearizable, |_| Ok(())).await?;
         let view = self.provider_view(&name)?;
         self.propose(caller, Command::DeleteCapacityProvider(DeleteCapacityProvider { name })).await?;
-        Ok(view)
+        Ok(CapacityProviderView { is_deleted: true, ..view })
     }
 
-    /// Describes capacity providers by name or ARN. If `cluster` is given, returns only those associated with
-    /// it.
+    /// Describes capacity providers by name or ARN, including recently deleted ones. If `cluster` is given,
+    /// returns only those associated with it.
     ///
     /// # Errors
     ///
-    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed name or more than
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ARN or more than
     /// 100 names.
     pub async fn describe_capacity_providers(
         &self,
@@ -167,8 +169,10 @@ impl Operations {
             };
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in providers {
-                let name = self.scope().parse_capacity_provider(text)?;
-                match state.capacity_provider(&name).cloned().or_else(|| built_in(&name)) {
+                let parsed = self.scope().parse_capacity_provider(text);
+                let Some(name) = described.name_or_missing(text, parsed)? else { continue };
+                let known = state.capacity_provider(&name).or_else(|| state.deleted_capacity_provider(&name));
+                match known.cloned().or_else(|| built_in(&name)) {
                     Some(provider) if is_associated(&name) => {
                         described.found.push(self.view_of_provider(state, &provider));
                     }
@@ -254,6 +258,7 @@ impl Operations {
             state.waiting_tasks().filter(|task| task.capacity_provider.as_ref() == Some(&provider.name));
         CapacityProviderView {
             arn: self.scope().capacity_provider(&provider.name),
+            is_deleted: state.deleted_capacity_provider(&provider.name).is_some(),
             instance_count: u32::try_from(members).unwrap_or(u32::MAX),
             waiting_task_count: u32::try_from(waiting.count()).unwrap_or(u32::MAX),
             provider: Arc::clone(provider),

@@ -8,8 +8,8 @@ use barque_model::capacity_provider::validate_strategy;
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
 use barque_model::{
-    Cluster, ClusterCapacity, ClusterName, ContainerInsights, LaunchType, ServiceStatus, Tag, fargate,
-    limits, tag,
+    AccountSettingName, CapacityProvider, Cluster, ClusterCapacity, ClusterName, ContainerInsights,
+    LaunchType, ServiceStatus, Tag, Verbatim, fargate, limits, tag,
 };
 use barque_reconcile::{Reservation, reservation};
 use barque_replica::Consistency;
@@ -32,6 +32,12 @@ pub struct ClusterView {
     pub pending_task_count: u32,
     /// Number of ACTIVE services.
     pub active_service_count: u32,
+    /// Number of DRAINING services.
+    pub draining_service_count: u32,
+    /// The associated capacity providers, except the built-in ones.
+    pub providers: Vec<Arc<CapacityProvider>>,
+    /// The capacity providers that the call disassociated from the cluster, except the built-in ones.
+    pub removed_providers: Vec<Arc<CapacityProvider>>,
     /// The reserved share of its instances' resources.
     pub reservation: Reservation,
     /// The portion of these counts with launch type `FARGATE`.
@@ -49,6 +55,8 @@ pub struct FargateCounts {
     pub pending_tasks: u32,
     /// Number of ACTIVE services.
     pub active_services: u32,
+    /// Number of DRAINING services.
+    pub draining_services: u32,
 }
 
 /// Changes to a cluster's settings. `None` leaves a setting unchanged.
@@ -60,6 +68,8 @@ pub struct ClusterUpdate {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// The capacity providers and default strategy.
     pub capacity: Option<ClusterCapacity>,
+    /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
+    pub verbatim: Verbatim,
 }
 
 impl ClusterUpdate {
@@ -95,7 +105,8 @@ impl Operations {
         self.cluster_view(&name)
     }
 
-    /// Creates a cluster with settings, or returns the existing one unchanged.
+    /// Creates a cluster with settings, or returns the existing one unchanged. `containerInsights` defaults to
+    /// the caller's account setting.
     ///
     /// # Errors
     ///
@@ -105,7 +116,7 @@ impl Operations {
         caller: &Caller,
         name: Option<&str>,
         tags: Vec<Tag>,
-        update: ClusterUpdate,
+        mut update: ClusterUpdate,
     ) -> Result<ClusterView, OperationError> {
         let key = ClusterName::new(name.unwrap_or("default"))?;
         update.validate()?;
@@ -119,6 +130,7 @@ impl Operations {
             Ok(state.cluster(&key).is_some_and(|cluster| cluster.active))
         });
         let exists = exists.await?;
+        update.container_insights = update.container_insights.or_else(|| self.default_insights(caller));
         let created = self.create_cluster(caller, name, tags).await?;
         if exists || update == ClusterUpdate::default() {
             return Ok(created);
@@ -141,10 +153,10 @@ impl Operations {
     ) -> Result<ClusterView, OperationError> {
         let name = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
         update.validate()?;
-        let ClusterUpdate { container_insights, execute_command, capacity } = update;
-        let command = UpdateCluster { name: name.clone(), container_insights, execute_command, capacity };
-        self.propose(caller, Command::UpdateCluster(command)).await?;
-        self.cluster_view(&name)
+        let ClusterUpdate { container_insights, execute_command, capacity, verbatim } = update;
+        let command =
+            UpdateCluster { name: name.clone(), container_insights, execute_command, capacity, verbatim };
+        self.change_cluster(caller, &name, Command::UpdateCluster(command)).await
     }
 
     /// Marks an empty cluster INACTIVE.
@@ -158,8 +170,7 @@ impl Operations {
         cluster: &str,
     ) -> Result<ClusterView, OperationError> {
         let name = self.scope().parse_cluster(Some(cluster))?;
-        self.propose(caller, Command::DeleteCluster(DeleteCluster { name: name.clone() })).await?;
-        self.cluster_view(&name)
+        self.change_cluster(caller, &name, Command::DeleteCluster(DeleteCluster { name: name.clone() })).await
     }
 
     /// Describes clusters by name or ARN. An empty list means `default`.
@@ -180,7 +191,8 @@ impl Operations {
         self.read(consistency, |state| {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in requested {
-                let name = self.scope().parse_cluster(Some(text))?;
+                let parsed = self.scope().parse_cluster(Some(text));
+                let Some(name) = described.name_or_missing(text, parsed)? else { continue };
                 match state.cluster(&name) {
                     Some(cluster) => described.found.push(view(self, state, cluster)),
                     None => described.failures.push(Failure {
@@ -216,12 +228,42 @@ impl Operations {
         .await
     }
 
+    /// Returns the caller's `containerInsights` account setting, unless it is disabled.
+    fn default_insights(&self, caller: &Caller) -> Option<ContainerInsights> {
+        let setting = self.replica().with_state(|state| {
+            self.effective_setting(state, AccountSettingName::ContainerInsights, &caller.principal)
+        });
+        ContainerInsights::parse(&setting).filter(|insights| *insights != ContainerInsights::Disabled)
+    }
+
+    /// Proposes `command`, and returns the cluster with the capacity providers that the command removed.
+    async fn change_cluster(
+        &self,
+        caller: &Caller,
+        name: &ClusterName,
+        command: Command,
+    ) -> Result<ClusterView, OperationError> {
+        let before = self.read(Consistency::Linearizable, |state| {
+            Ok(state.cluster(name).map(|cluster| providers(state, cluster)).unwrap_or_default())
+        });
+        let mut removed_providers = before.await?;
+        self.propose(caller, command).await?;
+        let view = self.cluster_view(name)?;
+        removed_providers.retain(|provider| !view.cluster.has_provider(provider));
+        Ok(ClusterView { removed_providers, ..view })
+    }
+
     fn cluster_view(&self, name: &ClusterName) -> Result<ClusterView, OperationError> {
         self.replica().with_state(|state| {
             let cluster = state.cluster(name).ok_or(Rejection::ClusterNotFound(name.clone()))?;
             Ok(view(self, state, cluster))
         })
     }
+}
+
+fn providers(state: &State, cluster: &Cluster) -> Vec<Arc<CapacityProvider>> {
+    let names = cluster.settings.capacity.providers.iter();
+    names.filter_map(|name| state.capacity_provider(name)).cloned().collect()
 }
 
 fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> ClusterView {
@@ -243,11 +285,15 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         pending += 1;
         fargate_counts.pending_tasks += u32::from(task.launch_type == LaunchType::Fargate);
     }
-    let mut services = 0;
-    let all = state.services_of(&cluster.name);
-    for service in all.filter(|service| service.status == ServiceStatus::Active) {
-        services += 1;
-        fargate_counts.active_services += u32::from(service.launch_type == LaunchType::Fargate);
+    let (mut services, mut draining) = (0, 0);
+    for service in state.services_of(&cluster.name) {
+        let (total, on_fargate) = match service.status {
+            ServiceStatus::Active => (&mut services, &mut fargate_counts.active_services),
+            ServiceStatus::Draining => (&mut draining, &mut fargate_counts.draining_services),
+            ServiceStatus::Inactive => continue,
+        };
+        *total += 1;
+        *on_fargate += u32::from(service.launch_type == LaunchType::Fargate);
     }
     ClusterView {
         cluster: Arc::clone(cluster),
@@ -256,6 +302,9 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         running_task_count: running,
         pending_task_count: pending,
         active_service_count: services,
+        draining_service_count: draining,
+        providers: providers(state, cluster),
+        removed_providers: Vec::new(),
         reservation: reservation(state, &cluster.name),
         fargate: fargate_counts,
     }

@@ -9,11 +9,12 @@ use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, ne
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{ClusterName, DeploymentId, ServiceKey, ServiceName, TaskDefinitionId};
 use barque_model::placement::BinpackField;
+use barque_model::task_definition::NetworkMode;
 use barque_model::{
-    DeploymentConfiguration, DeploymentConfigurationChange, DeploymentController, LaunchType,
-    NetworkConfiguration, PlacementConstraint, PlacementStrategy, SchedulingStrategy, Service,
-    ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition, fargate, limits, rebalancing,
-    tag,
+    DeploymentConfiguration, DeploymentConfigurationChange, DeploymentController, DeploymentStrategy,
+    LaunchType, NetworkConfiguration, PlacementConstraint, PlacementStrategy, SchedulingStrategy, Service,
+    ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition, Verbatim, fargate, limits,
+    rebalancing, tag,
 };
 use barque_reconcile::tally;
 use barque_state::command::{ClientToken, CreateService, DeleteService, ServiceChanges, UpdateService};
@@ -36,6 +37,8 @@ pub struct ServiceView {
     pub deployments: BTreeMap<DeploymentId, (u32, u32)>,
     /// The task sets, for a service with an EXTERNAL deployment controller.
     pub task_sets: Vec<TaskSetView>,
+    /// The network mode of its task definition, if it has one.
+    pub network_mode: Option<NetworkMode>,
 }
 
 /// The input of `CreateService`.
@@ -68,6 +71,8 @@ pub struct ServiceRequest {
     pub settings: ServiceSettingsChange,
     /// The service's tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// The input of `UpdateService`. `None` leaves a value unchanged.
@@ -93,6 +98,8 @@ pub struct ServiceUpdate {
     pub force_new_deployment: bool,
     /// A service revision to restore in full.
     pub revision: Option<DeploymentId>,
+    /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
+    pub verbatim: Verbatim,
 }
 
 /// Filter for listing services.
@@ -134,6 +141,7 @@ impl Operations {
         let defaults =
             DeploymentConfiguration { healthy_after_s, ..DeploymentConfiguration::default_for(strategy) };
         let configuration = request.deployment_configuration.clone().applied_to(defaults);
+        check_steps(&request.deployment_configuration, DeploymentStrategy::Rolling)?;
         configuration.validate(strategy)?;
         check_placement(&request.placement_constraints, &request.placement_strategy)?;
         tag::validate(&request.tags)?;
@@ -170,6 +178,7 @@ impl Operations {
             deployment: DeploymentId::from_entropy(rand::random()),
             created_by: caller.principal.clone(),
             token,
+            verbatim: request.verbatim,
         });
         self.propose(caller, command).await.map_err(|error| self.explain_name_conflict(error))?;
         self.service_by_key(&key)
@@ -230,6 +239,10 @@ impl Operations {
                     check_update(state, service, &update, effective)?;
                 }
                 check_rebalancing(service, &update)?;
+                check_steps(
+                    &update.deployment_configuration,
+                    service.deployment_configuration.rollout.strategy,
+                )?;
                 Ok((service.key.clone(), definition.map(|definition| definition.id.clone())))
             })
             .await?;
@@ -249,6 +262,7 @@ impl Operations {
             settings: update.settings,
             force_new_deployment: update.force_new_deployment,
             revision: update.revision,
+            verbatim: update.verbatim,
         };
         let deployment = DeploymentId::from_entropy(rand::random());
         self.propose(caller, Command::UpdateService(UpdateService { key: key.clone(), changes, deployment }))
@@ -283,7 +297,7 @@ impl Operations {
     ///
     /// # Errors
     ///
-    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed name, an empty list
+    /// Returns `ClusterNotFoundException`, or `InvalidParameterException` for a malformed ARN, an empty list
     /// or more than 10 names.
     pub async fn describe_services(
         &self,
@@ -301,8 +315,9 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in services {
-                let key =
-                    ServiceKey { cluster: cluster.clone(), name: self.scope().parse_service(cluster, text)? };
+                let parsed = self.scope().parse_service(cluster, text);
+                let Some(name) = described.name_or_missing(text, parsed)? else { continue };
+                let key = ServiceKey { cluster: cluster.clone(), name };
                 match state.service(&key) {
                     Some(service) => described.found.push(self.service_view(state, service)),
                     None => described.failures.push(Failure::missing(self.scope().service(&key))),
@@ -387,6 +402,7 @@ impl Operations {
             let counts = tally(state, &service.key, Some(deployment.id));
             (deployment.id, (counts.running, counts.pending))
         });
+        let definition = service.definition.as_ref().and_then(|id| state.task_definition(id));
         ServiceView {
             arn: self.scope().service(&service.key),
             service: Arc::clone(service),
@@ -394,6 +410,7 @@ impl Operations {
             pending_count: total.pending,
             deployments: deployments.collect(),
             task_sets: self.task_sets_of(state, service),
+            network_mode: definition.map(|definition| definition.spec.network_mode),
         }
     }
 }
@@ -436,6 +453,19 @@ fn check_rebalancing(service: &Service, update: &ServiceUpdate) -> Result<(), Op
         update.placement_strategy.as_ref().unwrap_or(&service.placement_strategy),
     );
     obstacle.map_or(Ok(()), |obstacle| Err(OperationError::invalid(obstacle)))
+}
+
+/// Rejects steps that the resulting deployment strategy would ignore.
+fn check_steps(
+    change: &DeploymentConfigurationChange,
+    current: DeploymentStrategy,
+) -> Result<(), OperationError> {
+    if change.rollout.has_mismatched_steps(change.rollout.strategy.unwrap_or(current)) {
+        return Err(OperationError::invalid(
+            "linearConfiguration is only valid with the strategy LINEAR, and canaryConfiguration with CANARY.",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks that the update is consistent with the unchanged settings and the resulting task definition.
@@ -483,10 +513,13 @@ fn initial_external_count(request: &ServiceRequest) -> Result<u32, OperationErro
             "The EXTERNAL deployment controller does not support the DAEMON scheduling strategy.",
         ));
     }
-    if !request.task_definition.is_empty() || matches!(request.capacity, Capacity::Strategy(_)) {
+    if !request.task_definition.is_empty() {
+        return Err(OperationError::invalid("TaskDefinition must be blank."));
+    }
+    if matches!(request.capacity, Capacity::Strategy(_)) {
         return Err(OperationError::invalid(
-            "A service with an EXTERNAL deployment controller has neither a task definition nor a \
-             capacity provider strategy. Specify them on its task sets.",
+            "A service with an EXTERNAL deployment controller has no capacity provider strategy. Specify it \
+             on the service's task sets.",
         ));
     }
     let count = request.desired_count.unwrap_or_default();

@@ -49,6 +49,7 @@ fn not_found(error: OperationError) -> OperationError {
         Some(
             Rejection::InstanceNotFound(_)
             | Rejection::ServiceNotFound(_)
+            | Rejection::DeploymentNotFound(..)
             | Rejection::TaskNotFound(_)
             | Rejection::TaskDefinitionNotFound(_)
             | Rejection::Capacity(CapacityRejection::ProviderNotFound(_)),

@@ -78,7 +78,8 @@ impl Operations {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in tasks {
-                let id = self.scope().parse_task(cluster, text)?;
+                let parsed = self.scope().parse_task(cluster, text);
+                let Some(id) = described.id_or_missing(text, parsed)? else { continue };
                 match state.task(id).filter(|task| task.cluster == *cluster) {
                     Some(task) => described.found.push(self.task_view(state, task)),
                     None => described.failures.push(Failure::missing(self.scope().task(cluster, id))),

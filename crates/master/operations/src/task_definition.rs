@@ -13,6 +13,10 @@ use barque_state::{Command, Output, Rejection};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// ECS's failure reason for a malformed member of `DeleteTaskDefinitions`.
+const INVALID_IDENTIFIER: &str =
+    "The specified task definition identifier is invalid. Specify a valid name or ARN and try again.";
+
 /// Filter for listing task definition revisions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TaskDefinitionFilter {
@@ -84,8 +88,8 @@ impl Operations {
     ///
     /// # Errors
     ///
-    /// Returns `InvalidParameterException` for an empty list or more than 10 revisions, or `ClientException`
-    /// if a revision number is omitted. ACTIVE and unknown revisions are reported as failures, not errors.
+    /// Returns `InvalidParameterException` for an empty list or more than 10 revisions. Malformed identifiers
+    /// and ACTIVE or unknown revisions are reported as failures, not errors.
     pub async fn delete_task_definitions(
         &self,
         caller: &Caller,
@@ -97,9 +101,13 @@ impl Operations {
         if texts.len() > limits::DELETE_TASK_DEFINITIONS_MAX {
             return Err(OperationError::invalid("Task definitions cannot have more than 10 elements."));
         }
-        let ids = texts.iter().map(|text| self.revision(text)).collect::<Result<Vec<_>, _>>()?;
         let mut deleted = Described { found: Vec::new(), failures: Vec::new() };
-        for id in ids {
+        for text in texts {
+            let Ok(id) = self.revision(text) else {
+                let reason = INVALID_IDENTIFIER.to_owned();
+                deleted.failures.push(Failure { arn: text.clone(), reason, detail: String::new() });
+                continue;
+            };
             let arn = self.scope().task_definition(&id);
             let command = Command::DeleteTaskDefinition(DeleteTaskDefinition { id });
             let reason = match self.propose(caller, command).await.and_then(expect_definition) {
@@ -193,9 +201,7 @@ impl Operations {
     fn revision(&self, text: &str) -> Result<TaskDefinitionId, OperationError> {
         match self.scope().parse_task_definition(text)? {
             (family, Some(revision)) => Ok(TaskDefinitionId { family, revision }),
-            (_, None) => {
-                Err(OperationError::client("Task definition should be in the format: family:revision"))
-            }
+            (_, None) => Err(OperationError::client("Revision is missing.")),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, ne
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{
     Deployment, DeploymentController, LaunchType, NetworkConfiguration, Service, Share, StabilityStatus, Tag,
-    TaskSet, Timestamp, fargate, limits, tag,
+    TaskSet, Timestamp, Verbatim, fargate, limits, tag,
 };
 use barque_reconcile::{Tally, stability, tally};
 use barque_replica::wall_clock;
@@ -49,6 +49,8 @@ pub struct TaskSetRequest {
     pub network: Option<NetworkConfiguration>,
     /// The task set's tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 impl Operations {
@@ -104,6 +106,7 @@ impl Operations {
             capacity_provider_strategy: strategy,
             network: request.network.filter(|network| !network.is_unspecified()),
             tags: request.tags,
+            verbatim: request.verbatim,
         };
         let command = CreateTaskSet { key: key.clone(), id, definition, task_set, token };
         self.propose(caller, Command::CreateTaskSet(command)).await?;
@@ -172,7 +175,7 @@ impl Operations {
     /// # Errors
     ///
     /// Returns `ClusterNotFoundException`, `ServiceNotFoundException`, or `InvalidParameterException` for a
-    /// malformed ID.
+    /// malformed ARN.
     pub async fn describe_task_sets(
         &self,
         cluster: Option<&str>,
@@ -189,7 +192,8 @@ impl Operations {
             }
             let mut described = Described { found: Vec::new(), failures: Vec::new() };
             for text in task_sets {
-                let id = self.scope().parse_task_set(&service.key, text)?;
+                let parsed = self.scope().parse_task_set(&service.key, text);
+                let Some(id) = described.name_or_missing(text, parsed)? else { continue };
                 match all.iter().find(|view| view.deployment.id == id) {
                     Some(view) => described.found.push(view.clone()),
                     None => {

@@ -3,7 +3,8 @@
 use barque_control::{ERROR_KEY, INDEX_KEY, MESSAGE_BYTES_MAX};
 use barque_proto::control::v1::*;
 use barque_proto::types::v1::{
-    HealthCheck, PlacementConstraint, PlacementStrategy, PortMapping, SecurityGroupRule, Tag, TaskOverride,
+    HealthCheck, NetworkConfiguration, PlacementConstraint, PlacementStrategy, PortMapping,
+    SecurityGroupRule, Tag, TaskOverride,
 };
 use prost::Message;
 use tonic::{Code, Response, Status};
@@ -365,6 +366,42 @@ async fn security_groups_resolve_by_name() {
     assert_eq!(in_use.message(), "The security group 'web' is in use by a rule of the security group 'db'");
     groups.change_security_group_rules(change(&[], &["web"])).await.unwrap();
     groups.delete_security_group(delete("web")).await.unwrap();
+}
+
+#[tokio::test]
+async fn start_task_and_task_sets_accept_security_group_names() {
+    let world = World::start().await;
+    let request = CreateSecurityGroupRequest { name: "web".into(), description: String::new() };
+    let group =
+        world.security_groups().create_security_group(request).await.unwrap().into_inner().group.unwrap();
+    let mut spec = web();
+    (spec.network_mode, spec.network_mode_given) = ("awsvpc".into(), true);
+    world.definition(spec).await;
+    let network = NetworkConfiguration { security_groups: vec!["web".into()], ..Default::default() };
+
+    let start = StartTaskRequest {
+        task_definition: "web".into(),
+        instances: vec!["machine-1".into()],
+        network_configuration: Some(network.clone()),
+        ..Default::default()
+    };
+    world.tasks().start_task(start).await.unwrap();
+
+    let service = CreateServiceRequest {
+        name: "sets".into(),
+        deployment_controller: "EXTERNAL".into(),
+        ..Default::default()
+    };
+    world.services().create_service(service).await.unwrap();
+    let task_set = CreateTaskSetRequest {
+        service: "sets".into(),
+        task_definition: "web".into(),
+        network_configuration: Some(network),
+        ..Default::default()
+    };
+    let created =
+        task_sets_client::TaskSetsClient::new(world.channel.clone()).create_task_set(task_set).await.unwrap();
+    assert!(format!("{created:?}").contains(&group.id), "{created:?}");
 }
 
 #[tokio::test]

@@ -13,10 +13,16 @@ use serde_json::Value;
 use super::path::Path;
 use crate::schema::{Kind, Schema, ShapeId};
 
-/// The path of a field that is set but not supported by the operation.
+/// A field that is set but not supported by the operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("The field '{0}' is not supported by this server yet. Omit it.")]
-pub(crate) struct UnsupportedField(String);
+pub(crate) enum UnsupportedField {
+    /// No value of the field at this path is supported.
+    #[error("The field '{0}' is not supported by this server yet. Omit it.")]
+    Field(String),
+    /// The field is supported only with the `accepted` values.
+    #[error("The field '{path}' does not support the value {value}. Specify {}.", .accepted.join(" or "))]
+    Value { path: String, value: String, accepted: Vec<String> },
+}
 
 /// Checks the input `document` against the paths in `supported`.
 pub(crate) fn check(
@@ -47,8 +53,13 @@ fn walk(
                     continue;
                 }
                 let path = path.name(name);
-                if below.iter().all(|rest| rest.starts_with('=')) {
-                    return Err(UnsupportedField(path.to_string()));
+                if below.is_empty() {
+                    return Err(UnsupportedField::Field(path.to_string()));
+                }
+                let accepted = below.iter().map(|rest| rest.strip_prefix('=').map(str::to_owned));
+                if let Some(accepted) = accepted.collect() {
+                    let value = value.as_str().map_or_else(|| value.to_string(), |text| format!("'{text}'"));
+                    return Err(UnsupportedField::Value { path: path.to_string(), value, accepted });
                 }
                 walk(schema, member.shape, value, &path, below)?;
             }

@@ -127,6 +127,7 @@ fn cluster_settings() -> impl Strategy<Value = ClusterSettings> {
             container_insights,
             execute_command,
             capacity,
+            verbatim: Verbatim::default(),
         },
     )
 }
@@ -187,7 +188,13 @@ fn capacity_command() -> impl Strategy<Value = Command> {
         }),
         (name(), of(select(ContainerInsights::ALL)), of(execute_command()), of(capacity())).prop_map(
             |(name, container_insights, execute_command, capacity)| {
-                Command::UpdateCluster(UpdateCluster { name, container_insights, execute_command, capacity })
+                Command::UpdateCluster(UpdateCluster {
+                    name,
+                    container_insights,
+                    execute_command,
+                    capacity,
+                    verbatim: Verbatim::default(),
+                })
             }
         ),
         (name(), text(), provider_settings(), tags()).prop_map(|(name, group, settings, tags)| {
@@ -273,6 +280,7 @@ fn instance() -> impl Strategy<Value = ContainerInstance> {
                 version,
                 tags,
                 devices,
+                verbatim: Verbatim::default(),
             }
         })
 }
@@ -310,6 +318,7 @@ fn overrides() -> impl Strategy<Value = TaskOverride> {
             memory_mib,
             task_role_arn,
             execution_role_arn,
+            verbatim: Verbatim::default(),
         },
     )
 }
@@ -798,6 +807,7 @@ fn task_set() -> impl Strategy<Value = TaskSet> {
             capacity_provider_strategy,
             network,
             tags,
+            verbatim: Verbatim::default(),
         },
     )
 }
@@ -850,6 +860,7 @@ fn create_service() -> impl Strategy<Value = CreateService> {
                 deployment,
                 created_by,
                 token,
+                verbatim: Verbatim::default(),
             }
         })
 }
@@ -888,6 +899,7 @@ fn service() -> impl Strategy<Value = Service> {
                     version,
                     created_at,
                     created_by: new.created_by,
+                    verbatim: new.verbatim,
                 }
             },
         )
@@ -950,6 +962,7 @@ fn instance_command() -> impl Strategy<Value = Command> {
                 agent_version: generated.agent_version,
                 runtime_version: generated.runtime_version,
                 devices: generated.devices,
+                verbatim: Verbatim::default(),
             })
         }),
         (name(), instance_id(), select(InstanceStatus::ALL)).prop_map(|(cluster, instance, status)| {
@@ -1010,6 +1023,7 @@ fn changes() -> impl Strategy<Value = ServiceChanges> {
                     network,
                     force_new_deployment: force,
                     revision,
+                    verbatim: Verbatim::default(),
                 }
             },
         )
@@ -1367,6 +1381,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                     feature_level,
                     digest,
                     clusters,
+                    deleted_capacity_providers: capacity_providers.iter().rev().cloned().collect(),
                     capacity_providers,
                     task_definitions,
                     last_revisions,

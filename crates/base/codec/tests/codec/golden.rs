@@ -30,7 +30,7 @@ pub(crate) fn golden_bytes(file: &str, generate: impl FnOnce() -> Vec<u8>) -> Ve
     golden_bytes_at(1, file, generate)
 }
 
-fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
+pub(crate) fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
     let path = golden_dir(level).join(file);
     if std::env::var_os("BARQUE_WRITE_GOLDEN").is_some() && !path.exists() {
         std::fs::write(&path, generate()).unwrap();
@@ -69,14 +69,17 @@ fn entries_match_golden_files() {
 
 #[test]
 fn snapshots_match_golden_files() {
-    for (file, parts) in [("snapshot.bin", samples::parts()), ("snapshot-later.bin", samples::later_parts())]
-    {
+    for (file, parts) in [
+        ("snapshot.bin", samples::parts()),
+        ("snapshot-later.bin", samples::later_parts()),
+        ("snapshot-deleted-provider.bin", samples::deleted_provider_parts()),
+    ] {
         let encoded = || {
             let mut bytes = Vec::new();
             encode_snapshot(&parts, &mut bytes).unwrap();
             bytes
         };
-        let bytes = golden_bytes(file, encoded);
+        let bytes = golden_bytes_at(parts.feature_level, file, encoded);
         assert_eq!(decode_snapshot(&mut bytes.as_slice()).unwrap(), parts);
         assert!(encoded() == bytes, "the encoding of {file} has changed");
     }
@@ -108,6 +111,8 @@ fn every_golden_file_has_sample() {
         .collect();
     let others = ["snapshot.bin", "snapshot-later.bin", "recorded.bin", "recorded.digest"];
     expected.extend(others.map(|name| (1, name.to_owned())));
+    expected.insert((4, "snapshot-verbatim.bin".to_owned()));
+    expected.insert((4, "snapshot-deleted-provider.bin".to_owned()));
     let files = |level| std::fs::read_dir(golden_dir(level)).unwrap().map(move |file| (level, file.unwrap()));
     let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
         .flat_map(files)

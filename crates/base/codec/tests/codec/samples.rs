@@ -109,6 +109,7 @@ fn register_instance() -> RegisterInstance {
         devices: vec![gpu()],
         agent_version: "0.1.0".into(),
         runtime_version: "oci 0.7".into(),
+        verbatim: Verbatim::default(),
     }
 }
 
@@ -136,6 +137,7 @@ fn new_task() -> NewTask {
             memory_mib: Some(512),
             task_role_arn: "arn:aws:iam::000000000000:role/task".into(),
             execution_role_arn: "arn:aws:iam::000000000000:role/execution".into(),
+            verbatim: Verbatim::default(),
         },
         group: "service:front".into(),
         started_by: DEPLOYMENT.to_string(),
@@ -305,6 +307,7 @@ fn create_service() -> CreateService {
         deployment: DEPLOYMENT,
         created_by: "arn:aws:iam::000000000000:user/ann".into(),
         token: Some(token()),
+        verbatim: Verbatim::default(),
     }
 }
 
@@ -316,6 +319,7 @@ fn task_set() -> TaskSet {
         capacity_provider_strategy: capacity_provider_strategy(),
         network: None,
         tags: tags(),
+        verbatim: Verbatim::default(),
     }
 }
 
@@ -359,6 +363,7 @@ fn service_commands() -> Vec<(&'static str, Command)> {
         network: Some(network_configuration()),
         force_new_deployment: true,
         revision: None,
+        verbatim: Verbatim::default(),
     };
     let early_success =
         EarlySuccess { enable: true, healthy_percent: 80, cleanup: RevisionCleanup::Deferred };
@@ -476,6 +481,14 @@ fn caller_commands() -> Vec<(&'static str, Command)> {
                 removed: texts(&["old"]),
             }),
         ),
+        (
+            "change_tags-task_set",
+            Command::ChangeTags(ChangeTags {
+                resource: TaggedResource::TaskSet(key(), DEPLOYMENT),
+                set: tags(),
+                removed: texts(&["old"]),
+            }),
+        ),
         ("set_account_setting", setting(Some("enabled"))),
         (
             "set_network_range",
@@ -555,6 +568,7 @@ fn capacity_commands() -> Vec<(&'static str, Command)> {
                 container_insights: Some(ContainerInsights::Enhanced),
                 execute_command: Some(execute_command()),
                 capacity: Some(capacity()),
+                verbatim: Verbatim::default(),
             }),
         ),
         (
@@ -640,6 +654,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     all.extend(task_set_commands());
     all.extend(lifecycle_steps());
     all.extend(access_commands());
+    all.extend(crate::verbatim::commands(&all));
     all
 }
 
@@ -928,6 +943,7 @@ fn service() -> Service {
         version: 3,
         created_at: Timestamp(1_700_000_000_000),
         created_by: new.created_by,
+        verbatim: Verbatim::default(),
     }
 }
 
@@ -949,6 +965,7 @@ fn instance() -> ContainerInstance {
         registered_at: Timestamp(1_700_000_000_000),
         version: 2,
         tags: tags(),
+        verbatim: Verbatim::default(),
     }
 }
 
@@ -984,6 +1001,15 @@ fn known_provider() -> CapacityProvider {
         tags: tags(),
         fleet: Fleet { size: 3, scaled_at: Timestamp(1_700_000_000_000), leaving: vec![INSTANCE] },
         version: 4,
+    }
+}
+
+/// Returns a state with a deleted capacity provider.
+pub(crate) fn deleted_provider_parts() -> StateParts {
+    StateParts {
+        feature_level: 4,
+        deleted_capacity_providers: vec![Arc::new(known_provider())],
+        ..StateParts::default()
     }
 }
 
@@ -1050,6 +1076,7 @@ pub(crate) fn parts() -> StateParts {
                 container_insights: Some(ContainerInsights::Enabled),
                 execute_command: Some(execute_command()),
                 capacity: capacity(),
+                verbatim: Verbatim::default(),
             },
         })],
         capacity_providers: vec![Arc::new(known_provider())],

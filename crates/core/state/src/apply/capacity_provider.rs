@@ -1,6 +1,7 @@
 //! Capacity providers and their fleets.
 
 use super::change::Change;
+use crate::DELETED_PROVIDERS_LEVEL;
 use crate::command::{CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider};
 use crate::entry::Output;
 use crate::event::Event;
@@ -17,6 +18,9 @@ use barque_model::{
 
 /// How long an idle Fargate machine is kept.
 const FARGATE_WARMUP_S: u32 = 60;
+
+/// Number of deleted providers that remain visible as INACTIVE.
+const DELETED_MAX: usize = 100;
 
 pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) -> Result<Output, Rejection> {
     let name = &command.name;
@@ -36,6 +40,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
         fleet: Fleet::default(),
         version: 1,
     };
+    change.state.deleted_capacity_providers.retain(|deleted| deleted.name != *name);
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
     change.emit(Event::CapacityProviderUpdated(name.clone()));
     Ok(Output::Done)
@@ -54,7 +59,16 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCapacityProvider) 
     if let Some(cluster) = change.state.clusters.values().find(|cluster| cluster.has_provider(provider)) {
         return Err(CapacityRejection::ProviderAssociated(name.clone(), cluster.name.clone()).into());
     }
-    change.state.capacity_providers.remove(name);
+    let removed = change.state.capacity_providers.remove(name);
+    // The internal providers for Fargate machines are not visible to callers.
+    let removed = removed.filter(|provider| provider.machine.is_none());
+    if change.state.feature_level >= DELETED_PROVIDERS_LEVEL {
+        let deleted = &mut change.state.deleted_capacity_providers;
+        deleted.extend(removed);
+        if deleted.len() > DELETED_MAX {
+            deleted.remove(0);
+        }
+    }
     change.emit(Event::CapacityProviderUpdated(name.clone()));
     Ok(Output::Done)
 }

@@ -46,6 +46,13 @@ impl State {
                     self.capacity_providers.get(name).filter(|provider| provider.machine.is_none());
                 Ok(&provider_entry.ok_or_else(|| CapacityRejection::ProviderNotFound(name.clone()))?.tags)
             }
+            TaggedResource::TaskSet(key, id) => {
+                let service =
+                    self.services.get(key).ok_or_else(|| Rejection::ServiceNotFound(key.clone()))?;
+                let deployment = service.deployments.iter().find(|deployment| deployment.id == *id);
+                let task_set = deployment.and_then(|deployment| deployment.task_set.as_ref());
+                Ok(&task_set.ok_or_else(|| Rejection::DeploymentNotFound(key.clone(), *id))?.tags)
+            }
         }
     }
 }
@@ -116,6 +123,15 @@ fn put(state: &mut State, resource: &TaggedResource, tags: Vec<Tag>) {
                 provider.tags = tags;
                 provider.version += 1;
             }
+        }
+        TaggedResource::TaskSet(key, id) => {
+            state.services.change(key, |service| {
+                let deployment = service.deployments.iter_mut().find(|deployment| deployment.id == *id);
+                if let Some(task_set) = deployment.and_then(|deployment| deployment.task_set.as_mut()) {
+                    task_set.tags = tags;
+                }
+                service.version += 1;
+            });
         }
     }
 }

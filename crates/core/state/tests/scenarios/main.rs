@@ -5,6 +5,7 @@
 mod support;
 
 mod account_setting;
+mod capacity_provider;
 mod cluster;
 mod device;
 mod image;

@@ -79,9 +79,7 @@ impl NameResolver<'_> {
                     ..Resource::new(self.scope.capacity_provider(&name))
                 })
             }
-            ResourceType::TaskSet => self.sub_resource(name, |key, name| {
-                Some(self.scope.task_set(key, self.scope.parse_task_set(key, name).ok()?))
-            }),
+            ResourceType::TaskSet => name.and_then(|name| self.task_set(name)),
             ResourceType::ServiceDeployment => {
                 self.sub_resource_by_arn(name, "service-deployment", Scope::service_deployment)
             }
@@ -94,11 +92,9 @@ impl NameResolver<'_> {
             | ResourceType::Instance
             | ResourceType::TaskDefinition
             | ResourceType::Family
-            | ResourceType::Tagged => name.and_then(|name| self.tagged(noun, name)).map(|tagged| Resource {
-                tags: self.state.tags(&tagged).map(<[Tag]>::to_vec).unwrap_or_default(),
-                cluster: tagged.cluster().cloned(),
-                ..Resource::new(self.scope.tagged(&tagged))
-            }),
+            | ResourceType::Tagged => {
+                name.and_then(|name| self.tagged(noun, name)).map(|tagged| self.with_tags(&tagged))
+            }
         };
         resolved.or_else(|| self.wildcard(noun, name)).into_iter().collect()
     }
@@ -153,15 +149,20 @@ impl NameResolver<'_> {
         })
     }
 
-    /// Resolves a sub-resource of the call's service.
-    fn sub_resource(
-        &self,
-        name: Option<&str>,
-        arn: impl FnOnce(&ServiceKey, &str) -> Option<String>,
-    ) -> Option<Resource> {
+    fn with_tags(&self, tagged: &TaggedResource) -> Resource {
+        Resource {
+            tags: self.state.tags(tagged).map(<[Tag]>::to_vec).unwrap_or_default(),
+            cluster: tagged.cluster().cloned(),
+            service: if let TaggedResource::TaskSet(key, _) = tagged { Some(key.clone()) } else { None },
+            ..Resource::new(self.scope.tagged(tagged))
+        }
+    }
+
+    /// Resolves a task set of the call's service.
+    fn task_set(&self, name: &str) -> Option<Resource> {
         let key = self.service.clone()?;
-        let arn = arn(&key, name?)?;
-        Some(Resource { cluster: Some(key.cluster.clone()), service: Some(key), ..Resource::new(arn) })
+        let id = self.scope.parse_task_set(&key, name).ok()?;
+        Some(self.with_tags(&TaggedResource::TaskSet(key, id)))
     }
 
     /// Resolves a sub-resource of the service named in its own ARN.

@@ -93,7 +93,7 @@ async fn revisions_increment_and_remain_describable() {
     assert_rejected(describe("web:0").await, expect!["Client: Invalid revision number. Number: 0"]);
     assert_rejected(
         operations.deregister_task_definition(caller, "web").await,
-        expect!["Client: Task definition should be in the format: family:revision"],
+        expect!["Client: Revision is missing."],
     );
     assert_rejected(
         operations.deregister_task_definition(caller, "web:9").await,

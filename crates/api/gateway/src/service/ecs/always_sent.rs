@@ -2,8 +2,7 @@
 //! service model itself marks almost none as required.
 
 /// Top-level response members that may be absent.
-const OPTIONAL_TOP_LEVEL: [(&str, &str); 2] =
-    [("DescribeTaskDefinitionResponse", "tags"), ("RegisterTaskDefinitionResponse", "tags")];
+const OPTIONAL_TOP_LEVEL: [(&str, &str); 1] = [("RegisterTaskDefinitionResponse", "tags")];
 
 /// The members that each shape always has. Unlisted shapes have none.
 const SHAPES: &[(&str, &[&str])] = &[
@@ -49,6 +48,7 @@ const SHAPES: &[(&str, &[&str])] = &[
             "remainingResources",
             "runningTasksCount",
             "status",
+            "tags",
             "version",
             "versionInfo",
         ],
@@ -96,6 +96,7 @@ const SHAPES: &[(&str, &[&str])] = &[
             "placementConstraints",
             "placementStrategy",
             "propagateTags",
+            "resourceManagementType",
             "runningCount",
             "schedulingStrategy",
             "serviceArn",
@@ -185,6 +186,7 @@ const SHAPES: &[(&str, &[&str])] = &[
             "stabilityStatus",
             "stabilityStatusAt",
             "status",
+            "tags",
             "taskDefinition",
             "taskSetArn",
             "updatedAt",

@@ -5,6 +5,7 @@ pub(super) mod account_setting;
 pub(super) mod attribute;
 pub(super) mod capacity;
 pub(super) mod cluster;
+mod cluster_attachment;
 mod container_definition;
 pub(super) mod container_instance;
 mod network;

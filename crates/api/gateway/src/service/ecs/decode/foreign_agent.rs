@@ -3,8 +3,9 @@
 use barque_model::container_definition::{PortRange, ResourceType};
 use barque_model::device::Device;
 use barque_model::task::NetworkBinding;
-use barque_model::{Attribute, Invalid, Port, Protocol, Resources, TaskStatus, Timestamp};
+use barque_model::{Attribute, Invalid, Port, Protocol, Resources, TaskStatus, Timestamp, attribute};
 use barque_operations::foreign_agent::ContainerChange;
+use serde::Deserialize;
 
 use super::number;
 use crate::service::ecs::shapes;
@@ -62,7 +63,7 @@ pub(in crate::service::ecs) fn bindings(
             container_port: number::port("containerPort", container_port)?,
             host_port: number::port("hostPort", host_port)?,
             port_count: ranges.map_or(1, |(container, _)| container.count()),
-            protocol: if input.protocol.as_deref() == Some("udp") { Protocol::Udp } else { Protocol::Tcp },
+            protocol: super::network::protocol(input.protocol.as_deref()),
         })
     };
     bindings.unwrap_or_default().into_iter().map(binding).collect()
@@ -74,6 +75,7 @@ pub(in crate::service::ecs) fn resources(
 ) -> Result<(Resources, Vec<Port>), Invalid> {
     let (mut total, mut ports) = (Resources::default(), Vec::new());
     for resource in input.unwrap_or_default() {
+        check_value_type(&resource)?;
         let amount = || number::unsigned("integerValue", resource.integer_value.unwrap_or_default());
         match resource.name.as_deref().unwrap_or_default() {
             "CPU" => total.cpu_units = amount()?,
@@ -81,9 +83,9 @@ pub(in crate::service::ecs) fn resources(
             name @ ("PORTS" | "PORTS_UDP") => {
                 let protocol = if name == "PORTS" { Protocol::Tcp } else { Protocol::Udp };
                 for text in resource.string_set_value.unwrap_or_default() {
-                    let number = text
-                        .parse()
-                        .map_err(|_| Invalid::parameter(format!("'{text}' is not a valid port.")))?;
+                    let number = text.parse().map_err(|_| {
+                        Invalid::parameter(format!("'{text}' in totalResources is not a valid port."))
+                    })?;
                     ports.push(Port { protocol, number });
                 }
             }
@@ -93,6 +95,26 @@ pub(in crate::service::ecs) fn resources(
         }
     }
     Ok((total, ports))
+}
+
+/// Rejects a resource whose value is in a member other than the one that its name implies.
+fn check_value_type(resource: &shapes::Resource) -> Result<(), Invalid> {
+    let name = resource.name.as_deref().unwrap_or_default();
+    let (kind, member, has_other_value) = if matches!(name, "CPU" | "MEMORY") {
+        ("INTEGER", "integerValue", resource.string_set_value.as_ref().is_some_and(|set| !set.is_empty()))
+    } else {
+        ("STRINGSET", "stringSetValue", resource.integer_value.is_some_and(|value| value != 0))
+    };
+    if has_other_value
+        || resource.long_value.is_some_and(|value| value != 0)
+        || resource.double_value.is_some_and(|value| value != 0.0)
+        || resource.r#type.as_deref().is_some_and(|given| given != kind)
+    {
+        return Err(Invalid::parameter(format!(
+            "The resource '{name}' in totalResources must have the type {kind} and no value other than {member}."
+        )));
+    }
+    Ok(())
 }
 
 /// Decodes `platformDevices`.
@@ -110,17 +132,40 @@ pub(in crate::service::ecs) fn devices(
     input.unwrap_or_default().into_iter().map(device).collect()
 }
 
-/// Decodes instance attributes.
-pub(in crate::service::ecs) fn attributes(input: Option<Vec<shapes::Attribute>>) -> Vec<Attribute> {
-    let attribute =
+/// Decodes instance attributes, and adds those of the identity document that the request does not set.
+pub(in crate::service::ecs) fn attributes(
+    input: Option<Vec<shapes::Attribute>>,
+    identity: IdentityDocument,
+) -> Vec<Attribute> {
+    let decode =
         |input: shapes::Attribute| Attribute { name: input.name.unwrap_or_default(), value: input.value };
-    input.unwrap_or_default().into_iter().map(attribute).collect()
+    let mut attributes: Vec<Attribute> = input.unwrap_or_default().into_iter().map(decode).collect();
+    for (name, value) in [
+        (attribute::AVAILABILITY_ZONE, identity.availability_zone),
+        (attribute::INSTANCE_TYPE, identity.instance_type),
+        (attribute::AMI_ID, identity.image_id),
+    ] {
+        let is_set = attributes.iter().any(|attribute| attribute.name == name);
+        if !is_set && value.as_ref().is_some_and(|value| !value.is_empty()) {
+            attributes.push(Attribute { name: name.to_owned(), value });
+        }
+    }
+    attributes
 }
 
-/// Extracts the host name (`instanceId`) from an EC2 instance identity document.
-pub(in crate::service::ecs) fn machine_name(document: Option<&str>) -> Result<String, Invalid> {
-    let Some(text) = document.filter(|text| !text.is_empty()) else { return Ok(String::new()) };
-    let document: serde_json::Value = serde_json::from_str(text)
-        .map_err(|_| Invalid::parameter("instanceIdentityDocument is not a JSON document."))?;
-    Ok(document.get("instanceId").and_then(serde_json::Value::as_str).unwrap_or_default().to_owned())
+/// The members of an EC2 instance identity document that ECS uses.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::service::ecs) struct IdentityDocument {
+    pub(in crate::service::ecs) instance_id: Option<String>,
+    availability_zone: Option<String>,
+    instance_type: Option<String>,
+    image_id: Option<String>,
+}
+
+/// Decodes `instanceIdentityDocument`.
+pub(in crate::service::ecs) fn identity(document: Option<&str>) -> Result<IdentityDocument, Invalid> {
+    let Some(text) = document.filter(|text| !text.is_empty()) else { return Ok(IdentityDocument::default()) };
+    serde_json::from_str(text)
+        .map_err(|error| Invalid::parameter(format!("instanceIdentityDocument is malformed: {error}.")))
 }

@@ -23,15 +23,18 @@ pub(in crate::service::ecs) fn capacity_provider(
             ..Default::default()
         };
     }
+    // Changes complete before the call returns. Terraform waits for UPDATE_COMPLETE after an update.
+    let (status, update_status) = match (view.is_deleted, provider.version) {
+        (true, _) => ("INACTIVE", "DELETE_COMPLETE"),
+        (false, ..=1) => ("ACTIVE", "CREATE_COMPLETE"),
+        (false, _) => ("ACTIVE", "UPDATE_COMPLETE"),
+    };
     shapes::CapacityProvider {
         capacity_provider_arn: Some(view.arn.clone()),
         name: Some(provider.name.to_string()),
-        status: Some("ACTIVE".to_owned()),
+        status: Some(status.to_owned()),
         r#type: Some("EC2_AUTOSCALING".to_owned()),
-        // Changes complete before the call returns. Terraform waits for UPDATE_COMPLETE after an update.
-        update_status: Some(
-            if provider.version > 1 { "UPDATE_COMPLETE" } else { "CREATE_COMPLETE" }.to_owned(),
-        ),
+        update_status: Some(update_status.to_owned()),
         auto_scaling_group_provider: Some(shapes::AutoScalingGroupProvider {
             auto_scaling_group_arn: Some(provider.group.clone()),
             managed_scaling: Some(shapes::ManagedScaling {

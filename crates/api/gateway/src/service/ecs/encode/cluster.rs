@@ -5,8 +5,10 @@ use barque_model::{ClusterSettings, ContainerInsights};
 use barque_operations::cluster::ClusterView;
 
 use super::capacity::strategy;
-use super::scalar::{count, tags, text};
+use super::cluster_attachment;
+use super::scalar::{count, pair, tags, text};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 /// The optional members that the caller requested with `include`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,18 +17,19 @@ pub(in crate::service::ecs) struct Include {
     pub(in crate::service::ecs) statistics: bool,
     pub(in crate::service::ecs) settings: bool,
     pub(in crate::service::ecs) configurations: bool,
+    pub(in crate::service::ecs) attachments: bool,
 }
 
 impl Include {
     /// The members included in the response to a mutation.
     pub(in crate::service::ecs) const ALL: Self =
-        Self { tags: true, statistics: false, settings: true, configurations: true };
+        Self { tags: true, statistics: false, settings: true, configurations: true, attachments: true };
 }
 
 pub(in crate::service::ecs) fn cluster(view: &ClusterView, include: Include) -> shapes::Cluster {
     let status = if view.cluster.active { "ACTIVE" } else { "INACTIVE" };
     let config = &view.cluster.settings;
-    shapes::Cluster {
+    let shape = shapes::Cluster {
         cluster_arn: Some(view.arn.clone()),
         cluster_name: Some(view.cluster.name.to_string()),
         status: Some(status.to_owned()),
@@ -40,8 +43,11 @@ pub(in crate::service::ecs) fn cluster(view: &ClusterView, include: Include) -> 
         configuration: config.execute_command.as_ref().filter(|_| include.configurations).map(configuration),
         capacity_providers: Some(config.capacity.providers.iter().map(ToString::to_string).collect()),
         default_capacity_provider_strategy: Some(strategy(&config.capacity.default_strategy)),
+        attachments: include.attachments.then(|| cluster_attachment::attachments(view)),
+        attachments_status: cluster_attachment::status(view).filter(|_| include.attachments),
         ..Default::default()
-    }
+    };
+    if include.configurations { restore(shape, &config.verbatim) } else { shape }
 }
 
 /// Encodes the statistics. Tasks and services of launch type `EXTERNAL` are counted as EC2.
@@ -49,17 +55,15 @@ fn statistics(view: &ClusterView) -> Vec<shapes::KeyValuePair> {
     let fargate = view.fargate;
     let pairs = [
         ("runningEC2TasksCount", view.running_task_count - fargate.running_tasks),
-        ("pendingEC2TasksCount", view.pending_task_count - fargate.pending_tasks),
-        ("activeEC2ServiceCount", view.active_service_count - fargate.active_services),
         ("runningFargateTasksCount", fargate.running_tasks),
+        ("pendingEC2TasksCount", view.pending_task_count - fargate.pending_tasks),
         ("pendingFargateTasksCount", fargate.pending_tasks),
+        ("activeEC2ServiceCount", view.active_service_count - fargate.active_services),
         ("activeFargateServiceCount", fargate.active_services),
+        ("drainingEC2ServiceCount", view.draining_service_count - fargate.draining_services),
+        ("drainingFargateServiceCount", fargate.draining_services),
     ];
-    let pair = |(name, value): (&str, u32)| shapes::KeyValuePair {
-        name: Some(name.to_owned()),
-        value: Some(value.to_string()),
-    };
-    pairs.into_iter().map(pair).collect()
+    pairs.into_iter().map(|(name, value)| pair(name, value.to_string())).collect()
 }
 
 fn settings(settings: &ClusterSettings) -> Vec<shapes::ClusterSetting> {

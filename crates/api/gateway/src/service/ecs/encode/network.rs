@@ -3,6 +3,7 @@
 use barque_model::network::{attachment_id, interface_id};
 use barque_model::{NetworkConfiguration, Task, TaskStatus};
 
+use super::scalar::pair;
 use crate::service::ecs::shapes;
 
 /// Encodes `networkConfiguration`.
@@ -29,10 +30,6 @@ pub(super) fn attachments(task: &Task, region: &str) -> Vec<shapes::Attachment> 
     } else {
         "ATTACHED"
     };
-    let detail = |(name, value): (&str, String)| shapes::KeyValuePair {
-        name: Some(name.to_owned()),
-        value: Some(value),
-    };
     let details = [
         ("subnetId", interface.subnet.to_string()),
         ("networkInterfaceId", interface_id(task.id)),
@@ -44,7 +41,7 @@ pub(super) fn attachments(task: &Task, region: &str) -> Vec<shapes::Attachment> 
         id: Some(attachment_id(task.id)),
         r#type: Some("ElasticNetworkInterface".to_owned()),
         status: Some(status.to_owned()),
-        details: Some(details.map(detail).into()),
+        details: Some(details.map(|(name, value)| pair(name, value)).into()),
     }])
 }
 

@@ -33,6 +33,11 @@ pub(in crate::service::ecs) fn texts(texts: &[String]) -> Option<Vec<String>> {
     (!texts.is_empty()).then(|| texts.to_vec())
 }
 
+/// Encodes a name and its value.
+pub(super) fn pair(name: &str, value: impl Into<String>) -> shapes::KeyValuePair {
+    shapes::KeyValuePair { name: Some(name.to_owned()), value: Some(value.into()) }
+}
+
 /// Encodes tags if the caller requested them.
 pub(in crate::service::ecs) fn tags(tags: &[Tag], is_requested: bool) -> Option<Vec<shapes::Tag>> {
     let tag = |tag: &Tag| shapes::Tag { key: Some(tag.key.clone()), value: Some(tag.value.clone()) };

@@ -1,5 +1,6 @@
 //! Encodes services and their deployments.
 
+use barque_model::task_definition::NetworkMode;
 use barque_model::{
     Deployment, DeploymentConfiguration, DeploymentController, LaunchType, Scope, Service, ServiceEvent,
     fargate,
@@ -12,6 +13,7 @@ use super::task_set::task_set;
 use super::{capacity, network, placement};
 use crate::request_id::uuid;
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 pub(in crate::service::ecs) fn service(
     view: &ServiceView,
@@ -21,7 +23,7 @@ pub(in crate::service::ecs) fn service(
     let service = &view.service;
     let is_external = service.controller == DeploymentController::External;
     let ecs_deployments = service.deployments.iter().filter(|_| !is_external);
-    shapes::Service {
+    let shape = shapes::Service {
         service_arn: Some(view.arn.clone()),
         service_name: Some(service.key.name.to_string()),
         cluster_arn: Some(scope.cluster(&service.key.cluster)),
@@ -33,7 +35,6 @@ pub(in crate::service::ecs) fn service(
         pending_count: count(view.pending_count),
         launch_type: launch_type(service),
         capacity_provider_strategy: Some(capacity::strategy(&service.capacity_provider_strategy)),
-        platform_version: is_fargate(service).then(|| "LATEST".to_owned()),
         platform_family: is_fargate(service).then(|| fargate::PLATFORM_FAMILY.to_owned()),
         task_definition: service.definition.as_ref().map(|definition| scope.task_definition(definition)),
         deployment_configuration: Some(configuration(&service.deployment_configuration)),
@@ -47,6 +48,9 @@ pub(in crate::service::ecs) fn service(
             .then(|| view.task_sets.iter().map(|view| task_set(view, scope, include_tags)).collect()),
         events: Some(service.events.iter().map(|event| self::event(service, event)).collect()),
         created_at: Some(time(service.created_at)),
+        role_arn: (is_external || view.network_mode == Some(NetworkMode::Awsvpc))
+            .then(|| service_linked_role(scope)),
+        resource_management_type: Some("CUSTOMER".to_owned()),
         created_by: text(&service.created_by),
         placement_constraints: Some(placement::constraints(&service.placement_constraints)),
         placement_strategy: Some(placement::strategies(&service.placement_strategy)),
@@ -71,7 +75,17 @@ pub(in crate::service::ecs) fn service(
         ),
         tags: tags(&service.tags, include_tags),
         ..Default::default()
+    };
+    let mut shape = restore(shape, &service.verbatim);
+    if is_fargate(service) {
+        shape.platform_version.get_or_insert_with(|| "LATEST".to_owned());
     }
+    shape
+}
+
+/// Returns the role that ECS assigns to services with network mode `awsvpc` or an EXTERNAL controller.
+fn service_linked_role(scope: &Scope) -> String {
+    format!("arn:aws:iam::{}:role/aws-service-role/ecs.amazonaws.com/AWSServiceRoleForECS", scope.account)
 }
 
 /// Encodes `launchType`, which is omitted if the service has a capacity provider strategy.
@@ -122,7 +136,7 @@ fn deployment_shape(
     deployment: &Deployment,
 ) -> shapes::Deployment {
     let (running, pending) = view.deployments.get(&deployment.id).copied().unwrap_or_default();
-    shapes::Deployment {
+    let shape = shapes::Deployment {
         id: Some(deployment.id.to_string()),
         status: Some(deployment.status.to_string()),
         task_definition: Some(scope.task_definition(&deployment.definition)),
@@ -142,7 +156,8 @@ fn deployment_shape(
         rollout_state: Some(deployment.rollout_state.to_string()),
         rollout_state_reason: text(&deployment.rollout_state_reason),
         ..Default::default()
-    }
+    };
+    restore(shape, &service.verbatim)
 }
 
 /// Encodes a service event. Event IDs are unique only within a service, so the UUID also includes the

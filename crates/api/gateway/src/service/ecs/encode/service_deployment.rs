@@ -8,6 +8,7 @@ use super::scalar::{count, text, time};
 use super::service::configuration;
 use super::{capacity, network, rollout};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 pub(in crate::service::ecs) fn brief(
     view: &ServiceDeploymentView,
@@ -33,7 +34,7 @@ pub(in crate::service::ecs) fn service_deployment(
 ) -> shapes::ServiceDeployment {
     let (key, record) = (&view.service.key, &view.deployment);
     let is_stopped = record.status == ServiceDeploymentStatus::Stopped;
-    shapes::ServiceDeployment {
+    let shape = shapes::ServiceDeployment {
         service_deployment_arn: Some(scope.service_deployment(key, record.id)),
         service_arn: Some(scope.service(key)),
         cluster_arn: Some(scope.cluster(&key.cluster)),
@@ -61,7 +62,8 @@ pub(in crate::service::ecs) fn service_deployment(
             .progress
             .as_ref()
             .map(|progress| progress.pauses.iter().map(rollout::pause).collect()),
-    }
+    };
+    restore(shape, &view.service.verbatim)
 }
 
 fn alarms(record: &ServiceDeployment) -> shapes::ServiceDeploymentAlarms {
@@ -131,7 +133,7 @@ pub(in crate::service::ecs) fn revision(
         service_arn: Some(scope.service(key)),
         cluster_arn: Some(scope.cluster(&key.cluster)),
         task_definition: Some(scope.task_definition(&revision.definition)),
-        launch_type: Some(revision.launch_type.to_string()),
+        launch_type: revision.capacity_provider_strategy.is_empty().then(|| revision.launch_type.to_string()),
         capacity_provider_strategy: Some(capacity::strategy(&revision.capacity_provider_strategy)),
         platform_version: is_fargate.then(|| fargate::PLATFORM_VERSION.to_owned()),
         platform_family: is_fargate.then(|| fargate::PLATFORM_FAMILY.to_owned()),
@@ -140,6 +142,10 @@ pub(in crate::service::ecs) fn revision(
         load_balancers: Some(Vec::new()),
         service_registries: Some(Vec::new()),
         guard_duty_enabled: Some(false),
+        service_connect_configuration: Some(shapes::ServiceConnectConfiguration {
+            enabled: Some(false),
+            ..Default::default()
+        }),
         created_at: Some(time(revision.created_at)),
         ..Default::default()
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use barque_model::container_definition::{PortRange, ResourceType};
 use barque_model::task::{ContainerOverride, NetworkBinding};
+use barque_model::task_definition::TrustedExecution;
 use barque_model::{
     Connectivity, ContainerDefinition, ContainerState, LaunchType, Scope, Task, TaskDefinition,
     TaskDefinitionId, TaskOverride, TaskStatus, Timestamp, attribute, fargate,
@@ -18,6 +19,10 @@ use super::network;
 use super::scalar::{count, tags, text, texts, time, version};
 use crate::request_id::uuid;
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
+
+/// The ephemeral storage of a Fargate task whose definition does not specify any, in GiB.
+const EPHEMERAL_STORAGE_DEFAULT_GIB: u32 = 20;
 
 /// Encodes tasks for `DescribeTasks` and similar responses, adding details from their definitions and
 /// instances.
@@ -66,6 +71,9 @@ impl TaskContext<'_> {
         // Fargate instances are hidden from callers.
         let is_fargate = task.launch_type == LaunchType::Fargate;
         let instance = task.instance.filter(|_| !is_fargate);
+        let spec = self.definition.map(|definition| &definition.spec);
+        let storage_gib = spec.and_then(|spec| spec.ephemeral_storage_gib);
+        let storage_gib = is_fargate.then(|| count(storage_gib.unwrap_or(EPHEMERAL_STORAGE_DEFAULT_GIB)));
         let mut shape = shapes::Task {
             task_arn: Some(view.arn.clone()),
             cluster_arn: Some(scope.cluster(&task.cluster)),
@@ -88,6 +96,12 @@ impl TaskContext<'_> {
             launch_type: Some(task.launch_type.to_string()),
             platform_version: is_fargate.then(|| fargate::PLATFORM_VERSION.to_owned()),
             platform_family: is_fargate.then(|| fargate::PLATFORM_FAMILY.to_owned()),
+            ephemeral_storage: storage_gib.map(|size_in_gi_b| shapes::EphemeralStorage { size_in_gi_b }),
+            fargate_ephemeral_storage: storage_gib
+                .map(|size_in_gi_b| shapes::TaskEphemeralStorage { size_in_gi_b, kms_key_id: None }),
+            trusted_execution_summary: spec
+                .and_then(|spec| spec.trusted_execution.as_ref())
+                .map(trusted_execution),
             overrides: Some(overrides(task)),
             started_by: text(&task.started_by),
             stop_code: task.stop_code.map(|code| code.to_string()),
@@ -97,7 +111,7 @@ impl TaskContext<'_> {
             ..Default::default()
         };
         set_times(&mut shape, task);
-        shape
+        restore(shape, &task.overrides.verbatim)
     }
 
     fn container(&self, view: &TaskView, index: usize, container: &ContainerState) -> shapes::Container {
@@ -125,21 +139,34 @@ impl TaskContext<'_> {
             network_bindings: Some(container.network_bindings.iter().map(binding).collect()),
             network_interfaces: Some(network::interfaces(task)),
             health_status: Some(container.health.to_string()),
-            gpu_ids: gpu_ids(task, &container.name),
+            gpu_ids: device_ids(task, &container.name, ResourceType::Gpu),
+            neuron_device_ids: device_ids(task, &container.name, ResourceType::NeuronDevice),
+            gpu_sharing_strategy: definition.and_then(|definition| {
+                definition
+                    .resource_requirements
+                    .iter()
+                    .find_map(|required| requirement(required).sharing_strategy)
+            }),
             cpu: Some(amount(|c| c.cpu_units, |c| Some(c.cpu_units)).unwrap_or_else(|| "0".to_owned())),
             memory: amount(|c| c.memory_mib, |c| c.memory_mib),
             memory_reservation: amount(|c| c.memory_reservation_mib, |c| c.memory_reservation_mib),
             managed_agents: task.enable_execute_command.then(|| vec![exec_agent(task, container)]),
-            ..Default::default()
         }
     }
 }
 
-/// Returns the GPUs assigned to a container, or `None` if it has none.
-fn gpu_ids(task: &Task, container: &str) -> Option<Vec<String>> {
+fn trusted_execution(config: &TrustedExecution) -> shapes::TrustedExecutionSummary {
+    shapes::TrustedExecutionSummary {
+        isolation_mode: Some(config.isolation_mode.to_string()),
+        attestation_policy_status: None,
+    }
+}
+
+/// Returns the devices of one kind that are assigned to a container, or `None` if it has none.
+fn device_ids(task: &Task, container: &str, kind: ResourceType) -> Option<Vec<String>> {
     let shares = task.devices.iter().filter(|share| share.container == container);
-    let gpus = shares.filter(|share| share.device.kind == ResourceType::Gpu);
-    let ids: Vec<String> = gpus.map(|share| share.device.id.clone()).collect();
+    let shares = shares.filter(|share| share.device.kind == kind);
+    let ids: Vec<String> = shares.map(|share| share.device.id.clone()).collect();
     (!ids.is_empty()).then_some(ids)
 }
 
@@ -171,7 +198,7 @@ fn exec_agent(task: &Task, container: &ContainerState) -> shapes::ManagedAgent {
         name: Some("ExecuteCommandAgent".to_owned()),
         last_status: Some(status.to_owned()),
         last_started_at: task.times.started_at.map(time),
-        reason: None,
+        reason: (status == "STOPPED").then(|| "Received Container Stopped event".to_owned()),
     }
 }
 
@@ -214,18 +241,27 @@ fn binding(binding: &NetworkBinding) -> shapes::NetworkBinding {
     }
 }
 
-/// Encodes a task's overrides. Like ECS, lists every container, whether overridden or not.
+/// Encodes a task's overrides. Like ECS, lists every container. The overridden ones come first, in the
+/// order of the request.
 fn overrides(task: &Task) -> shapes::TaskOverride {
-    let TaskOverride { containers: overridden, cpu_units, memory_mib, task_role_arn, execution_role_arn } =
-        &task.overrides;
-    let find_override = |name: &str| overridden.iter().find(|overridden| overridden.name == name);
-    let container = |container: &ContainerState| {
-        let unchanged =
-            || shapes::ContainerOverride { name: Some(container.name.clone()), ..Default::default() };
-        find_override(&container.name).map_or_else(unchanged, container_override)
-    };
+    let TaskOverride {
+        containers: overridden,
+        cpu_units,
+        memory_mib,
+        task_role_arn,
+        execution_role_arn,
+        verbatim: _,
+    } = &task.overrides;
+    let unchanged = task
+        .containers
+        .iter()
+        .filter(|container| task.overrides.for_container(&container.name).is_none())
+        .map(|container| shapes::ContainerOverride {
+            name: Some(container.name.clone()),
+            ..Default::default()
+        });
     shapes::TaskOverride {
-        container_overrides: Some(task.containers.iter().map(container).collect()),
+        container_overrides: Some(overridden.iter().map(container_override).chain(unchanged).collect()),
         inference_accelerator_overrides: Some(Vec::new()),
         cpu: cpu_units.map(|units| units.to_string()),
         memory: memory_mib.map(|mib| mib.to_string()),

@@ -7,6 +7,7 @@ use super::rollout::percent;
 use super::scalar::{count, tags, text, time};
 use super::{capacity, network};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 pub(in crate::service::ecs) fn task_set(
     view: &TaskSetView,
@@ -18,7 +19,7 @@ pub(in crate::service::ecs) fn task_set(
     let strategy = spec.as_ref().map(|spec| capacity::strategy(&spec.capacity_provider_strategy));
     let is_fargate = spec.as_ref().is_some_and(|spec| spec.launch_type == LaunchType::Fargate);
     let has_strategy = strategy.as_ref().is_some_and(|items| !items.is_empty());
-    shapes::TaskSet {
+    let shape = shapes::TaskSet {
         id: Some(deployment.id.to_string()),
         task_set_arn: Some(view.arn.clone()),
         service_arn: Some(scope.service(&view.key)),
@@ -41,8 +42,12 @@ pub(in crate::service::ecs) fn task_set(
         scale: spec.as_ref().map(|spec| scale(spec.scale)),
         stability_status: Some(view.stability.to_string()),
         stability_status_at: Some(time(view.read_at)),
-        tags: spec.and_then(|spec| tags(&spec.tags, include_tags)),
+        tags: Some(spec.and_then(|spec| tags(&spec.tags, include_tags)).unwrap_or_default()),
         ..Default::default()
+    };
+    match &deployment.task_set {
+        Some(spec) => restore(shape, &spec.verbatim),
+        None => shape,
     }
 }
 

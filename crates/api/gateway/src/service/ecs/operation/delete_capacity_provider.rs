@@ -5,9 +5,7 @@ use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
 use crate::service::ecs::encode::capacity::capacity_provider;
-use crate::service::ecs::shapes::{
-    CapacityProvider, DeleteCapacityProviderRequest, DeleteCapacityProviderResponse,
-};
+use crate::service::ecs::shapes::{DeleteCapacityProviderRequest, DeleteCapacityProviderResponse};
 
 operation!("DeleteCapacityProvider", ["capacityProvider"]);
 
@@ -18,10 +16,5 @@ async fn run(
 ) -> Result<DeleteCapacityProviderResponse, ApiError> {
     let name = input.capacity_provider.unwrap_or_default();
     let view = ecs.operations.delete_capacity_provider(&principal(caller), &name).await?;
-    let deleted = CapacityProvider {
-        status: Some("INACTIVE".to_owned()),
-        update_status: Some("DELETE_COMPLETE".to_owned()),
-        ..capacity_provider(&view, true)
-    };
-    Ok(DeleteCapacityProviderResponse { capacity_provider: Some(deleted) })
+    Ok(DeleteCapacityProviderResponse { capacity_provider: Some(capacity_provider(&view, true)) })
 }

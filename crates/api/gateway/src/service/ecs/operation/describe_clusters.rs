@@ -26,6 +26,7 @@ async fn run(
         statistics: is_included("STATISTICS"),
         settings: is_included("SETTINGS"),
         configurations: is_included("CONFIGURATIONS"),
+        attachments: is_included("ATTACHMENTS"),
     };
     Ok(DescribeClustersResponse {
         clusters: Some(described.found.iter().map(|view| cluster(view, include)).collect()),

@@ -25,13 +25,15 @@ async fn run(
     let described = ecs.operations.describe_instances(cluster, &ids, Consistency::Linearizable).await?;
     let tags = includes(input.include.as_ref(), "TAGS");
     let with_health = includes(input.include.as_ref(), "CONTAINER_INSTANCE_HEALTH");
+    let replica = ecs.operations.replica();
     Ok(DescribeContainerInstancesResponse {
         container_instances: Some(
             described
                 .found
                 .iter()
                 .map(|view| ContainerInstance {
-                    health_status: with_health.then(|| health(&view.instance)),
+                    health_status: with_health
+                        .then(|| replica.with_state(|state| health(&view.instance, state.now()))),
                     ..container_instance(view, tags)
                 })
                 .collect(),

@@ -22,6 +22,6 @@ async fn run(
     let definition = ecs.operations.describe_task_definition(&name, Consistency::Linearizable).await?;
     Ok(DescribeTaskDefinitionResponse {
         task_definition: Some(task_definition(&definition, ecs.scope())),
-        tags: tags(&definition.spec.tags, includes(input.include.as_ref(), "TAGS")),
+        tags: Some(tags(&definition.spec.tags, includes(input.include.as_ref(), "TAGS")).unwrap_or_default()),
     })
 }

@@ -1,6 +1,6 @@
 //! ListContainerInstances.
 
-use barque_model::{InstanceStatus, Invalid};
+use barque_model::InstanceStatus;
 use barque_operations::Consistency;
 use barque_operations::instance::InstanceFilter;
 
@@ -18,16 +18,18 @@ async fn run(
     input: ListContainerInstancesRequest,
     _caller: Caller,
 ) -> Result<ListContainerInstancesResponse, ApiError> {
-    let status = match input.status.as_deref() {
-        None => None,
-        Some(name) => Some(InstanceStatus::parse(name).ok_or_else(|| {
-            Invalid::parameter(format!("The container instance status {name} is not supported."))
-        })?),
-    };
+    let status = input.status.as_deref().and_then(InstanceStatus::parse);
     let filter = InstanceFilter { filter: input.filter, status, excludes_fargate: true };
     let page = page(input.max_results, input.next_token, 100)?;
     let cluster = input.cluster.as_deref();
     let paged = ecs.operations.list_instances(cluster, &filter, &page, Consistency::Linearizable).await?;
+    // Registration and deregistration are atomic, so no instance has one of ECS's transitional statuses.
+    if input.status.is_some() && status.is_none() {
+        return Ok(ListContainerInstancesResponse {
+            container_instance_arns: Some(Vec::new()),
+            next_token: None,
+        });
+    }
     Ok(ListContainerInstancesResponse {
         container_instance_arns: Some(paged.items.into_iter().map(|view| view.arn).collect()),
         next_token: paged.next,

@@ -14,15 +14,7 @@ use crate::service::ecs::shapes::{ListServicesRequest, ListServicesResponse};
 
 operation!(
     "ListServices",
-    [
-        "cluster",
-        "launchType",
-        "schedulingStrategy",
-        "maxResults",
-        "nextToken",
-        // No service has ECS-managed resources.
-        "resourceManagementType=CUSTOMER",
-    ]
+    ["cluster", "launchType", "schedulingStrategy", "maxResults", "nextToken", "resourceManagementType",]
 );
 
 /// Default page size, which is smaller than that of most ECS lists.
@@ -39,11 +31,13 @@ async fn run(
         launch_type: launch_type.unwrap_or_default(),
         scheduling_strategy: input.scheduling_strategy.as_deref().and_then(SchedulingStrategy::parse),
     };
-    // An unsupported launch type matches nothing, but the rest of the request is still validated.
-    let page = if launch_type.is_none() { Page { limit: 1, ..page } } else { page };
+    // No service has an unsupported launch type or ECS-managed resources, but the rest of the request is still
+    // validated.
+    let matches_nothing = launch_type.is_none() || input.resource_management_type.as_deref() == Some("ECS");
+    let page = if matches_nothing { Page { limit: 1, ..page } } else { page };
     let cluster = input.cluster.as_deref();
     let paged = ecs.operations.list_services(cluster, filter, &page, Consistency::Linearizable).await?;
-    if launch_type.is_none() {
+    if matches_nothing {
         return Ok(ListServicesResponse { service_arns: Some(Vec::new()), next_token: None });
     }
     Ok(ListServicesResponse {

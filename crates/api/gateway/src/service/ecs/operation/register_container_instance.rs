@@ -1,5 +1,5 @@
 //! RegisterContainerInstance. The request signature authenticates the caller; the identity document supplies
-//! only the host name.
+//! the host name, availability zone, instance type and image ID.
 
 use barque_operations::foreign_agent::Machine;
 
@@ -7,10 +7,11 @@ use super::{operation, principal};
 use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
-use crate::service::ecs::decode::foreign_agent::{attributes, devices, machine_name, resources};
+use crate::service::ecs::decode::foreign_agent::{attributes, devices, identity, resources};
 use crate::service::ecs::decode::tag::tags;
 use crate::service::ecs::encode::container_instance::container_instance;
 use crate::service::ecs::shapes::{RegisterContainerInstanceRequest, RegisterContainerInstanceResponse};
+use crate::service::ecs::verbatim::capture;
 
 operation!(
     "RegisterContainerInstance",
@@ -33,18 +34,21 @@ async fn run(
     input: RegisterContainerInstanceRequest,
     caller: Caller,
 ) -> Result<RegisterContainerInstanceResponse, ApiError> {
+    let verbatim = capture(&input);
     let (registered, reserved_ports) = resources(input.total_resources)?;
     let versions = input.version_info.unwrap_or_default();
+    let identity = identity(input.instance_identity_document.as_deref())?;
     let machine = Machine {
         instance: input.container_instance_arn,
-        name: machine_name(input.instance_identity_document.as_deref())?,
+        name: identity.instance_id.clone().unwrap_or_default(),
         registered,
         reserved_ports,
         devices: devices(input.platform_devices)?,
-        attributes: attributes(input.attributes),
+        attributes: attributes(input.attributes, identity),
         agent_version: versions.agent_version.unwrap_or_default(),
         runtime_version: versions.docker_version.unwrap_or_default(),
         tags: tags(input.tags),
+        verbatim,
     };
     let cluster = input.cluster.as_deref();
     let view = ecs.operations.register_machine(&principal(caller), cluster, machine).await?;

@@ -21,6 +21,7 @@ async fn clusters_are_created_listed_described_and_deleted() {
         master.ok("CreateCluster", json!({"clusterName": "b", "tags": [{"key": "k", "value": "v"}]})).await;
     expect![[r#"
         activeServicesCount: 0
+        attachments: []
         capacityProviders: []
         clusterArn: "arn:aws:ecs:us-east-1:123456789012:cluster/b"
         clusterName: "b"
@@ -44,7 +45,7 @@ async fn clusters_are_created_listed_described_and_deleted() {
     let described =
         master.ok("DescribeClusters", json!({"clusters": ["b", "nope"], "include": ["STATISTICS"]})).await;
     assert_eq!(described["clusters"][0]["tags"], json!([]));
-    assert_eq!(described["clusters"][0]["statistics"].as_array().unwrap().len(), 6);
+    assert_eq!(described["clusters"][0]["statistics"].as_array().unwrap().len(), 8);
     let missing = json!([{"arn": "arn:aws:ecs:us-east-1:123456789012:cluster/nope", "reason": "MISSING"}]);
     assert_eq!(described["failures"], missing);
 
@@ -80,7 +81,7 @@ async fn task_definitions_get_revisions() {
     );
     expect!["ClientException: Unable to describe task definition."]
         .assert_eq(&master.rejected("DescribeTaskDefinition", json!({"taskDefinition": "nope"})).await);
-    expect!["ClientException: Task definition should be in the format: family:revision"]
+    expect!["ClientException: Revision is missing."]
         .assert_eq(&master.rejected("DeregisterTaskDefinition", json!({"taskDefinition": "web"})).await);
 }
 
@@ -359,6 +360,7 @@ async fn instances_are_listed_and_described() {
         remainingResources: [{"doubleValue":0.0,"integerValue":2048,"longValue":0,"name":"CPU","type":"INTEGER"},{"doubleValue":0.0,"integerValue":1024,"longValue":0,"name":"MEMORY","type":"INTEGER"},{"doubleValue":0.0,"integerValue":0,"longValue":0,"name":"PORTS","stringSetValue":[],"type":"STRINGSET"},{"doubleValue":0.0,"integerValue":0,"longValue":0,"name":"PORTS_UDP","stringSetValue":[],"type":"STRINGSET"}]
         runningTasksCount: 0
         status: "ACTIVE"
+        tags: []
         version: 1
         versionInfo: {"agentVersion":"1.0.0","dockerVersion":"test"}
     "#]].assert_eq(&lines(&instance));
@@ -373,8 +375,11 @@ async fn full_disk_impairs_instance_and_blocks_placement() {
         let input = json!({"containerInstances": arns, "include": ["CONTAINER_INSTANCE_HEALTH"]});
         let described = master.ok("DescribeContainerInstances", input).await;
         let mut health = described["containerInstances"][0]["healthStatus"].clone();
-        // The value comes from the wall clock.
+        // The values come from the wall clock.
         assert!(health["details"][0]["lastStatusChange"].take().is_f64());
+        for check in health["details"].as_array_mut().unwrap() {
+            assert!(check.as_object_mut().unwrap().remove("lastUpdated").unwrap().is_f64());
+        }
         lines(&health)
     };
     expect![[r#"

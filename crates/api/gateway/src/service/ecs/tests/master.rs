@@ -6,7 +6,9 @@ use std::time::SystemTime;
 
 use barque_consensus::{ConsensusConfig, Node};
 use barque_identity::Sealer;
-use barque_model::{Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Scope, TaskStatus};
+use barque_model::{
+    Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Scope, TaskStatus, Verbatim,
+};
 use barque_operations::Operations;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
 use barque_state::Command;
@@ -98,6 +100,7 @@ impl Master {
             devices: Vec::new(),
             agent_version: "1.0.0".to_owned(),
             runtime_version: "test".to_owned(),
+            verbatim: Verbatim::default(),
         }))
         .await;
     }
@@ -129,6 +132,16 @@ impl Master {
 
     /// Reports a task status, as the task's agent would.
     pub(super) async fn report(&self, task: barque_model::TaskId, status: TaskStatus) {
+        self.report_with_digest(task, status, "").await;
+    }
+
+    /// Reports a task status, and the digest of the image that the agent pulled from a registry, if any.
+    pub(super) async fn report_with_digest(
+        &self,
+        task: barque_model::TaskId,
+        status: TaskStatus,
+        digest: &str,
+    ) {
         use barque_model::ContainerReport;
         use barque_model::TaskReport;
         use barque_state::command::ReportTasks;
@@ -136,8 +149,8 @@ impl Master {
         let containers = current.containers.iter().map(|container| ContainerReport {
             name: container.name.clone(),
             runtime_id: format!("runtime-{}", container.name),
-            image_digest: String::new(),
-            is_from_registry: false,
+            image_digest: digest.to_owned(),
+            is_from_registry: !digest.is_empty(),
             last_status: status,
             exit_code: (status == TaskStatus::Stopped).then_some(0),
             reason: String::new(),

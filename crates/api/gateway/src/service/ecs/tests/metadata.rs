@@ -122,7 +122,6 @@ async fn account_settings_have_defaults_and_per_principal_values() {
         expect!["InvalidParameterException: You can no longer disable Long Arn settings"],
     )
     .await;
-    check("PutAccountSetting", json!({"name": "containerInsights", "value": "enabled"}), expect!["InvalidParameterException: Account setting containerInsights cannot be 'enabled'. This server collects no metrics."]).await;
     check("PutAccountSetting", json!({"name": "awsvpcTrunking", "value": "perhaps"}), expect!["InvalidParameterException: Account setting awsvpcTrunking cannot be 'perhaps'. It has no such value."]).await;
     check(
         "ListAccountSettings",

@@ -1,0 +1,32 @@
+//! Scenarios for deleted capacity providers.
+
+use barque_model::CapacityProviderName;
+use barque_model::capacity_provider::ProviderSettings;
+use barque_state::builder::Builder;
+use barque_state::command::{CreateCapacityProvider, DeleteCapacityProvider};
+use barque_state::{Command, DELETED_PROVIDERS_LEVEL, State};
+
+fn create_and_delete(world: &mut Builder, number: u32) -> CapacityProviderName {
+    let name = CapacityProviderName::new(&format!("spare-{number}")).unwrap();
+    world.accept(Command::CreateCapacityProvider(CreateCapacityProvider {
+        name: name.clone(),
+        group: "workers".into(),
+        settings: ProviderSettings::default(),
+        tags: Vec::new(),
+    }));
+    world.accept(Command::DeleteCapacityProvider(DeleteCapacityProvider { name: name.clone() }));
+    name
+}
+
+#[test]
+fn deleted_providers_are_retained_from_level_4_up_to_a_limit() {
+    let mut world = Builder::new("default");
+    let before_upgrade = create_and_delete(&mut world, 0);
+    assert!(world.state().deleted_capacity_provider(&before_upgrade).is_none());
+
+    world.accept(Command::RaiseFeatureLevel(DELETED_PROVIDERS_LEVEL));
+    let names: Vec<_> = (1..=101).map(|number| create_and_delete(&mut world, number)).collect();
+    let restored = State::from_parts(world.state().to_parts());
+    let retained = names.iter().filter(|name| restored.deleted_capacity_provider(name).is_some());
+    assert!(retained.eq(&names[1..]));
+}
