@@ -1,9 +1,11 @@
 //! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
-//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python` and `programs`.
+//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs` and
+//! `terraform`.
 
 use crate::options::{Runtime, UNPRIVILEGED_ID};
 use crate::report;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 /// Checks the `oci` runtime's prerequisite: root, or unprivileged user namespaces.
@@ -65,6 +67,15 @@ fn imports(modules: &str) -> bool {
     let mut command = Command::new(crate::python::program());
     command.args(["-c", &format!("import {modules}")]).stdout(Stdio::null()).stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
+}
+
+/// Returns `BARQUE_TEST_TERRAFORM`, a directory with `bin/terraform` and the AWS provider in `plugins/`.
+#[must_use]
+pub fn terraform() -> Option<PathBuf> {
+    let prefix = std::env::var_os("BARQUE_TEST_TERRAFORM").map(PathBuf::from);
+    let is_installed = || prefix.as_ref().is_some_and(|prefix| prefix.join("bin/terraform").exists());
+    let is_available = require("terraform", "no Terraform (set BARQUE_TEST_TERRAFORM)", is_installed);
+    prefix.filter(|_| is_available)
 }
 
 /// Checks that the given programs are installed.

@@ -38,6 +38,7 @@ mod scale_out;
 mod scenarios;
 mod stories;
 mod surroundings;
+mod terraform;
 mod tls;
 mod tutorial;
 mod upgrade;

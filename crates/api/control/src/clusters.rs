@@ -1,4 +1,4 @@
-use barque_model::ContainerInsights;
+use barque_model::{ContainerInsights, Verbatim};
 use barque_operations::cluster::ClusterUpdate;
 use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::clusters_server::Clusters;
@@ -44,6 +44,7 @@ impl Clusters for Api {
                 )?,
                 execute_command: value(execute_command)?,
                 capacity: value(capacity)?,
+                verbatim: Verbatim::default(),
             };
             let updated = self.operations.update_cluster(self.caller(), non_empty(&cluster), update);
             Ok(UpdateClusterResponse { cluster: Some(view::cluster(&updated.await.map_err(status)?)) })

@@ -1,4 +1,4 @@
-use barque_model::{DeploymentController, LaunchType, SchedulingStrategy};
+use barque_model::{DeploymentController, LaunchType, SchedulingStrategy, Verbatim};
 use barque_operations::service::{ServiceFilter, ServiceRequest, ServiceUpdate};
 use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::services_server::Services;
@@ -51,6 +51,7 @@ impl Services for Api {
                 placement_strategy: value(request.placement_strategy.map(|list| list.items))?,
                 force_new_deployment: request.force_new_deployment,
                 revision: None,
+                verbatim: Verbatim::default(),
             };
             let (caller, cluster) = (self.caller(), non_empty(&request.cluster));
             let updated = self.operations.update_service(caller, cluster, &request.service, changes);
@@ -170,5 +171,6 @@ fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
         network: network(request.network_configuration)?,
         settings: value(request.settings.unwrap_or_default())?,
         tags: tags(request.tags)?,
+        verbatim: Verbatim::default(),
     })
 }

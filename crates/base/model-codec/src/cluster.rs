@@ -1,6 +1,6 @@
 use barque_model::cluster::{ExecuteCommandConfiguration, ExecuteCommandLog};
 use barque_model::status::ExecuteCommandLogging;
-use barque_model::{Cluster, ClusterCapacity, ClusterSettings, ContainerInsights, Timestamp};
+use barque_model::{Cluster, ClusterCapacity, ClusterSettings, ContainerInsights, Timestamp, Verbatim};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto, parse_enum, required};
@@ -44,6 +44,7 @@ impl ToProto for ClusterSettings {
             container_insights: insights_to_proto(self.container_insights),
             execute_command: self.execute_command.to_proto(),
             capacity: Some(self.capacity.to_proto()),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -56,6 +57,7 @@ impl FromProto for ClusterSettings {
             container_insights: insights_from_proto(&proto.container_insights)?,
             execute_command: Option::from_proto(proto.execute_command)?,
             capacity: required(proto.capacity, "capacity")?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

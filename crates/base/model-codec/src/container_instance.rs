@@ -1,4 +1,4 @@
-use barque_model::{ContainerInstance, InstanceStatus, Timestamp};
+use barque_model::{ContainerInstance, InstanceStatus, Timestamp, Verbatim};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto, parse_enum, required};
@@ -25,6 +25,7 @@ impl ToProto for ContainerInstance {
             version: self.version,
             tags: self.tags.to_proto(),
             devices: self.devices.to_proto(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -49,6 +50,7 @@ impl FromProto for ContainerInstance {
             version: proto.version,
             tags: Vec::from_proto(proto.tags)?,
             devices: Vec::from_proto(proto.devices)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

@@ -1,7 +1,7 @@
 use barque_model::{
     Deployment, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentController, DeploymentId,
     DeploymentStatus, LaunchType, RolloutChange, RolloutState, SchedulingStrategy, Service, ServiceEvent,
-    ServiceStatus, Timestamp,
+    ServiceStatus, Timestamp, Verbatim,
 };
 use barque_proto::types::v1 as wire;
 
@@ -38,6 +38,7 @@ impl ToProto for Service {
             history: self.history.to_proto(),
             controller: self.controller.as_str().to_owned(),
             network: self.network.to_proto(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -72,6 +73,7 @@ impl FromProto for Service {
             revisions: Vec::from_proto(proto.revisions)?,
             history: Vec::from_proto(proto.history)?,
             network: Option::from_proto(proto.network)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

@@ -1,7 +1,7 @@
 use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::{
     ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementRules, StopCode, Task,
-    TaskOverride, TaskStatus, Timestamp,
+    TaskOverride, TaskStatus, Timestamp, Verbatim,
 };
 use barque_proto::types::v1 as wire;
 
@@ -190,6 +190,7 @@ impl ToProto for TaskOverride {
             memory_mib: self.memory_mib,
             task_role_arn: self.task_role_arn.clone(),
             execution_role_arn: self.execution_role_arn.clone(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -204,6 +205,7 @@ impl FromProto for TaskOverride {
             memory_mib: proto.memory_mib,
             task_role_arn: proto.task_role_arn,
             execution_role_arn: proto.execution_role_arn,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

@@ -2,7 +2,7 @@ use barque_model::task_definition::{
     CpuArchitecture, IpcMode, IsolationMode, NetworkMode, OperatingSystemFamily, PidMode, ProxyConfiguration,
     RuntimePlatform, TaskDefinitionSpec, TrustedExecution,
 };
-use barque_model::{TaskDefinition, TaskDefinitionStatus, Timestamp};
+use barque_model::{TaskDefinition, TaskDefinitionStatus, Timestamp, Verbatim};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{
@@ -36,6 +36,7 @@ impl ToProto for TaskDefinitionSpec {
             runtime_platform: self.runtime_platform.to_proto(),
             trusted_execution: self.trusted_execution.to_proto(),
             enable_fault_injection: self.enable_fault_injection,
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -64,6 +65,7 @@ impl FromProto for TaskDefinitionSpec {
             trusted_execution: Option::from_proto(proto.trusted_execution)?,
             enable_fault_injection: proto.enable_fault_injection,
             tags: Vec::from_proto(proto.tags)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

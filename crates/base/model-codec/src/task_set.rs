@@ -1,4 +1,4 @@
-use barque_model::{LaunchType, Share, TaskSet};
+use barque_model::{LaunchType, Share, TaskSet, Verbatim};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto, parse_enum};
@@ -8,7 +8,8 @@ impl ToProto for TaskSet {
     type Proto = wire::TaskSet;
 
     fn to_proto(&self) -> wire::TaskSet {
-        let Self { external_id, scale, launch_type, capacity_provider_strategy, network, tags } = self;
+        let Self { external_id, scale, launch_type, capacity_provider_strategy, network, tags, verbatim } =
+            self;
         wire::TaskSet {
             external_id: external_id.clone(),
             scale_thousandths: scale.thousandths(),
@@ -16,6 +17,7 @@ impl ToProto for TaskSet {
             capacity_provider_strategy: capacity_provider_strategy.to_proto(),
             tags: tags.to_proto(),
             network_configuration: network.to_proto(),
+            verbatim: verbatim.0.clone(),
         }
     }
 }
@@ -31,6 +33,7 @@ impl FromProto for TaskSet {
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             network: Option::from_proto(proto.network_configuration)?,
             tags: Vec::from_proto(proto.tags)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

@@ -5,6 +5,7 @@ use crate::id::{CapacityProviderName, ClusterName};
 use crate::status::{ContainerInsights, ExecuteCommandLogging};
 use crate::tag::Tag;
 use crate::time::Timestamp;
+use crate::verbatim::Verbatim;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -42,6 +43,8 @@ pub struct ClusterSettings {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// Capacity providers and default strategy.
     pub capacity: ClusterCapacity,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// The capacity providers of a cluster.

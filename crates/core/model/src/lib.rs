@@ -18,7 +18,7 @@
 //!   [`alarm`].
 //! - Networking: [`network`], [`security_group`].
 //! - Properties: [`placement`], [`resource`], [`device`], [`share`], [`attribute`], [`capability`], [`tag`],
-//!   [`status`].
+//!   [`status`], [`verbatim`].
 //! - Accounts and access: [`account_setting`], [`user`], [`revocation`], [`audit`].
 //! - Validation: [`limits`], [`error`] (invalid input), [`failure`] (partial failures).
 //!
@@ -80,6 +80,7 @@ pub mod task_definition;
 pub mod task_set;
 pub mod time;
 pub mod user;
+pub mod verbatim;
 pub mod volume;
 
 pub use account_setting::{AccountSetting, AccountSettingName};
@@ -125,4 +126,5 @@ pub use task_definition::TaskDefinition;
 pub use task_set::TaskSet;
 pub use time::Timestamp;
 pub use user::{AccessKey, Policy, PolicyName, User, UserName};
+pub use verbatim::Verbatim;
 pub use volume::{Volume, VolumeSource};

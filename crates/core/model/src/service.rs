@@ -17,6 +17,7 @@ use crate::status::{
 use crate::tag::Tag;
 use crate::task_set::TaskSet;
 use crate::time::Timestamp;
+use crate::verbatim::Verbatim;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -67,6 +68,8 @@ pub struct Service {
     pub created_at: Timestamp,
     /// ARN of the creating principal.
     pub created_by: String,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 impl Service {

@@ -13,6 +13,7 @@ use crate::status::{DesiredStatus, HealthStatus, LaunchType, StopCode, TaskStatu
 use crate::tag::Tag;
 use crate::task_definition::TaskDefinitionSpec;
 use crate::time::Timestamp;
+use crate::verbatim::Verbatim;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -204,6 +205,8 @@ pub struct TaskOverride {
     pub task_role_arn: String,
     /// Replaces the execution role; empty to keep the definition's.
     pub execution_role_arn: String,
+    /// Members of the RunTask or StartTask request that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 impl TaskOverride {

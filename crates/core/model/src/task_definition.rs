@@ -21,6 +21,7 @@ use crate::status::TaskDefinitionStatus;
 use crate::tag::Tag;
 use crate::task::TaskOverride;
 use crate::time::Timestamp;
+use crate::verbatim::Verbatim;
 use crate::volume::Volume;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -66,6 +67,8 @@ pub struct TaskDefinitionSpec {
     pub enable_fault_injection: Option<bool>,
     /// Resource tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// A registered revision.
@@ -154,6 +157,7 @@ impl TaskDefinitionSpec {
             trusted_execution: None,
             enable_fault_injection: None,
             tags: Vec::new(),
+            verbatim: Verbatim::default(),
         }
     }
 

@@ -5,6 +5,7 @@ use crate::network::NetworkConfiguration;
 use crate::share::Share;
 use crate::status::LaunchType;
 use crate::tag::Tag;
+use crate::verbatim::Verbatim;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -24,4 +25,6 @@ pub struct TaskSet {
     pub network: Option<NetworkConfiguration>,
     /// Resource tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }

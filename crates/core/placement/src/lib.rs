@@ -50,6 +50,7 @@
 //! #     reserved_ports: Vec::new(),
 //! #     devices: Vec::new(),
 //! #     attributes: Vec::new(),
+//! #     verbatim: barque_model::Verbatim::default(),
 //! #     agent_version: String::new(),
 //! #     runtime_version: String::new(),
 //! #     registered_at: Timestamp(0),

@@ -35,7 +35,7 @@ use barque_model::{
     Attribute, CapacityProviderName, ClusterName, ContainerDefinition, ContainerReport,
     DeploymentConfiguration, DeploymentId, Family, HealthStatus, InstanceId, InstanceStatus, LaunchType,
     PlacementRules, Resources, SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId,
-    TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, attribute,
+    TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, Verbatim, attribute,
 };
 
 /// A state with a clock and a default cluster, which all helper methods use.
@@ -127,6 +127,7 @@ impl Builder {
             devices: Vec::new(),
             agent_version: String::from("1.0.0"),
             runtime_version: String::from("sim"),
+            verbatim: Verbatim::default(),
         }));
         id
     }
@@ -235,6 +236,7 @@ impl Builder {
             deployment: DeploymentId::from_entropy(self.state.last_applied() + 1),
             created_by: String::from("test"),
             token: None,
+            verbatim: Verbatim::default(),
         }
     }
 
@@ -260,6 +262,7 @@ impl Builder {
             container_insights: None,
             execute_command: None,
             capacity: Some(capacity),
+            verbatim: Verbatim::default(),
         }));
         name
     }
@@ -279,6 +282,7 @@ impl Builder {
             devices: Vec::new(),
             agent_version: String::from("1.0.0"),
             runtime_version: String::from("sim"),
+            verbatim: Verbatim::default(),
         }));
         id
     }

@@ -10,7 +10,7 @@ use barque_model::container_definition::ResourceType;
 use barque_model::placement::{BinpackField, PlacementStrategy};
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
-    ClusterName, ContainerInstance, Family, InstanceId, InstanceStatus, Resources, Timestamp,
+    ClusterName, ContainerInstance, Family, InstanceId, InstanceStatus, Resources, Timestamp, Verbatim,
 };
 use barque_placement::devices::WHOLE;
 use barque_placement::{Candidate, Devices, Request, View, Workload, place};
@@ -170,5 +170,6 @@ fn machine(number: u128, registered: Resources) -> ContainerInstance {
         registered_at: Timestamp(0),
         version: 1,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     }
 }

@@ -16,13 +16,12 @@ use crate::table::{Kind, Shape, Table};
 /// Returns [`Error::Missing`] if the table refers to a shape that it does not contain.
 pub fn render(service: &'static Service, table: &Table) -> Result<String, Error> {
     let renderer = Renderer { service, table };
-    let inputs = renderer.reached(table.operations.values().filter_map(|o| o.input.as_deref()))?;
-    let outputs = renderer.reached(table.operations.values().filter_map(|o| o.output.as_deref()))?;
+    let roots = table.operations.values().flat_map(|operation| [&operation.input, &operation.output]);
+    let reached = renderer.reached(roots.filter_map(Option::as_deref))?;
     let mut text = header(service);
     for (name, shape) in &table.shapes {
-        let (read, written) = (inputs.contains(name.as_str()), outputs.contains(name.as_str()));
-        if is_struct(shape) && (read || written) {
-            renderer.structure(&mut text, name, shape, read, written)?;
+        if is_struct(shape) && reached.contains(name.as_str()) {
+            renderer.structure(&mut text, name, shape)?;
         }
     }
     errors(&mut text, table);
@@ -54,18 +53,9 @@ impl<'a> Renderer<'a> {
         Ok(reached)
     }
 
-    fn structure(
-        &self,
-        text: &mut String,
-        name: &str,
-        shape: &Shape,
-        read: bool,
-        written: bool,
-    ) -> Result<(), Error> {
-        let mut derives = vec!["Clone", "Default"];
-        derives.extend(written.then_some("Serialize"));
-        derives.extend(read.then_some("Deserialize"));
-        let _ = writeln!(text, "\n#[derive({})]", derives.join(", "));
+    fn structure(&self, text: &mut String, name: &str, shape: &Shape) -> Result<(), Error> {
+        // The gateway converts both requests and responses to JSON and back, to preserve empty members.
+        text.push_str("\n#[derive(Clone, Default, Serialize, Deserialize)]\n");
         if shape.members.is_empty() {
             let _ = writeln!(text, "pub struct {name} {{}}");
             return Ok(());
@@ -73,12 +63,9 @@ impl<'a> Renderer<'a> {
         let _ = writeln!(text, "#[serde(rename_all = \"camelCase\")]\npub struct {name} {{");
         for (wire, target) in &shape.members {
             let field = field(wire);
-            let rename = (camel(&field) != *wire).then(|| format!("rename = \"{wire}\""));
-            let skip = written.then(|| String::from("skip_serializing_if = \"Option::is_none\""));
-            let attributes: Vec<String> = rename.into_iter().chain(skip).collect();
-            if !attributes.is_empty() {
-                let _ = writeln!(text, "    #[serde({})]", attributes.join(", "));
-            }
+            let rename =
+                if camel(&field) == *wire { String::new() } else { format!("rename = \"{wire}\", ") };
+            let _ = writeln!(text, "    #[serde({rename}skip_serializing_if = \"Option::is_none\")]");
             let boxed = self.is_recursive(target, name)?;
             let rust = self.rust_type(target)?;
             let rust = if boxed { format!("Box<{rust}>") } else { rust };

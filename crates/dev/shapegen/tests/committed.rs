@@ -95,18 +95,22 @@ fn boxes_recursion_and_preserves_wire_names() {
     let rust = render::render(&TOY, &table).unwrap();
     let from = rust.find("#[derive(Clone").unwrap();
     expect![[r##"
-        #[derive(Clone, Default, Deserialize)]
+        #[derive(Clone, Default, Serialize, Deserialize)]
         #[serde(rename_all = "camelCase")]
         pub struct Node {
-            #[serde(rename = "URLName")]
+            #[serde(rename = "URLName", skip_serializing_if = "Option::is_none")]
             pub url_name: Option<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
             pub children: Option<Vec<Node>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
             pub free: Option<serde_json::Value>,
+            #[serde(skip_serializing_if = "Option::is_none")]
             pub parent: Option<Box<Node>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
             pub r#type: Option<String>,
         }
 
-        #[derive(Clone, Default, Serialize)]
+        #[derive(Clone, Default, Serialize, Deserialize)]
         #[serde(rename_all = "camelCase")]
         pub struct Seen {
             #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,7 +2,9 @@
 
 use crate::agent::{Agent, Disk};
 use crate::world::{Event, World};
-use barque_model::{Attribute, ClusterName, InstanceId, Port, Resources, TaskId, Timestamp, attribute};
+use barque_model::{
+    Attribute, ClusterName, InstanceId, Port, Resources, TaskId, Timestamp, Verbatim, attribute,
+};
 use barque_rng::Random;
 use barque_state::command::RegisterInstance;
 use barque_task_engine::action::SIGKILL;
@@ -94,6 +96,7 @@ impl Machine {
             devices: Vec::new(),
             agent_version: "1.0.0".to_owned(),
             runtime_version: "world".to_owned(),
+            verbatim: Verbatim::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use barque_buggify::buggify;
 use barque_identity::{Caller, Peer};
 use barque_model::device::Device;
 use barque_model::tag::{self, TaggedResource};
-use barque_model::{Attribute, ClusterName, InstanceId, Port, Resources, Tag, limits};
+use barque_model::{Attribute, ClusterName, InstanceId, Port, Resources, Tag, Verbatim, limits};
 use barque_model_codec::{FromProto, batch};
 use barque_proto::agent::v1::{
     AgentMessage, DuplicateAgent, Goodbye, Heartbeat, HeartbeatAck, Hello, MasterMessage, Masters,
@@ -477,6 +477,7 @@ fn registration(hello: Hello) -> Result<RegisterInstance, Status> {
         attributes,
         agent_version: hello.agent_version,
         runtime_version: hello.runtime_version,
+        verbatim: Verbatim::default(),
     })
 }
 

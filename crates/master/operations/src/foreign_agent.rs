@@ -11,7 +11,7 @@ use barque_model::id::{ClusterName, InstanceId};
 use barque_model::task::NetworkBinding;
 use barque_model::{
     Attribute, ContainerReport, ContainerState, Port, Resources, Tag, TaskReport, TaskStatus, Timestamp,
-    limits, tag,
+    Verbatim, limits, tag,
 };
 use barque_state::Command;
 use barque_state::command::{RegisterInstance, ReportTasks};
@@ -44,6 +44,8 @@ pub struct Machine {
     pub runtime_version: String,
     /// Tags to add to the instance's existing tags.
     pub tags: Vec<Tag>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// A task state change reported by an agent. `None` or empty means unchanged.
@@ -112,6 +114,7 @@ impl Operations {
             }
         }
         tag::validate(&machine.tags)?;
+        machine.verbatim.validate()?;
         let (cluster, id) =
             self.resolve_or_generate_instance_id(cluster, machine.instance.as_deref()).await?;
         let command = RegisterInstance {
@@ -124,6 +127,7 @@ impl Operations {
             attributes: machine.attributes,
             agent_version: machine.agent_version,
             runtime_version: machine.runtime_version,
+            verbatim: machine.verbatim,
         };
         self.propose(caller, Command::RegisterInstance(command)).await?;
         if !machine.tags.is_empty() {

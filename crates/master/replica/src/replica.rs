@@ -7,7 +7,7 @@ use crate::error::{ProposeError, ReadError};
 use crate::history::{Change, CursorExpired, ENTRIES_MAX};
 use crate::machine::{Machine, Shared};
 use crate::read_guard::ReadGuard;
-use barque_codec::feature_level::check_proposal;
+use barque_codec::feature_level::{check_proposal, drop_unavailable_fields};
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_consensus::{Consensus, ConsensusConfig, LeaderToken, StartError};
 use barque_model::{AuditRecord, Timestamp};
@@ -177,12 +177,14 @@ impl Replica {
         request: RequestId,
         principal: &str,
         calls: Vec<AuditRecord>,
-        command: Command,
+        mut command: Command,
     ) -> Result<Bytes, ProposeError> {
         if let Some(reason) = self.shared.halt.borrow().clone() {
             return Err(ProposeError::Stopped(reason));
         }
-        check_proposal(&command, self.with_state(State::feature_level))?;
+        let level = self.with_state(State::feature_level);
+        drop_unavailable_fields(&mut command, level);
+        check_proposal(&command, level)?;
         if *self.disks.watch_shortage().borrow()
             && !self.with_state(|state| disk::is_allowed_when_disk_full(state, principal, &command))
         {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use barque_consensus::ConsensusConfig;
 use barque_control::NodeIdentity;
 use barque_identity::{Clients, Sealer, Security};
-use barque_model::{Attribute, ClusterName, Resources, Scope};
+use barque_model::{Attribute, ClusterName, Resources, Scope, Verbatim};
 use barque_operations::{Consistency, Operations};
 use barque_proto::control::v1::alarms_client::AlarmsClient;
 use barque_proto::control::v1::clusters_client::ClustersClient;
@@ -99,6 +99,7 @@ impl World {
             devices: Vec::new(),
             agent_version: "1".into(),
             runtime_version: "1".into(),
+            verbatim: Verbatim::default(),
         }))
         .await;
     }

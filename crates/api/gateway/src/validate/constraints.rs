@@ -11,6 +11,8 @@ use crate::schema::{Bounds, Kind, Schema, ShapeId};
 const VIOLATIONS_SHOWN_MAX: usize = 10;
 /// Values in a message are truncated to this many bytes.
 const VALUE_BYTES_MAX: usize = 256;
+/// Enums for which ECS accepts any string. Published task definitions contain protocols such as `TCP`.
+const OPEN_ENUMS: [&str; 1] = ["TransportProtocol"];
 
 /// Recursively checks `document` against `shape`. Returns AWS's validation message if there are violations.
 pub(crate) fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Option<String> {
@@ -64,7 +66,8 @@ impl Walk<'_> {
                     let constraint = format!("satisfy regular expression pattern: {}", pattern.text);
                     self.violation(value, path, sensitive, &constraint);
                 }
-                if !values.is_empty() && !values.contains(text) {
+                let is_open = OPEN_ENUMS.contains(&schema.shape(shape).name.as_str());
+                if !values.is_empty() && !values.contains(text) && !is_open {
                     let constraint = format!("satisfy enum value set: [{}]", values.join(", "));
                     self.violation(value, path, sensitive, &constraint);
                 }

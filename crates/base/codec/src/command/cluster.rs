@@ -1,3 +1,4 @@
+use barque_model::Verbatim;
 use barque_model_codec::cluster::{insights_from_proto, insights_to_proto};
 use barque_model_codec::id::id;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
@@ -31,6 +32,7 @@ impl ToProto<Replicated> for UpdateCluster {
             container_insights: insights_to_proto(self.container_insights),
             execute_command: self.execute_command.to_proto(),
             capacity: self.capacity.to_proto(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -44,6 +46,7 @@ impl FromProto<Replicated> for UpdateCluster {
             container_insights: insights_from_proto(&proto.container_insights)?,
             execute_command: Option::from_proto(proto.execute_command)?,
             capacity: Option::from_proto(proto.capacity)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

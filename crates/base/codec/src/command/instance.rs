@@ -1,4 +1,4 @@
-use barque_model::InstanceStatus;
+use barque_model::{InstanceStatus, Verbatim};
 use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::id::id;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
@@ -21,6 +21,7 @@ impl ToProto<Replicated> for RegisterInstance {
             agent_version: self.agent_version.clone(),
             runtime_version: self.runtime_version.clone(),
             devices: self.devices.to_proto(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -39,6 +40,7 @@ impl FromProto<Replicated> for RegisterInstance {
             agent_version: proto.agent_version,
             runtime_version: proto.runtime_version,
             devices: Vec::from_proto(proto.devices)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }

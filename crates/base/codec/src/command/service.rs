@@ -1,4 +1,4 @@
-use barque_model::{DeploymentId, LaunchType, SchedulingStrategy};
+use barque_model::{DeploymentId, LaunchType, SchedulingStrategy, Verbatim};
 use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
@@ -32,6 +32,7 @@ impl ToProto<Replicated> for CreateService {
             capacity_provider_strategy: self.capacity_provider_strategy.to_proto(),
             settings: Some(self.settings.to_proto()),
             network: self.network.to_proto(),
+            verbatim: self.verbatim.0.clone(),
         }
     }
 }
@@ -60,6 +61,7 @@ impl FromProto<Replicated> for CreateService {
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             settings: required(proto.settings, "settings")?,
             network: Option::from_proto(proto.network)?,
+            verbatim: Verbatim(proto.verbatim),
         })
     }
 }
@@ -87,6 +89,7 @@ impl ToProto<Replicated> for UpdateService {
             settings: Some(changes.settings.to_proto()),
             network: changes.network.to_proto(),
             former_revision: changes.revision.map(|revision| revision.0),
+            verbatim: changes.verbatim.0.clone(),
         }
     }
 }
@@ -121,6 +124,7 @@ impl FromProto<Replicated> for UpdateService {
                 network: Option::from_proto(proto.network)?,
                 force_new_deployment: proto.force_new_deployment,
                 revision: proto.former_revision.map(DeploymentId),
+                verbatim: Verbatim(proto.verbatim),
             },
             deployment: DeploymentId(proto.deployment),
         })

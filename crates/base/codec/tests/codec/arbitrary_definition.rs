@@ -1,5 +1,6 @@
 //! Strategies for task definitions.
 
+use barque_model::Verbatim;
 use barque_model::container_definition::*;
 use barque_model::task_definition::*;
 use barque_model::volume::*;
@@ -326,6 +327,7 @@ pub(crate) fn spec() -> impl Strategy<Value = TaskDefinitionSpec> {
                 trusted_execution,
                 enable_fault_injection: faults,
                 tags,
+                verbatim: Verbatim::default(),
             }
         })
 }

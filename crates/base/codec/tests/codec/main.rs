@@ -9,3 +9,4 @@ mod recorded_log;
 mod round_trip;
 mod sample_definition;
 mod samples;
+mod verbatim;

@@ -134,6 +134,7 @@ fn instance(number: u128, cpu_units: u32) -> Command {
         devices: Vec::new(),
         agent_version: "0.1.0".into(),
         runtime_version: "sim 1".into(),
+        verbatim: Verbatim::default(),
     })
 }
 
@@ -243,6 +244,7 @@ fn create_service() -> Command {
         deployment: DeploymentId(100),
         created_by: "ann".into(),
         token: Some(ClientToken { token: "service".into(), parameters_digest: 1 }),
+        verbatim: Verbatim::default(),
     })
 }
 
@@ -295,6 +297,7 @@ fn setup() -> Vec<Command> {
                 providers: vec![CapacityProviderName::new("spot").unwrap()],
                 default_strategy: Vec::new(),
             }),
+            verbatim: Verbatim::default(),
         }),
         start(vec![waiting(30), waiting(31)], None),
         place(30, 3),
@@ -354,6 +357,7 @@ fn task_sets() -> Vec<Command> {
         capacity_provider_strategy: Vec::new(),
         network: None,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     };
     let Command::CreateService(service) = create_service() else {
         unreachable!("create_service returns a CreateService command")

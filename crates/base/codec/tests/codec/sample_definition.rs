@@ -38,6 +38,7 @@ pub(crate) fn spec() -> TaskDefinitionSpec {
         }),
         enable_fault_injection: Some(true),
         tags: tags(),
+        verbatim: Verbatim::default(),
     }
 }
 

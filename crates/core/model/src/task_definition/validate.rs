@@ -29,6 +29,7 @@ use alloc::vec::Vec;
 /// Returns `ClientException` or `InvalidParameterException`, as ECS does, for the first violated rule.
 pub fn validate(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
     tag::validate(&spec.tags)?;
+    spec.verbatim.validate()?;
     let count = spec.containers.len();
     if count == 0 {
         return Err(Invalid::client("Container list cannot be empty."));
@@ -69,6 +70,7 @@ pub fn validate(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
 /// Returns `InvalidParameterException` for an unknown container, or the error that [`validate`] returns for
 /// the same value in a definition.
 pub fn validate_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Result<(), Invalid> {
+    overrides.verbatim.validate()?;
     for container_override in &overrides.containers {
         if spec.container(&container_override.name).is_none() {
             return Err(Invalid::parameter(format!(

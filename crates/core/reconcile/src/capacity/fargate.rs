@@ -5,7 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::fargate::Machine;
 use barque_model::id::{ClusterName, InstanceId};
-use barque_model::{Attribute, ContainerInstance, InstanceStatus, LaunchType, Service, Timestamp, attribute};
+use barque_model::{
+    Attribute, ContainerInstance, InstanceStatus, LaunchType, Service, Timestamp, Verbatim, attribute,
+};
 use barque_placement::Request;
 
 /// Returns the machine that a task of this request needs.
@@ -37,6 +39,7 @@ pub fn prospective_instance(cluster: &ClusterName, request: &Request) -> Contain
         registered_at: Timestamp::default(),
         version: 0,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     }
 }
 

@@ -4,7 +4,7 @@ use crate::properties::{apply_step, restore_instances, step};
 use crate::world::{World, world};
 use barque_model::{
     Attribute, InstanceId, PlacementConstraint, PlacementStrategy, Resources, ServiceSettingsChange,
-    TaskStatus, attribute, fargate,
+    TaskStatus, Verbatim, attribute, fargate,
 };
 use barque_reconcile::{Note, Plan, moves};
 use barque_state::Command;
@@ -107,6 +107,7 @@ fn ignores_fargate_instances() {
         attributes: vec![attribute(attribute::AVAILABILITY_ZONE, "b"), group],
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
     }));
     world.settle_within_ms(REBALANCE_TIMEOUT_MS);
     assert_eq!(world.plan(), Plan::default(), "the service should be steady");

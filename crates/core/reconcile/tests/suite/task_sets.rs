@@ -4,7 +4,7 @@ use crate::world::{World, world};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
     Attribute, DeploymentController, DeploymentId, InstanceId, LaunchType, NetworkConfiguration, Resources,
-    Share, StabilityStatus, SubnetId, TaskDefinitionId, TaskSet, TaskStatus,
+    Share, StabilityStatus, SubnetId, TaskDefinitionId, TaskSet, TaskStatus, Verbatim,
 };
 use barque_reconcile::{Plan, plan, stability};
 use barque_state::command::{
@@ -36,6 +36,7 @@ fn create(world: &mut World, id: u64, definition: &TaskDefinitionId, percent: u3
         capacity_provider_strategy: Vec::new(),
         network: None,
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     };
     let (key, id, definition) = (world.key.clone(), DeploymentId(id), definition.clone());
     let token = None;
@@ -171,6 +172,7 @@ fn task_set_inherits_service_network() {
             attributes: attributes.into(),
             agent_version: "1.0.0".into(),
             runtime_version: "sim".into(),
+            verbatim: Verbatim::default(),
         }));
     }
     let network =

@@ -41,6 +41,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCluster) -> Result
         capacity_provider::check(change.state, cluster, capacity)?;
         settings.capacity = capacity.clone();
     }
+    settings.verbatim.update(&command.verbatim);
     if next != *cluster {
         change.state.clusters.insert(command.name.clone(), Arc::clone(&next));
         change.emit(Event::ClusterUpdated(command.name.clone()));

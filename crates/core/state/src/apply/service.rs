@@ -92,6 +92,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
         version,
         created_at: now,
         created_by: command.created_by.clone(),
+        verbatim: command.verbatim.clone(),
     };
     history::begin(&mut service, None, now);
     history::record_preexisting_alarms(&mut service, change.state);
@@ -152,6 +153,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     let mut next = Service::clone(service);
     next.deployment_configuration = configuration;
     next.settings = changes.settings.applied_to(next.settings);
+    next.verbatim.update(&changes.verbatim);
     next.network = desired.network.cloned();
     if let Some(strategy) = &changes.capacity_provider_strategy {
         next.launch_type = fargate::launch_type(next.launch_type, strategy);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 use barque_model::cluster::ExecuteCommandConfiguration;
-use barque_model::{ClusterCapacity, ClusterName, ContainerInsights, Tag};
+use barque_model::{ClusterCapacity, ClusterName, ContainerInsights, Tag, Verbatim};
 
 /// Creates a cluster. An active cluster of that name is returned unchanged; an inactive one is reactivated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct UpdateCluster {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// Capacity providers and default strategy. A provider that is in use cannot be omitted.
     pub capacity: Option<ClusterCapacity>,
+    /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
+    pub verbatim: Verbatim,
 }
 
 /// Sets a cluster to INACTIVE. Rejected while it has instances, services or tasks.

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::device::Device;
-use barque_model::{Attribute, ClusterName, InstanceId, InstanceStatus, Port, Resources};
+use barque_model::{Attribute, ClusterName, InstanceId, InstanceStatus, Port, Resources, Verbatim};
 
 /// Registers an agent's host, creating or updating the instance and marking it connected.
 ///
@@ -30,6 +30,8 @@ pub struct RegisterInstance {
     pub agent_version: String,
     /// Version of the container runtime.
     pub runtime_version: String,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// Sets an instance to ACTIVE or DRAINING.

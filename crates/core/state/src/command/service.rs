@@ -7,7 +7,7 @@ use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, FailureCause, LaunchType, LifecycleStage,
     NetworkConfiguration, PlacementConstraint, PlacementStrategy, SchedulingStrategy, ServiceSettings,
-    ServiceSettingsChange, Share, Tag, Timestamp,
+    ServiceSettingsChange, Share, Tag, Timestamp, Verbatim,
 };
 
 use super::task::ClientToken;
@@ -45,6 +45,8 @@ pub struct CreateService {
     pub created_by: String,
     /// Idempotency token: a repeated call returns the same service.
     pub token: Option<ClientToken>,
+    /// Request members that the AWS API returns as given.
+    pub verbatim: Verbatim,
 }
 
 /// Updates a service. As in ECS's UpdateService, only a new task definition, a network change or
@@ -83,6 +85,8 @@ pub struct ServiceChanges {
     /// An earlier service revision to roll back to, with its task definition (even if INACTIVE), network and
     /// launch type. Overrides `definition` and `network`.
     pub revision: Option<DeploymentId>,
+    /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
+    pub verbatim: Verbatim,
 }
 
 /// Deletes a service, setting it to DRAINING with a desired count of 0. Without `force`, rejected if the

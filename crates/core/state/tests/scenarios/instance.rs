@@ -1,6 +1,6 @@
 use crate::support::render;
 use crate::{apply_and_show, check, cluster_name};
-use barque_model::{Attribute, InstanceId, InstanceStatus, Port, Protocol, Resources, TaskStatus};
+use barque_model::{Attribute, InstanceId, InstanceStatus, Port, Protocol, Resources, TaskStatus, Verbatim};
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{
@@ -19,6 +19,7 @@ fn registration(cluster: &str, cpu_units: u32) -> RegisterInstance {
         devices: Vec::new(),
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
     }
 }
 

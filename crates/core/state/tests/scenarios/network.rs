@@ -4,7 +4,7 @@ use crate::{apply_and_show, check, cluster_name};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerDefinition, DeploymentId, FailureCause, Family, InstanceId, NetworkConfiguration,
-    SubnetId, TaskDefinitionId, TaskId, TaskStatus, attribute,
+    SubnetId, TaskDefinitionId, TaskId, TaskStatus, Verbatim, attribute,
 };
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{
@@ -46,6 +46,7 @@ fn instance(world: &mut Builder, number: u128, zone: &str) -> InstanceId {
         ],
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
     }));
     InstanceId(number)
 }

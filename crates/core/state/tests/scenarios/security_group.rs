@@ -5,7 +5,7 @@ use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerDefinition, Family, InstanceId, LaunchType, NetworkConfiguration, Resources,
-    SecurityGroupId, SecurityGroupRule, Share, TaskDefinitionId, TaskSet, TaskStatus, capability,
+    SecurityGroupId, SecurityGroupRule, Share, TaskDefinitionId, TaskSet, TaskStatus, Verbatim, capability,
 };
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
@@ -41,6 +41,7 @@ fn instance(world: &mut Builder, number: u128, is_filtering: bool) -> InstanceId
         attributes: [attribute("ecs.capability.task-eni")].into_iter().chain(filters).collect(),
         agent_version: "1.0.0".into(),
         runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
     }));
     InstanceId(number)
 }
@@ -198,6 +199,7 @@ fn rejects_task_set_with_unknown_group() {
                     capacity_provider_strategy: Vec::new(),
                     network: in_group(group),
                     tags: Vec::new(),
+                    verbatim: Verbatim::default(),
                 };
                 let (key, definition, id) = (key.clone(), web.clone(), barque_model::DeploymentId(77));
                 apply_and_show(

@@ -10,7 +10,7 @@ use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
     DeploymentStrategy, DesiredStatus, HealthStatus, InstanceId, LaunchType, Rollout, RolloutChange,
     SchedulingStrategy, ServiceDeploymentStatus, ServiceStatus, TaskDefinitionId, TaskId, TaskReport,
-    TaskStatus, Timestamp,
+    TaskStatus, Timestamp, Verbatim,
 };
 use barque_reconcile::TrafficShift;
 use barque_replica::Replica;
@@ -47,6 +47,7 @@ fn create_service(definition: &TaskDefinitionId, desired_count: u32) -> Command 
         deployment: DeploymentId::from_entropy(1),
         created_by: "test".to_owned(),
         token: None,
+        verbatim: Verbatim::default(),
     })
 }
 

@@ -6,7 +6,7 @@ use barque_model::task_definition::NetworkMode;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     Attribute, ContainerDefinition, Family, HealthStatus, InstanceId, Resources, TaskReport, TaskStatus,
-    attribute,
+    Verbatim, attribute,
 };
 use barque_proto::agent::v1::NamedPort;
 use barque_state::Command;
@@ -43,6 +43,7 @@ fn world(health_check: Option<HealthCheck>) -> Builder {
             attributes: vec![address],
             agent_version: String::new(),
             runtime_version: String::new(),
+            verbatim: Verbatim::default(),
         }));
         world.service_task(number, "site", InstanceId(number));
     }

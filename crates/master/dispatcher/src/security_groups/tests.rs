@@ -5,7 +5,7 @@ use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerDefinition, Family, InstanceId, NetworkConfiguration, Resources, SecurityGroupRule,
-    TaskDefinitionId, TaskStatus, capability,
+    TaskDefinitionId, TaskStatus, Verbatim, capability,
 };
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
@@ -49,6 +49,7 @@ impl World {
                 ],
                 agent_version: String::new(),
                 runtime_version: String::new(),
+                verbatim: Verbatim::default(),
             }));
         }
         for name in ["front", "back"] {

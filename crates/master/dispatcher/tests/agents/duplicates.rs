@@ -2,8 +2,8 @@
 
 use crate::fixture::{TIMEOUT, accept, name, wait_until};
 use crate::world::{A, World, hello};
-use barque_model::Resources;
 use barque_model::attribute::INCARNATION;
+use barque_model::{Resources, Verbatim};
 use barque_proto::agent::v1::{Hello, master_message};
 use barque_proto::types::v1::Attribute;
 use barque_state::Command;
@@ -101,6 +101,7 @@ async fn admits_one_of_two_concurrent_claims() {
         attributes: vec![barque_model::Attribute { name: INCARNATION.into(), value: Some("before".into()) }],
         agent_version: String::new(),
         runtime_version: String::new(),
+        verbatim: Verbatim::default(),
     };
     accept(world.replica(), Command::RegisterInstance(register)).await;
     let lose = Command::SetInstancesConnected(SetInstancesConnected { changes: vec![(A, false)] });

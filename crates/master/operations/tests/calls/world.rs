@@ -4,7 +4,7 @@ use crate::fixture::{Masters, accept, create_cluster, define, name, register_ins
 use barque_model::id::{InstanceId, TaskId};
 use barque_model::{
     DeploymentConfigurationChange, DeploymentController, HealthStatus, LaunchType, PropagateTags,
-    SchedulingStrategy, Scope, StopCode, TaskOverride, TaskReport, TaskStatus,
+    SchedulingStrategy, Scope, StopCode, TaskOverride, TaskReport, TaskStatus, Verbatim,
 };
 use barque_operations::capacity_provider::Capacity;
 use barque_operations::run_task::{Launch, RunTask, Started};
@@ -148,6 +148,7 @@ pub(crate) fn service(name: &str, desired_count: u32) -> ServiceRequest {
         network: None,
         settings: barque_model::ServiceSettingsChange::default(),
         tags: Vec::new(),
+        verbatim: Verbatim::default(),
     }
 }
 

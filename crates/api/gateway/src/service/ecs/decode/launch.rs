@@ -23,6 +23,11 @@ pub(in crate::service::ecs) fn filter(text: Option<&str>) -> Option<Option<Launc
     }
 }
 
+/// Decodes a required `taskDefinition`.
+pub(in crate::service::ecs) fn task_definition(text: Option<String>) -> Result<String, Invalid> {
+    text.filter(|text| !text.is_empty()).ok_or_else(|| Invalid::parameter("TaskDefinition can not be blank."))
+}
+
 /// Decodes `propagateTags` of `RunTask` and `StartTask`.
 pub(in crate::service::ecs) fn propagate_tags(text: Option<&str>) -> PropagateTags {
     text.and_then(PropagateTags::parse).unwrap_or(PropagateTags::None)

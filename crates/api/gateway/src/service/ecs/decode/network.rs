@@ -1,8 +1,13 @@
 //! Decodes network configurations.
 
-use barque_model::{Invalid, NetworkConfiguration};
+use barque_model::{Invalid, NetworkConfiguration, Protocol};
 
 use crate::service::ecs::shapes;
+
+/// Decodes the `protocol` of a port. As in ECS, every word other than `udp` means TCP.
+pub(super) fn protocol(text: Option<&str>) -> Protocol {
+    if text.is_some_and(|text| text.eq_ignore_ascii_case("udp")) { Protocol::Udp } else { Protocol::Tcp }
+}
 
 /// Decodes `networkConfiguration`. An empty one is treated as absent.
 pub(in crate::service::ecs) fn configuration(

@@ -1,7 +1,7 @@
 //! Decodes `overrides` of `RunTask` and `StartTask`.
 
 use barque_model::task::ContainerOverride;
-use barque_model::{Invalid, TaskOverride, limits};
+use barque_model::{Invalid, TaskOverride, Verbatim, limits};
 
 use super::container_definition::{environment, environment_files, requirements};
 use super::number;
@@ -11,8 +11,9 @@ use crate::service::ecs::shapes;
 /// Decodes task overrides. As in ECS, the size limit applies to their JSON encoding.
 pub(in crate::service::ecs) fn overrides(
     input: Option<shapes::TaskOverride>,
+    verbatim: Verbatim,
 ) -> Result<TaskOverride, ApiError> {
-    let Some(input) = input else { return Ok(TaskOverride::default()) };
+    let input = input.unwrap_or_default();
     let size = serde_json::to_string(&input).map_or(usize::MAX, |json| json.chars().count());
     if size > limits::OVERRIDES_LENGTH_MAX {
         let message = format!("Overrides length must be at most {}: {size}.", limits::OVERRIDES_LENGTH_MAX);
@@ -25,6 +26,7 @@ pub(in crate::service::ecs) fn overrides(
         memory_mib: input.memory.as_deref().map(number::memory_mib).transpose()?,
         task_role_arn: input.task_role_arn.unwrap_or_default(),
         execution_role_arn: input.execution_role_arn.unwrap_or_default(),
+        verbatim,
     })
 }
 

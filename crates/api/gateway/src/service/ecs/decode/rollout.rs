@@ -8,6 +8,7 @@ use barque_model::{
 use super::number;
 use super::task_set::percent;
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::is_empty;
 
 /// Default timeout of a lifecycle hook: one day.
 const HOOK_TIMEOUT_MIN: u32 = 1440;
@@ -31,7 +32,7 @@ pub(super) fn change(input: &shapes::DeploymentConfiguration) -> Result<RolloutC
     let canary = input.canary_configuration.as_ref().map(|canary| {
         steps(canary.canary_percent, canary.canary_bake_time_in_minutes, DeploymentStrategy::Canary)
     });
-    let change = RolloutChange {
+    Ok(RolloutChange {
         strategy,
         linear: linear.transpose()?,
         canary: canary.transpose()?,
@@ -39,13 +40,7 @@ pub(super) fn change(input: &shapes::DeploymentConfiguration) -> Result<RolloutC
         hooks: input.lifecycle_hooks.as_deref().map(hooks).transpose()?,
         alarms: input.alarms.clone().map(alarms),
         early_success: input.early_success_criteria.as_ref().map(early_success).transpose()?,
-    };
-    if strategy.is_some_and(|strategy| change.has_mismatched_steps(strategy)) {
-        return Err(Invalid::parameter(
-            "linearConfiguration is only valid with the strategy LINEAR, and canaryConfiguration with CANARY.",
-        ));
-    }
-    Ok(change)
+    })
 }
 
 fn hooks(input: &[shapes::DeploymentLifecycleHook]) -> Result<Vec<LifecycleHook>, Invalid> {
@@ -58,6 +53,16 @@ fn hook(input: &shapes::DeploymentLifecycleHook) -> Result<LifecycleHook, Invali
             "Lifecycle hooks of type AWS_LAMBDA are not supported. Use PAUSE with \
              ContinueServiceDeployment.",
         ));
+    }
+    let lambda_members = [
+        ("hookTargetArn", input.hook_target_arn.as_ref().is_some_and(|arn| !arn.is_empty())),
+        ("roleArn", input.role_arn.as_ref().is_some_and(|arn| !arn.is_empty())),
+        ("hookDetails", input.hook_details.as_ref().is_some_and(|details| !is_empty(details))),
+    ];
+    if let Some((name, _)) = lambda_members.iter().find(|(_, is_set)| *is_set) {
+        return Err(Invalid::parameter(format!(
+            "The field '{name}' is not supported for lifecycle hooks of type PAUSE. Omit it."
+        )));
     }
     let timeout = input.timeout_configuration.clone().unwrap_or_default();
     let minutes = number::optional("timeoutInMinutes", timeout.timeout_in_minutes)?;

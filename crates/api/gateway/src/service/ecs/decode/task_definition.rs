@@ -9,11 +9,13 @@ use barque_model::{Family, Invalid, limits};
 use super::container_definition::{container, environment};
 use super::{number, placement, tag, volume};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::capture;
 
 /// Decodes the input of `RegisterTaskDefinition`. Cross-field rules are validated by the model.
 pub(in crate::service::ecs) fn spec(
     input: shapes::RegisterTaskDefinitionRequest,
 ) -> Result<TaskDefinitionSpec, Invalid> {
+    let verbatim = capture(&input);
     let family = input.family.unwrap_or_default();
     if family.is_empty() {
         return Err(Invalid::client("Family can not be blank."));
@@ -54,6 +56,7 @@ pub(in crate::service::ecs) fn spec(
         trusted_execution: input.trusted_execution_configuration.and_then(trusted_execution),
         enable_fault_injection: input.enable_fault_injection,
         tags: tag::tags(input.tags),
+        verbatim,
     })
 }
 

@@ -13,7 +13,7 @@ pub(super) fn rollout(rollout: &Rollout) -> shapes::DeploymentConfiguration {
     let linear = shapes::LinearConfiguration { step_percent: share, step_bake_time_in_minutes: bake };
     let canary = shapes::CanaryConfiguration { canary_percent: share, canary_bake_time_in_minutes: bake };
     let guard = &rollout.alarms;
-    let has_alarms = guard.enable || !guard.names.is_empty();
+    let has_alarms = guard.enable || guard.rollback || !guard.names.is_empty();
     let has_hooks = !rollout.hooks.is_empty();
     shapes::DeploymentConfiguration {
         strategy: Some(rollout.strategy.to_string()),

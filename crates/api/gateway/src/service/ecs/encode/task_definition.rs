@@ -7,6 +7,7 @@ use super::container_definition::{container, environment};
 use super::scalar::{count, text, texts, time};
 use super::{placement, volume};
 use crate::service::ecs::shapes;
+use crate::service::ecs::verbatim::restore;
 
 pub(in crate::service::ecs) fn task_definition(
     definition: &TaskDefinition,
@@ -15,7 +16,7 @@ pub(in crate::service::ecs) fn task_definition(
     let spec = &definition.spec;
     let same_ports = matches!(spec.network_mode, NetworkMode::Host | NetworkMode::Awsvpc);
     let required = &spec.requires_compatibilities;
-    shapes::TaskDefinition {
+    let shape = shapes::TaskDefinition {
         task_definition_arn: Some(scope.task_definition(&definition.id)),
         family: Some(definition.id.family.to_string()),
         revision: count(definition.id.revision),
@@ -48,7 +49,8 @@ pub(in crate::service::ecs) fn task_definition(
             .map(time),
         delete_requested_at: definition.delete_requested_at.map(time),
         ..Default::default()
-    }
+    };
+    restore(shape, &spec.verbatim)
 }
 
 fn attribute(attribute: &Attribute) -> shapes::Attribute {

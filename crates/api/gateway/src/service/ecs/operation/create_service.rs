@@ -11,6 +11,7 @@ use crate::service::ecs::decode::capacity::capacity;
 use crate::service::ecs::decode::{launch, network, number, placement, service as decode, tag};
 use crate::service::ecs::encode::service::service;
 use crate::service::ecs::shapes::{CreateServiceRequest, CreateServiceResponse};
+use crate::service::ecs::verbatim::capture;
 
 operation!(
     "CreateService",
@@ -54,6 +55,7 @@ async fn run(
     input: CreateServiceRequest,
     caller: Caller,
 ) -> Result<CreateServiceResponse, ApiError> {
+    let verbatim = capture(&input);
     let settings = decode::settings(
         input.health_check_grace_period_seconds,
         (input.enable_execute_command, input.enable_ecs_managed_tags),
@@ -82,6 +84,7 @@ async fn run(
         launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),
+        verbatim,
     };
     let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());
     let view = ecs.operations.create_service(&principal(caller), cluster, request, token).await?;

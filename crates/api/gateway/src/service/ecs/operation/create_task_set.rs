@@ -12,6 +12,7 @@ use crate::service::ecs::decode::task_set::scale;
 use crate::service::ecs::decode::{launch, network, tag};
 use crate::service::ecs::encode::task_set::task_set;
 use crate::service::ecs::shapes::{CreateTaskSetRequest, CreateTaskSetResponse};
+use crate::service::ecs::verbatim::capture;
 
 operation!(
     "CreateTaskSet",
@@ -36,14 +37,16 @@ async fn run(
     input: CreateTaskSetRequest,
     caller: Caller,
 ) -> Result<CreateTaskSetResponse, ApiError> {
+    let verbatim = capture(&input);
     let request = TaskSetRequest {
-        task_definition: input.task_definition.unwrap_or_default(),
+        task_definition: launch::task_definition(input.task_definition)?,
         external_id: input.external_id.unwrap_or_default(),
         scale: scale(input.scale)?,
         launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),
         capacity: capacity(&ecs.operations, input.launch_type.as_deref(), input.capacity_provider_strategy)?,
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),
+        verbatim,
     };
     let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());
     let service = input.service.unwrap_or_default();

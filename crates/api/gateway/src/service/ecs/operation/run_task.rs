@@ -13,6 +13,7 @@ use crate::service::ecs::decode::{launch, network, placement, tag};
 use crate::service::ecs::encode::scalar::failures;
 use crate::service::ecs::encode::task::tasks;
 use crate::service::ecs::shapes::{RunTaskRequest, RunTaskResponse};
+use crate::service::ecs::verbatim::capture;
 
 operation!(
     "RunTask",
@@ -51,16 +52,17 @@ operation!(
 );
 
 async fn run(ecs: &Ecs, input: RunTaskRequest, caller: Caller) -> Result<RunTaskResponse, ApiError> {
+    let verbatim = capture(&input);
     launch::check_reference_id(input.reference_id.as_deref())?;
     let request = RunTask {
-        task_definition: input.task_definition.unwrap_or_default(),
+        task_definition: launch::task_definition(input.task_definition)?,
         count: u32::try_from(input.count.unwrap_or(1))
             .map_err(|_| Invalid::parameter("Count must be between 1 and 10."))?,
         placement_constraints: placement::constraints(input.placement_constraints.unwrap_or_default())?,
         placement_strategy: placement::strategies(input.placement_strategy.unwrap_or_default())?,
         capacity: capacity(&ecs.operations, input.launch_type.as_deref(), input.capacity_provider_strategy)?,
         launch: Launch {
-            overrides: overrides(input.overrides)?,
+            overrides: overrides(input.overrides, verbatim)?,
             group: input.group.filter(|group| !group.is_empty()),
             started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
             launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),

@@ -12,6 +12,7 @@ use crate::service::ecs::decode::{launch, network, tag};
 use crate::service::ecs::encode::scalar::failures;
 use crate::service::ecs::encode::task::tasks;
 use crate::service::ecs::shapes::{StartTaskRequest, StartTaskResponse};
+use crate::service::ecs::verbatim::capture;
 
 operation!(
     "StartTask",
@@ -43,9 +44,10 @@ operation!(
 );
 
 async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<StartTaskResponse, ApiError> {
+    let verbatim = capture(&input);
     launch::check_reference_id(input.reference_id.as_deref())?;
     let launch = Launch {
-        overrides: overrides(input.overrides)?,
+        overrides: overrides(input.overrides, verbatim)?,
         group: input.group.filter(|group| !group.is_empty()),
         started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
         launch_type: LaunchType::Ec2,
@@ -56,7 +58,7 @@ async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<Start
         enable_execute_command: input.enable_execute_command.unwrap_or_default(),
     };
     let (caller, cluster) = (principal(caller), input.cluster.as_deref());
-    let definition = input.task_definition.unwrap_or_default();
+    let definition = launch::task_definition(input.task_definition)?;
     let instances = input.container_instances.unwrap_or_default();
     let started = ecs.operations.start_task(&caller, cluster, &definition, &instances, launch).await?;
     Ok(StartTaskResponse {

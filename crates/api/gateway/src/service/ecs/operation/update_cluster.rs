@@ -9,6 +9,7 @@ use crate::service::ecs::Ecs;
 use crate::service::ecs::decode::cluster::{execute_command, insights};
 use crate::service::ecs::encode::cluster::{Include, cluster};
 use crate::service::ecs::shapes::{UpdateClusterRequest, UpdateClusterResponse};
+use crate::service::ecs::verbatim::capture_update;
 
 operation!("UpdateCluster", ["cluster", "settings", "configuration.executeCommandConfiguration"]);
 
@@ -17,10 +18,12 @@ async fn run(
     input: UpdateClusterRequest,
     caller: Caller,
 ) -> Result<UpdateClusterResponse, ApiError> {
+    let verbatim = capture_update(&input);
     let update = ClusterUpdate {
         container_insights: insights(input.settings)?,
         execute_command: execute_command(input.configuration)?,
         capacity: None,
+        verbatim,
     };
     let (caller, name) = (principal(caller), input.cluster.as_deref());
     let view = ecs.operations.update_cluster(&caller, name, update).await?;

@@ -1,5 +1,7 @@
 //! UpdateService.
 
+use barque_model::{DeploymentController, Invalid};
+use barque_operations::Consistency;
 use barque_operations::service::ServiceUpdate;
 
 use super::{operation, principal};
@@ -9,6 +11,7 @@ use crate::service::ecs::Ecs;
 use crate::service::ecs::decode::{capacity, network, number, placement, service as decode};
 use crate::service::ecs::encode::service::service;
 use crate::service::ecs::shapes::{UpdateServiceRequest, UpdateServiceResponse};
+use crate::service::ecs::verbatim::capture_update;
 
 operation!(
     "UpdateService",
@@ -48,7 +51,11 @@ async fn run(
     input: UpdateServiceRequest,
     caller: Caller,
 ) -> Result<UpdateServiceResponse, ApiError> {
+    let verbatim = capture_update(&input);
     let (cluster, name) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    if input.deployment_controller.is_some() {
+        check_controller(ecs, cluster, &name).await?;
+    }
     let settings = decode::settings(
         input.health_check_grace_period_seconds,
         (input.enable_execute_command, input.enable_ecs_managed_tags),
@@ -69,7 +76,19 @@ async fn run(
         network: network::configuration(input.network_configuration)?,
         force_new_deployment: input.force_new_deployment.unwrap_or_default(),
         revision: None,
+        verbatim,
     };
     let view = ecs.operations.update_service(&principal(caller), cluster, &name, update).await?;
     Ok(UpdateServiceResponse { service: Some(service(&view, ecs.scope(), true)) })
+}
+
+/// Rejects the only supported `deploymentController`, ECS, for a service that has another one.
+async fn check_controller(ecs: &Ecs, cluster: Option<&str>, name: &str) -> Result<(), ApiError> {
+    let names = [name.to_owned()];
+    let described = ecs.operations.describe_services(cluster, &names, Consistency::Linearizable).await?;
+    if described.found.iter().any(|view| view.service.controller != DeploymentController::Ecs) {
+        let message = "The deploymentController of a service cannot be changed. Create a new service.";
+        return Err(Invalid::parameter(message).into());
+    }
+    Ok(())
 }

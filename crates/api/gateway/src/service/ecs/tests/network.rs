@@ -1,6 +1,6 @@
 //! Tests of `awsvpc` and Fargate tasks.
 
-use barque_model::{Attribute, ClusterName, InstanceId, Resources, SecurityGroupId};
+use barque_model::{Attribute, ClusterName, InstanceId, Resources, SecurityGroupId, Verbatim};
 use barque_state::Command;
 use barque_state::command::{CreateSecurityGroup, RegisterInstance};
 use expect_test::expect;
@@ -30,6 +30,7 @@ async fn master() -> Master {
             ],
             agent_version: "1.0.0".to_owned(),
             runtime_version: "test".to_owned(),
+            verbatim: Verbatim::default(),
         }))
         .await;
     let definition = json!({"family": "own", "networkMode": "awsvpc", "cpu": "256", "memory": "512",

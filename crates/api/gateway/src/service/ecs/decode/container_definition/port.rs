@@ -1,7 +1,8 @@
+use barque_model::Invalid;
 use barque_model::container_definition::{ApplicationProtocol, PortMapping, PortRange};
-use barque_model::{Invalid, Protocol};
 
 use super::enum_value;
+use crate::service::ecs::decode::network::protocol;
 use crate::service::ecs::decode::number;
 use crate::service::ecs::shapes;
 
@@ -22,10 +23,7 @@ pub(super) fn mapping(input: shapes::PortMapping) -> Result<PortMapping, Invalid
         container_port: number::port("containerPort", input.container_port.unwrap_or_default())?,
         container_port_range: input.container_port_range.map(range).transpose()?,
         host_port: number::port("hostPort", input.host_port.unwrap_or_default())?,
-        protocol: match input.protocol.as_deref() {
-            Some("udp") => Protocol::Udp,
-            _ => Protocol::Tcp,
-        },
+        protocol: protocol(input.protocol.as_deref()),
         name: input.name.unwrap_or_default(),
         application_protocol: app_protocol
             .map(|text| enum_value("appProtocol", Some(text), ApplicationProtocol::parse))

@@ -1,0 +1,50 @@
+//! Tests unmodified Terraform with the AWS provider, which reports every difference between its configuration
+//! and the described resources as a change.
+
+use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::{Installation, Options, need};
+use nix::sys::signal::Signal;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// Runs Terraform in the installation's scratch directory and asserts that it exits with 0.
+fn terraform(prefix: &Path, installation: &Installation, arguments: &[&str]) {
+    let file = installation.file();
+    let output = Command::new(prefix.join("bin/terraform"))
+        .args(arguments)
+        .arg("-no-color")
+        .current_dir(installation.scratch_dir())
+        .env_clear()
+        .env("HOME", installation.scratch_dir())
+        .env("AWS_ENDPOINT_URL", &file.aws)
+        .env("AWS_ACCESS_KEY_ID", &file.access_key_id)
+        .env("AWS_SECRET_ACCESS_KEY", &file.secret_access_key)
+        .env("AWS_REGION", &file.region)
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("CHECKPOINT_DISABLE", "1")
+        .output_with_timeout()
+        .unwrap();
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "terraform {arguments:?}: {}\n{stdout}{stderr}", output.status);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
+async fn plan_is_empty_after_apply_and_restart() {
+    let Some(prefix) = need::terraform() else { return };
+    let mut installation = Installation::start(Options::without_agents()).await;
+    fs::write(installation.scratch_dir().join("main.tf"), include_str!("../../terraform/main.tf")).unwrap();
+    let plugins = format!("-plugin-dir={}", prefix.join("plugins").display());
+    terraform(&prefix, &installation, &["init", &plugins]);
+
+    // With `-detailed-exitcode`, a plan that has changes exits with 2.
+    for release in ["-var=release=1", "-var=release=2"] {
+        terraform(&prefix, &installation, &["apply", "-auto-approve", release]);
+        terraform(&prefix, &installation, &["plan", "-detailed-exitcode", release]);
+    }
+    installation.stop(Signal::SIGTERM).await;
+    installation.restart().await;
+    terraform(&prefix, &installation, &["plan", "-detailed-exitcode", "-var=release=2"]);
+    terraform(&prefix, &installation, &["destroy", "-auto-approve", "-var=release=2"]);
+}
