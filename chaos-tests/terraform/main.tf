@@ -112,7 +112,7 @@ resource "aws_ecs_service" "ec2" {
   health_check_grace_period_seconds = 0
 
   alarms {
-    alarm_names = []
+    alarm_names = ["errors"]
     enable      = false
     rollback    = false
   }
