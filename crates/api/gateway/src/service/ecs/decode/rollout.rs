@@ -18,11 +18,9 @@ pub(super) fn change(input: &shapes::DeploymentConfiguration) -> Result<RolloutC
     let strategy = input.strategy.as_deref().and_then(DeploymentStrategy::parse);
     let steps = |share: Option<f64>, bake: Option<i32>, strategy| -> Result<Steps, Invalid> {
         let defaults = Steps::default_for(strategy);
+        let label = if strategy == DeploymentStrategy::Linear { "stepPercent" } else { "canaryPercent" };
         Ok(Steps {
-            share: share
-                .map(|share| percent("A traffic percentage", share))
-                .transpose()?
-                .unwrap_or(defaults.share),
+            share: share.map(|share| percent(label, share)).transpose()?.unwrap_or(defaults.share),
             bake_minutes: number::optional("bakeTimeInMinutes", bake)?.unwrap_or(defaults.bake_minutes),
         })
     };

@@ -137,7 +137,7 @@ fn boundary_values(schema: &Schema, shape: ShapeId) -> Vec<Value> {
                 .map(Value::from)
                 .collect()
         }
-        Kind::Double { .. } | Kind::Timestamp => vec![json!(0.0)],
+        Kind::Double { .. } | Kind::Timestamp => vec![json!(0.0), json!(33.3), json!(33.33333)],
         Kind::Boolean => vec![json!(false), json!(true)],
     }
 }
