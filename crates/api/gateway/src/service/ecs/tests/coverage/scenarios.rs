@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::Recorder;
 
 pub(super) async fn run(api: &mut Recorder) {
+    api.master.propose(Command::RaiseFeatureLevel(4)).await;
     cluster(api).await;
     task_definitions(api).await;
     let instance = instance(api).await;
