@@ -84,7 +84,8 @@ impl Clusters for Api {
     ) -> Result<Response<GetClusterResponse>, Status> {
         let GetClusterRequest { cluster, stale } = request.into_inner();
         self.read(stale, async {
-            let names = [non_empty(&cluster).unwrap_or("default").to_owned()];
+            let name = self.operations.scope().parse_cluster(non_empty(&cluster));
+            let names = [name.map_err(|invalid| status(invalid.into()))?.to_string()];
             let described = self.operations.describe_clusters(&names, Consistency::Stale);
             let found = view::single(
                 described.await.map_err(status)?,

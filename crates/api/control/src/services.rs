@@ -79,7 +79,12 @@ impl Services for Api {
     ) -> Result<Response<GetServiceResponse>, Status> {
         let GetServiceRequest { cluster, service, stale } = request.into_inner();
         self.read(stale, async {
-            let names = [service];
+            // `describe_services` reports a malformed name as missing, which hides the cause.
+            let scope = self.operations.scope();
+            let name = scope
+                .parse_cluster(non_empty(&cluster))
+                .and_then(|cluster| scope.parse_service(&cluster, &service));
+            let names = [name.map_err(|invalid| status(invalid.into()))?.to_string()];
             let described =
                 self.operations.describe_services(non_empty(&cluster), &names, Consistency::Stale);
             let found = view::single(
