@@ -1,4 +1,4 @@
-use barque_model::ContainerInsights;
+use barque_model::{ContainerInsights, Verbatim};
 use barque_operations::cluster::ClusterUpdate;
 use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::clusters_server::Clusters;
@@ -44,6 +44,7 @@ impl Clusters for Api {
                 )?,
                 execute_command: value(execute_command)?,
                 capacity: value(capacity)?,
+                verbatim: Verbatim::default(),
             };
             let updated = self.operations.update_cluster(self.caller(), non_empty(&cluster), update);
             Ok(UpdateClusterResponse { cluster: Some(view::cluster(&updated.await.map_err(status)?)) })
@@ -83,7 +84,8 @@ impl Clusters for Api {
     ) -> Result<Response<GetClusterResponse>, Status> {
         let GetClusterRequest { cluster, stale } = request.into_inner();
         self.read(stale, async {
-            let names = [non_empty(&cluster).unwrap_or("default").to_owned()];
+            let name = self.operations.scope().parse_cluster(non_empty(&cluster));
+            let names = [name.map_err(|invalid| status(invalid.into()))?.to_string()];
             let described = self.operations.describe_clusters(&names, Consistency::Stale);
             let found = view::single(
                 described.await.map_err(status)?,

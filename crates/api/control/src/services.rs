@@ -1,4 +1,4 @@
-use barque_model::{DeploymentController, LaunchType, SchedulingStrategy};
+use barque_model::{DeploymentController, LaunchType, SchedulingStrategy, Verbatim};
 use barque_operations::service::{ServiceFilter, ServiceRequest, ServiceUpdate};
 use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::services_server::Services;
@@ -51,6 +51,7 @@ impl Services for Api {
                 placement_strategy: value(request.placement_strategy.map(|list| list.items))?,
                 force_new_deployment: request.force_new_deployment,
                 revision: None,
+                verbatim: Verbatim::default(),
             };
             let (caller, cluster) = (self.caller(), non_empty(&request.cluster));
             let updated = self.operations.update_service(caller, cluster, &request.service, changes);
@@ -78,7 +79,12 @@ impl Services for Api {
     ) -> Result<Response<GetServiceResponse>, Status> {
         let GetServiceRequest { cluster, service, stale } = request.into_inner();
         self.read(stale, async {
-            let names = [service];
+            // `describe_services` reports a malformed name as missing, which hides the cause.
+            let scope = self.operations.scope();
+            let name = scope
+                .parse_cluster(non_empty(&cluster))
+                .and_then(|cluster| scope.parse_service(&cluster, &service));
+            let names = [name.map_err(|invalid| status(invalid.into()))?.to_string()];
             let described =
                 self.operations.describe_services(non_empty(&cluster), &names, Consistency::Stale);
             let found = view::single(
@@ -170,5 +176,6 @@ fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
         network: network(request.network_configuration)?,
         settings: value(request.settings.unwrap_or_default())?,
         tags: tags(request.tags)?,
+        verbatim: Verbatim::default(),
     })
 }
