@@ -1,6 +1,7 @@
 //! Tests stopping, killing and restarting `barque dev`, and running several at once.
 
-use barque_proto::control::v1::{CreateClusterRequest, TaskView};
+use barque_proto::control::v1::{CreateClusterRequest, RegisterTaskDefinitionRequest, TaskView};
+use barque_proto::types::v1::{ContainerDefinition, ContainerDependency};
 use chaos_tests::api::Api;
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::wait::{self, TIMEOUT};
@@ -201,4 +202,57 @@ async fn reports_port_in_use() {
     assert!(!output.status.success() && stderr.contains(address.trim_start_matches("http://")), "{stderr}");
     assert!(stderr.contains("--ports-from"), "{stderr}");
     assert!(!installation.file_path().exists());
+}
+
+/// Starts a task whose container runs `executable`. With `dependency`, the container waits for the success of
+/// another one that runs that command.
+async fn start_task(
+    installation: &Installation,
+    executable: Option<&str>,
+    dependency: Option<&[&str]>,
+) -> String {
+    let mut spec = workload::definition(&installation.image(), "job", &["exit", "0"]);
+    spec.containers[0].port_mappings.clear();
+    spec.containers[0].entry_point.extend(executable.map(str::to_owned));
+    if let Some(command) = dependency {
+        let command = command.iter().map(|&word| word.to_owned()).collect();
+        let main = spec.containers[0].clone();
+        spec.containers.push(ContainerDefinition { name: "setup".into(), essential: false, command, ..main });
+        let success = ContainerDependency { container_name: "setup".into(), condition: "SUCCESS".into() };
+        spec.containers[0].depends_on.push(success);
+    }
+    let api = Api::first(installation);
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    api.task_definitions().register_task_definition(register).await.unwrap();
+    workload::start_on(&api, "job", "agent-1").await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_process_outlives_its_task() {
+    if !need::oci() {
+        return;
+    }
+    let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) };
+    let mut installation = Installation::start(options).await;
+    workload::load_image(&installation);
+    for (executable, dependency) in [(None, None), (Some("/no/such"), None), (None, Some(&["exit", "1"][..]))]
+    {
+        let task = start_task(&installation, executable, dependency).await;
+        workload::wait_for_status(&Api::first(&installation), &task, "STOPPED").await;
+    }
+    wait::until("the shims of stopped tasks have exited", TIMEOUT, async || {
+        let mut shims = processes::mentioning(&installation.data_dir());
+        shims.retain(|process| processes::is_shim(process.pid));
+        if shims.is_empty() { Ok(()) } else { Err(format!("{shims:?}")) }
+    })
+    .await;
+
+    // This task is still waiting for its dependency at shutdown.
+    let task = start_task(&installation, None, Some(&["count"])).await;
+    wait::until("the dependency is running", TIMEOUT, async || {
+        installation.containers().get(&task).map(drop).ok_or_else(|| "no container".to_owned())
+    })
+    .await;
+    assert!(installation.stop(Signal::SIGINT).await.success());
+    wait_until_all_exited(&installation).await;
 }

@@ -3,26 +3,38 @@
 
 use barque_runtime::{ContainerState, ObservedContainer, Runtime, RuntimeError};
 use nix::sys::signal::Signal;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time between `SIGTERM` and `SIGKILL`. `barque dev` waits slightly longer than this for its agents.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// Time that killed containers have to exit, so that their exit codes are recorded.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for whether the containers have exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Stops all of this agent's containers. Their exit codes are retained and reported on the next start.
+/// Stops all of this agent's containers and their sandboxes. Exit codes are retained and reported on the next
+/// start.
 pub(super) async fn stop_all(runtime: &dyn Runtime) -> Result<(), RuntimeError> {
-    signal(runtime, Signal::SIGTERM).await?;
-    let exited = async {
-        while !running(runtime).await?.is_empty() {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Ok::<(), RuntimeError>(())
-    };
-    match tokio::time::timeout(GRACE_PERIOD, exited).await {
-        Ok(exited) => exited,
-        Err(_) => signal(runtime, Signal::SIGKILL).await,
+    for (sent, timeout) in [(Signal::SIGTERM, GRACE_PERIOD), (Signal::SIGKILL, KILL_TIMEOUT)] {
+        signal(runtime, sent).await?;
+        tokio::time::timeout(timeout, wait_for_exits(runtime)).await.unwrap_or(Ok(()))?;
     }
+    // The other sandboxes stop by themselves when the agent exits.
+    let mut containers = runtime.list().await?;
+    containers.retain(|container| !matches!(container.state, ContainerState::Exited { .. }));
+    let tasks: BTreeSet<_> = containers.into_iter().map(|container| container.id.task).collect();
+    for task in &tasks {
+        runtime.stop_sandbox(task).await?;
+    }
+    Ok(())
+}
+
+async fn wait_for_exits(runtime: &dyn Runtime) -> Result<(), RuntimeError> {
+    while !running(runtime).await?.is_empty() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 async fn signal(runtime: &dyn Runtime, signal: Signal) -> Result<(), RuntimeError> {
@@ -84,8 +96,6 @@ mod tests {
     async fn kills_container_that_ignores_sigterm() {
         let runtime = runtime_with_container(&["stubborn"]).await;
         stop_all(&runtime).await.unwrap();
-        while !running(&runtime).await.unwrap().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        wait_for_exits(&runtime).await.unwrap();
     }
 }

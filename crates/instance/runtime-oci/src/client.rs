@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use barque_runtime::{RuntimeError, RuntimeErrorKind};
@@ -49,6 +49,7 @@ pub(crate) struct ShimClient {
     /// Reply senders by call ID, or `None` once the connection is closed.
     pending: Mutex<Option<BTreeMap<u64, ReplySender>>>,
     next_id: AtomicU64,
+    is_released: AtomicBool,
 }
 
 impl ShimClient {
@@ -60,6 +61,7 @@ impl ShimClient {
             writer: tokio::sync::Mutex::new(writer),
             pending: Mutex::new(Some(BTreeMap::new())),
             next_id: AtomicU64::new(1),
+            is_released: AtomicBool::new(false),
         };
         (client, reader)
     }
@@ -67,6 +69,18 @@ impl ShimClient {
     /// Returns whether the connection is still open.
     pub(crate) fn is_open(&self) -> bool {
         self.pending.lock().is_some()
+    }
+
+    /// Closes the connection, which lets the shim exit once it is idle.
+    pub(crate) async fn release(&self) {
+        self.is_released.store(true, Ordering::Release);
+        // The shim may have exited already.
+        let _ = self.writer.lock().await.shutdown().await;
+    }
+
+    /// Returns whether [`Self::release`] closed the connection.
+    pub(crate) fn is_released(&self) -> bool {
+        self.is_released.load(Ordering::Acquire)
     }
 
     /// Dispatches replies and container exits until the connection closes.

@@ -209,7 +209,13 @@ impl Host {
         if self.task_dir(key).shim_is_alive() {
             return;
         }
-        for (name, exit) in recovery::recover(&self.task_dir(key), &self.cgroups) {
+        let exits = recovery::recover(&self.task_dir(key), &self.cgroups);
+        if let Some(nat) = self.config.port_nat().filter(|_| !exits.is_empty())
+            && let Err(error) = nat.remove_abandoned()
+        {
+            tracing::warn!(task = key.0, %error, "failed to remove the NAT rules of a dead shim");
+        }
+        for (name, exit) in exits {
             self.publish(key, name, exit);
         }
     }
@@ -281,6 +287,11 @@ impl Host {
             task.listener_options(network).has_dns && self.metadata_listeners.has_subscriber();
         names::write(&dir, &spec.names, &linked, uses_agent_dns).map_err(unavailable)?;
         let mut spec = spec.clone();
+        if spec.limits.memory_mib == 0 && spec.limits.swap_mib.is_some() {
+            // The kernel limits swap only together with memory.
+            let task_bytes = task.limits.map_or(0, |limits| limits.memory_bytes);
+            spec.limits.memory_mib = u32::try_from(task_bytes >> 20).unwrap_or_default();
+        }
         for (name, value) in names::link_variables(&spec.id.name, &linked) {
             spec.environment.entry(name).or_insert(value);
         }
@@ -317,7 +328,11 @@ impl Host {
         pid: u32,
     ) -> Result<(), ConnectError> {
         if record.network != Network::Task {
-            return Ok(self.bridge.connect(pid, &record.runtime_id, record.ip).await?);
+            self.bridge.connect(pid, &record.runtime_id, record.ip).await?;
+            if record.ip.is_some() && !record.ports.is_empty() {
+                self.bridge.enable_hairpin(&record.runtime_id).await?;
+            }
+            return Ok(());
         }
         let task: Option<TaskRecord> = layout::read_json(&self.task_dir(&id.task).record());
         let (networks, attachment) = self
@@ -392,6 +407,15 @@ impl Host {
         })
     }
 
+    /// Disconnects from a shim whose containers have all exited, and waits briefly for it to exit.
+    pub(super) async fn release_shim(&self, key: &TaskKey) {
+        let shim = self.shims.lock().remove(key);
+        if let Some(shim) = shim {
+            shim.release().await;
+            wait_for_shim_exit(&self.task_dir(key)).await;
+        }
+    }
+
     /// Shuts down a shim and all of its containers.
     pub(super) async fn shut_down(self: &Arc<Self>, key: &TaskKey, task: &TaskDir) {
         if let Some(shim) = self.shim(key).await {
@@ -432,7 +456,7 @@ async fn listen(
         () = shim.listen(reader, exited) => {}
         () = cancel.cancelled() => return,
     }
-    if let Some(runtime) = runtime.upgrade() {
+    if let Some(runtime) = runtime.upgrade().filter(|_| !shim.is_released()) {
         runtime.shim_lost(&key).await;
     }
 }

@@ -3,12 +3,14 @@
 //! ```text
 //! agent ── OciRuntime ──unix socket── shim (one per task, own session) ── init process of each container
 //!              │                        ├─ log files, exit records          (libcontainer)
-//!              └─ images, bridge        └─ port proxy (one per container that publishes ports)
+//!              └─ images, bridge        └─ NAT rules and port proxy (per container that publishes ports)
 //! ```
 //!
 //! **Invariants**
 //! - A shim is independent of the agent: it keeps capturing output, recording exit codes and serving ports
 //!   while the agent is down. The agent reconnects using the records in the task's directory.
+//! - A shim does not outlive its task: it exits once its containers have exited and no agent is connected, and
+//!   the agent disconnects when the task stops. Logs and exit codes are then read from the task's directory.
 //! - Records are written atomically, and identify a process by PID *and* start time.
 //! - A container's exit is recorded, then sent to every connected agent, then synced to disk.
 //! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit
@@ -62,6 +64,7 @@ mod exec;
 mod host;
 mod images;
 mod layout;
+mod local_driver;
 mod logfile;
 mod names;
 

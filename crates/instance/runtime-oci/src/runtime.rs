@@ -12,7 +12,7 @@ use barque_files::{Archive, FileStat, FilesError};
 use barque_host::cgroup::{self, CgroupLayout, Limits};
 use barque_host::metadata_listener::MetadataListeners;
 use barque_host::network::{Attachment, Bridge, TaskNetworks};
-use barque_host::privileges::{has_all_capabilities, is_rootless};
+use barque_host::privileges::is_rootless;
 use barque_host::stats;
 use barque_image::{ImageError, ImageStore};
 use barque_runtime::{
@@ -136,7 +136,8 @@ impl Runtime for OciRuntime {
             capabilities.retain(|name| *name != capability::barque("devices"));
         }
         let optional = [
-            (is_root && has_all_capabilities("self"), capability::PRIVILEGED.to_owned()),
+            (is_root, capability::PRIVILEGED.to_owned()),
+            (is_root, capability::barque("volume-options")),
             (is_root, capability::SHARED_NAMESPACES.to_owned()),
             (is_root, capability::TASK_INTERFACE.to_owned()),
             (
@@ -207,7 +208,7 @@ impl Runtime for OciRuntime {
         let _guard = lock.lock().await;
         let task = host.task_dir(&sandbox.task);
         fs::create_dir_all(task.containers()).map_err(unavailable)?;
-        let limits = Limits::from_resources(&sandbox.limits, 0);
+        let limits = Limits::from_resources(&sandbox.limits);
         let record = match layout::read_json::<TaskRecord>(&task.record()) {
             Some(record) => record,
             None => {
@@ -399,6 +400,24 @@ impl Runtime for OciRuntime {
         layout::write_json_preallocated(&path, &record).map_err(unavailable)
     }
 
+    async fn stop_sandbox(&self, key: &TaskKey) -> Result<(), RuntimeError> {
+        let task = self.host.task_dir(key);
+        if !is_plain_name(&key.0) || !task.shim_is_alive() {
+            return Ok(());
+        }
+        // A shim waits for a created container to be started, even without an agent.
+        for (_, record) in task.container_records().into_iter().filter(|(dir, _)| !dir.exit().exists()) {
+            let id = ContainerId { task: key.clone(), name: record.name };
+            if let Err(error) = self.remove_container(&id).await {
+                tracing::warn!(container = %id, %error, "failed to remove a container of a stopped task; killing its shim");
+                self.host.kill_shim(key).await;
+                break;
+            }
+        }
+        self.host.release_shim(key).await;
+        Ok(())
+    }
+
     async fn apply_security_groups(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
         match &self.host.task_networks {
             Some(networks) => networks.apply_security_groups(groups).await.map_err(unavailable),
@@ -480,7 +499,9 @@ impl Runtime for OciRuntime {
 
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError> {
         let started: Option<StartedRecord> = layout::read_json(&self.host.container_dir(id).started());
-        let stats = started.and_then(|started| stats::for_process(&self.host.cgroups, started.pid));
+        let stats = started.zip(self.host.container_record(id)).and_then(|(started, record)| {
+            stats::for_container(&self.host.cgroups, started.pid, Some(&record.cgroup))
+        });
         stats.ok_or_else(|| not_found(id))
     }
 

@@ -44,7 +44,7 @@ pub use spec::{
     Volume, VolumeScope, VolumesFrom, parse_bytes,
 };
 
-pub use stats::{ContainerStats, NetworkStats};
+pub use stats::{BlockCounter, ContainerStats, NetworkStats, StatsDetails};
 
 use barque_files::{Archive, FileStat, FilesError};
 use std::io;
@@ -115,6 +115,13 @@ pub trait Runtime: Send + Sync + 'static {
     /// Releases the namespaces that the containers of a stopped task shared. The address of the task's
     /// network interface, if any, can then be reused. The task's files and logs are retained.
     async fn disconnect(&self, _task: &TaskKey) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
+    /// Ends the processes that the runtime still has for a task that will start no more containers. The logs
+    /// of all containers and the exit codes of exited ones are retained until the sandbox is removed.
+    /// Containers that have not exited may be removed or killed.
+    async fn stop_sandbox(&self, _task: &TaskKey) -> Result<(), RuntimeError> {
         Ok(())
     }
 

@@ -166,6 +166,14 @@ async fn start(
     Ok(Fact::Started { container: container.to_owned(), started })
 }
 
+/// Ends the processes that the runtime still has for a stopped task. After a failure they end when the
+/// sandbox is removed.
+pub(super) async fn stop_sandbox(shared: Arc<Shared>, task: TaskId) {
+    if let Err(error) = shared.runtime.stop_sandbox(&task_key(task)).await {
+        tracing::warn!(%task, %error, "failed to stop the sandbox of a stopped task");
+    }
+}
+
 /// Removes all of a task's resources from this host.
 pub(super) async fn remove_sandbox(shared: &Shared, task: &TaskKey) -> Result<(), RuntimeError> {
     shared.runtime.remove_sandbox(task).await?;

@@ -2,7 +2,7 @@
 //! its state.
 
 use super::Shared;
-use super::execute::execute;
+use super::execute::{execute, stop_sandbox};
 use super::spec::task_key;
 use super::view::TaskView;
 use crate::assignment::AssignedTask;
@@ -13,9 +13,9 @@ use barque_model::task_definition::{IpcMode, PidMode};
 use barque_model::{DesiredStatus, Task, TaskReport, TaskStatus, Timestamp};
 use barque_model_codec::ToProto;
 use barque_task_engine::{Action, Fact, Observed, Phase, Progress, TaskRun};
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -70,6 +70,9 @@ pub(super) struct Worker {
     last_action_at: Timestamp,
     /// Whether the containers' shared resources, including the task's address, have been released.
     is_disconnected: bool,
+    /// Whether the sandbox has been stopped since the last action completed. A creation that was in flight
+    /// when the task stopped can start processes again.
+    is_sandbox_stopped: bool,
     /// Whether the masters have removed the assignment, so that no older assignment set can still be applied.
     is_unassigned: bool,
     /// When a new task arrived, on the boot clock. Loss of contact before then does not count toward its
@@ -115,6 +118,7 @@ impl Worker {
             reported: None,
             last_action_at: Timestamp(0),
             is_disconnected: false,
+            is_sandbox_stopped: false,
             is_unassigned: false,
             arrived_at: is_new.then(since_boot),
             has_resumed: !has_history,
@@ -144,6 +148,10 @@ impl Worker {
                 let (shared, state) = (Arc::clone(&self.shared), Arc::clone(&self.state));
                 self.actions.push(Box::pin(execute(shared, state, action, deadline_ms)));
             }
+            if self.run.is_stopped() && !std::mem::replace(&mut self.is_sandbox_stopped, true) {
+                let stopped = stop_sandbox(Arc::clone(&self.shared), self.run.id());
+                self.actions.push(Box::pin(stopped.map(|()| None)));
+            }
             // If the task were evicted earlier, an assignment set built before its stop was committed would
             // start it again.
             if self.run.is_finished() && self.state.is_stop_committed && self.is_unassigned {
@@ -162,6 +170,7 @@ impl Worker {
                     if let Some(fact) = fact {
                         self.last_action_at = self.shared.clock.now();
                         self.run.observe(fact, self.last_action_at);
+                        self.is_sandbox_stopped = false;
                     }
                 }
                 () = tokio::time::sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}

@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 use barque_host::cgroup::{self, CgroupLayout};
 use barque_runtime::{LogSource, is_plain_name};
@@ -25,8 +26,12 @@ use crate::protocol::{self, Call, Failure, FailureKind, Kind, Message, Reply, Re
 /// reconnect.
 const UNREAD_BYTES_MAX: usize = 4 << 20;
 
-/// Interval for checking a full log that is blocking its container.
-const BLOCKED_LOG_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// Interval for checking conditions that have no event: a full log that is blocking its container, and
+/// [`FIRST_CONNECTION_TIMEOUT`].
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+
+/// How long a new shim waits for its agent, which may have exited since it started the shim.
+const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An event source to poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +76,7 @@ pub(super) struct Server {
     /// Exec sessions by connection ID.
     execs: BTreeMap<u64, Session>,
     next_connection: u64,
+    started_at: Instant,
     is_shutting_down: bool,
 }
 
@@ -91,6 +97,7 @@ impl Server {
             containers: BTreeMap::new(),
             execs: BTreeMap::new(),
             next_connection: 0,
+            started_at: Instant::now(),
             is_shutting_down: false,
         }
     }
@@ -121,8 +128,8 @@ impl Server {
     fn is_idle(&self) -> bool {
         let has_exited =
             |container: &Container| container.exit.is_some() && container.outputs().next().is_none();
-        let had_connection = self.next_connection > 0;
-        had_connection && self.connections.is_empty() && self.containers.values().all(has_exited)
+        let expects_agent = self.next_connection == 0 && self.started_at.elapsed() < FIRST_CONNECTION_TIMEOUT;
+        !expects_agent && self.connections.is_empty() && self.containers.values().all(has_exited)
     }
 
     fn wait(&self) -> io::Result<Vec<Source>> {
@@ -136,10 +143,10 @@ impl Server {
             flags.set(PollFlags::OUT, !connection.output.is_empty());
             waiting.push((Source::Connection(*id), connection.stream.as_fd(), flags));
         }
-        let mut any_blocked = false;
+        let mut needs_polling = self.next_connection == 0;
         for (name, container) in &self.containers {
             let is_blocked = container.is_blocked_on_log();
-            any_blocked |= is_blocked;
+            needs_polling |= is_blocked;
             for (source, fd) in container.outputs().filter(|_| !is_blocked) {
                 waiting.push((Source::Output(name.clone(), source), fd, PollFlags::IN));
             }
@@ -163,7 +170,7 @@ impl Server {
         }
         let mut polled: Vec<PollFd<'_>> =
             waiting.iter().map(|(_, fd, flags)| PollFd::from_borrowed_fd(*fd, *flags)).collect();
-        match rustix::event::poll(&mut polled, any_blocked.then_some(&BLOCKED_LOG_POLL_INTERVAL)) {
+        match rustix::event::poll(&mut polled, needs_polling.then_some(&POLL_INTERVAL)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(err) => return Err(err.into()),
         }
@@ -294,11 +301,7 @@ impl Server {
                 }
                 Ok(Reply::Done)
             }
-            Request::Launch { name } => {
-                let (cgroups, processes_max) = (&self.cgroups, self.processes_max());
-                let container = self.containers.get_mut(&name).ok_or_else(|| Failure::not_found(&name))?;
-                container.launch(cgroups, processes_max).map(|pid| Reply::Launched { pid })
-            }
+            Request::Launch { name } => self.launch(&name).map(|pid| Reply::Launched { pid }),
             Request::Start { name } => {
                 let container = self.containers.get_mut(&name).ok_or_else(|| Failure::not_found(&name))?;
                 container.start().map(Reply::Started)
@@ -323,6 +326,16 @@ impl Server {
         }
     }
 
+    fn launch(&mut self, name: &str) -> Result<u32, Failure> {
+        let (cgroups, processes_max) = (&self.cgroups, self.processes_max());
+        let siblings = self.containers.iter().filter(|(other, _)| *other != name);
+        let frozen = siblings.map(|(_, sibling)| sibling.freeze_if_tracer(cgroups));
+        let _frozen = frozen.collect::<Result<Vec<_>, _>>()?;
+        let container = self.containers.get_mut(name).ok_or_else(|| Failure::not_found(name))?;
+        // A failed launch can leave a fork of the shim behind, which must be gone before tracers resume.
+        container.launch(cgroups, processes_max).inspect_err(|_| self.reap_strays())
+    }
+
     /// Sets the CPU weight of a task that has none to the sum of its containers' weights, as if they were
     /// direct siblings of other tasks' containers.
     fn update_task_weight(&self) {
@@ -333,14 +346,17 @@ impl Server {
         }
     }
 
-    /// Returns the task-wide process limit for rootless mode: this shim, its port proxies and the sum of all
-    /// container limits. Returns `None` if any container is unlimited or cgroups are available.
+    /// Returns the task-wide process limit for rootless mode: this shim, its port proxies, and the task's
+    /// limit or else the sum of its containers'. Returns `None` if there is no limit or cgroups are available.
     fn processes_max(&self) -> Option<u64> {
         self.rootless.as_ref()?;
         let specs = self.containers.values().map(|container| &container.spec);
         let proxies = specs.clone().filter(|spec| !spec.ports.is_empty()).count();
-        let limits = specs.map(|spec| u64::try_from(spec.limits.pids).ok().filter(|limit| *limit > 0));
-        limits.sum::<Option<u64>>().map(|sum| sum + 1 + proxies as u64)
+        let limit = |pids: i64| u64::try_from(pids).ok().filter(|limit| *limit > 0);
+        let of_task = self.shared.record.limits.and_then(|limits| limit(limits.pids));
+        of_task
+            .or_else(|| specs.map(|spec| limit(spec.limits.pids)).sum())
+            .map(|sum| sum + 1 + proxies as u64)
     }
 
     /// Kills and reaps processes left by a failed launch or exec. An unreaped child inside a container would

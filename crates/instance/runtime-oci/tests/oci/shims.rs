@@ -2,7 +2,7 @@
 
 use std::fs::read_to_string;
 
-use barque_runtime::{NetworkMode, ResourceLimits, Runtime};
+use barque_runtime::{ContainerState, NetworkMode, ResourceLimits, Runtime};
 
 use crate::world::*;
 
@@ -70,4 +70,44 @@ pub(crate) async fn new_shim_recreates_task_cgroup() {
     world.restart().await;
     world.runtime.restart_container(&first.id).await.unwrap();
     assert_eq!(read_limits(), before);
+}
+
+pub(crate) async fn stopped_sandbox_has_no_processes() {
+    let mut world = World::new().await;
+    let task = world.task(NetworkMode::None).await;
+    let exited = container(&task, "exited", &["print", "0"]);
+    world.start_spec(&exited).await;
+    world.wait_for_exit(&exited.id).await;
+    let waiting = container(&task, "waiting", &["trap"]);
+    let mut failed = container(&task, "failed", &[]);
+    failed.entry_point = vec!["/no/such".into()];
+    for spec in [&waiting, &failed] {
+        world.runtime.create_container(spec).await.unwrap();
+    }
+    world.runtime.start_container(&failed.id).await.unwrap_err();
+    let empty = world.task(NetworkMode::None).await;
+    for task in [&task, &empty] {
+        let shim = world.shim_pid(task);
+        world.runtime.stop_sandbox(task).await.unwrap();
+        eventually("the shim has exited", || !is_running(shim)).await;
+        world.runtime.stop_sandbox(task).await.unwrap();
+    }
+
+    world.restart().await;
+    let state = world.observe(&exited.id).await.state;
+    assert!(matches!(state, ContainerState::Exited { exit_code: 0, .. }), "{state:?}");
+    assert_eq!(world.text(&exited.id).await, ["rest"]);
+    assert_eq!(world.log(&failed.id).await, []);
+    // A task that was pending when its agent stopped all sandboxes continues after the restart.
+    world.start_spec(&waiting).await;
+    world.wait_for_line(&waiting.id, "ready").await;
+}
+
+pub(crate) async fn stopping_sandbox_kills_running_container() {
+    let mut world = World::new().await;
+    let id = world.start(&["sleep", "1000"]).await;
+    let (pid, shim) = (world.pid(&id).await, world.shim_pid(&id.task));
+    world.runtime.stop_sandbox(&id.task).await.unwrap();
+    assert_eq!(world.wait_for_exit(&id).await, (-1, false));
+    eventually("the container and the shim have exited", || !is_running(pid) && !is_running(shim)).await;
 }
