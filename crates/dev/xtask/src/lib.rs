@@ -5,6 +5,7 @@
 //! cargo xtask fix         applies fixes: format, clippy --fix, generated files
 //! cargo xtask tidy        only the repository rules, with file size statistics
 //! cargo xtask bench       benchmarks, alone and compared with other systems
+//! cargo xtask cgroup-v2   the limit, isolation and statistics tests on cgroup v2, under QEMU
 //! cargo xtask counts      instruction counts of hot paths, compared with the recorded ones
 //! cargo xtask fuzz        fuzzes the input parsers
 //! cargo xtask proto-lock  freezes the protocol after an addition
@@ -27,9 +28,10 @@
 //! - [`steps`] runs commands with a summary, and [`panics`] extracts why tests failed.
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
-//! - [`counts`] counts instructions under callgrind.
+//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] runs tests in a virtual machine.
 //! - [`earlier`] builds the binary of another commit, and [`scratch`] builds copies of the sources.
 
+pub mod cgroup_v2;
 pub mod counts;
 pub mod earlier;
 pub mod fuzz;

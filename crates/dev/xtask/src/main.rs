@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{counts, earlier, fuzz, golden, mutants, proto, tidy, verify, worlds};
+use xtask::{cgroup_v2, counts, earlier, fuzz, golden, mutants, proto, tidy, verify, worlds};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -35,6 +35,8 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Run the limit, isolation and statistics tests of the `oci` runtime on cgroup v2, under QEMU.
+    CgroupV2,
     /// Count the instructions of the pure crates' hot paths with callgrind and compare them with the
     /// baseline.
     Counts {
@@ -88,6 +90,9 @@ fn main() -> ExitCode {
         Task::Tidy => check_tidy(),
         Task::Shapes => run_all("shapes", &[shapes()]),
         Task::Bench { arguments } => bench(&arguments),
+        Task::CgroupV2 => {
+            cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
+        }
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
         Task::Conformance { arguments } => run_suite("conformance", &arguments, &[]),

@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 
 use crate::steps::{Step, run_with_background};
-use crate::{counts, readme};
+use crate::{cgroup_v2, counts, readme};
 
 /// The default tier runs one in this many slow scenarios.
 const SCENARIO_SHARES: usize = 12;
@@ -25,7 +25,7 @@ const SLOW_SCENARIOS: &str =
 /// Options of `cargo xtask verify`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Run everything: all slow scenarios and mutants, the upgrade from the pinned commit, long simulations and rustdoc.
+    /// Run everything: all slow scenarios and mutants, cgroup v2 under QEMU, the upgrade from the pinned commit, long simulations and rustdoc.
     #[arg(long)]
     full: bool,
     /// Select the share of slow scenarios and mutants [default: days since 1970 in UTC].
@@ -67,6 +67,12 @@ fn add_full_tier(steps: &mut Vec<Step>, background_steps: &mut Vec<Step>) {
     let mut doc = Step::new("doc", "nice -n 19 cargo doc --workspace --no-deps --quiet");
     doc.env.push(("RUSTDOCFLAGS", "-D warnings"));
     background_steps.push(doc);
+    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
+    if cgroup_v2::is_available() || required.split(',').any(|requirement| requirement == "qemu") {
+        steps.push(xtask("cgroup-v2", "cgroup-v2"));
+    } else {
+        println!("verify: skipped: QEMU or BusyBox is not installed, so cgroup v2 is not tested");
+    }
     steps.extend([
         tests(Step::new("slow-scenarios", &format!("{SLOW_SCENARIOS} --test-threads 1"))),
         xtask("upgrade", "chaos upgrade-from"),

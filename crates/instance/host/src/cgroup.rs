@@ -1,6 +1,7 @@
 //! cgroup operations that libcontainer does not provide: task-level limits, OOM kill counts, killing and
 //! removal. Supports cgroup v1, v2 and hybrid hosts.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,8 +10,10 @@ use std::time::Duration;
 use crate::CgroupError;
 use rustix::process::{Pid, Signal};
 
+mod freezer;
 mod limits;
 
+pub use freezer::Frozen;
 pub use limits::{CPU_PERIOD_US, Limits};
 
 const UNIFIED: &str = "/sys/fs/cgroup";
@@ -103,8 +106,22 @@ impl CgroupLayout {
     }
 }
 
-/// Moves this process into an existing cgroup, in every hierarchy where it exists.
-pub fn join(cgroups: &CgroupLayout, group: &str) -> io::Result<()> {
+/// Moves this process into an existing cgroup, in every hierarchy where it exists. On cgroup v2, a cgroup that
+/// delegates controllers to its children cannot contain processes, so this process then joins the child that
+/// contains the process `member`.
+pub fn join(cgroups: &CgroupLayout, group: &str, member: Pid) -> io::Result<()> {
+    match join_exactly(cgroups, group) {
+        Err(err) if *cgroups == CgroupLayout::V2 && err.kind() == io::ErrorKind::ResourceBusy => {
+            let groups = fs::read_to_string(format!("/proc/{member}/cgroup"))?;
+            let child = groups.lines().find_map(|line| line.strip_prefix("0::"));
+            let parent = Path::new("/").join(group);
+            join_exactly(cgroups, child.filter(|child| Path::new(child).starts_with(parent)).ok_or(err)?)
+        }
+        joined => joined,
+    }
+}
+
+fn join_exactly(cgroups: &CgroupLayout, group: &str) -> io::Result<()> {
     let dirs: Vec<PathBuf> = cgroups.dirs(group).into_iter().filter(|dir| dir.exists()).collect();
     if dirs.is_empty() && *cgroups != CgroupLayout::Unavailable {
         return Err(io::ErrorKind::NotFound.into());
@@ -179,6 +196,21 @@ pub fn limit_task(cgroups: &CgroupLayout, group: &str, limits: &Limits) -> Resul
         fs::write(&path, value).map_err(|source| CgroupError::Write { path, source })?;
     }
     Ok(())
+}
+
+/// Returns the cgroup v2 files of a container whose values libcontainer would get wrong: it treats a swap
+/// limit of 0 as unlimited, and its weights are not proportional to CPU units. `task_group` must exist.
+#[must_use]
+pub fn unified_files(limits: &Limits, task_group: &str, task: &Limits) -> BTreeMap<&'static str, String> {
+    let mut files = BTreeMap::from([("cpu.weight", weight(limits.cpu_shares).to_string())]);
+    if limits.memory_bytes > 0 || task.memory_bytes > 0 {
+        // This also applies to swap that the host enables later.
+        files.insert("memory.swap.max", limits.swap_bytes.unwrap_or_default().to_string());
+    }
+    // The kernel omits the files of a missing controller, and the swap limit if swap accounting is off.
+    let dir = Path::new(UNIFIED).join(task_group.trim_start_matches('/'));
+    files.retain(|file, _| dir.join(file).exists());
+    files
 }
 
 /// Sets the CPU weight of a cgroup relative to its siblings. Failures are ignored, because a weight is not a
@@ -258,6 +290,8 @@ fn kill_in(dir: &Path) {
         // The process may have exited in the meantime.
         let _ = rustix::process::kill_process(pid, Signal::KILL);
     }
+    // On cgroup v1, a frozen process does not exit until it is thawed.
+    freezer::thaw(dir);
 }
 
 /// Removes a cgroup and its descendants. Retries briefly, because killed processes take a moment to leave the

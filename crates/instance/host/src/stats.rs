@@ -1,5 +1,7 @@
 //! Container resource usage, read from the kernel's cgroup and network counters.
 
+mod details;
+
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -16,15 +18,21 @@ const NS_PER_TICK: u64 = 10_000_000;
 
 /// Returns the usage of the container whose init process is `pid`, or `None` if it has exited.
 pub fn for_process(cgroups: &CgroupLayout, pid: u32) -> Option<ContainerStats> {
+    for_container(cgroups, pid, None)
+}
+
+/// Like [`for_process`], but reads the container's `cgroup` if it is known. The init process of a privileged
+/// container may have moved to a child cgroup, which covers only part of the container.
+pub fn for_container(cgroups: &CgroupLayout, pid: u32, cgroup: Option<&str>) -> Option<ContainerStats> {
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let interfaces = InterfaceDeviceStatus::from_file(format!("/proc/{pid}/net/dev")).ok()?;
     let read = |controller: &str, file: &str| -> Option<String> {
-        let group = group_of(&groups, cgroups, controller)?;
+        let group = cgroup.or_else(|| group_of(&groups, cgroups, controller))?;
         fs::read_to_string(cgroups.dir(controller, group)?.join(file)).ok()
     };
     let mut stats = match cgroups {
-        CgroupLayout::V2 => version_2(&read),
-        CgroupLayout::V1(_) => version_1(&read),
+        CgroupLayout::V2 => ContainerStats { details: details::version_2(&read), ..version_2(&read) },
+        CgroupLayout::V1(_) => ContainerStats { details: details::version_1(&read), ..version_1(&read) },
         CgroupLayout::Unavailable => ContainerStats::default(),
     };
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);

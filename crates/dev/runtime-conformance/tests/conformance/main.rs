@@ -30,6 +30,8 @@ use fixture::Fixture;
 const CASE_CONCURRENCY: usize = 4;
 /// Timeout for a case. The waits inside a case time out earlier, with a better message.
 const CASE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Set in the virtual machine of `cargo xtask cgroup-v2`, which runs only the `oci` runtime's cgroup cases.
+const IN_GUEST: &str = "BARQUE_TEST_CGROUP_V2_GUEST";
 
 fn main() -> ExitCode {
     if let Some(code) = backend::run_as_shim() {
@@ -65,7 +67,12 @@ async fn run(filters: &[String]) -> bool {
     let mut summaries = Vec::new();
     let mut all_passed = true;
     for kind in Kind::ALL {
-        let selected: Vec<&Case> = cases::all().filter(|case| is_selected(kind, case, filters)).collect();
+        let mut selected = match std::env::var_os(IN_GUEST) {
+            None => cases::all().collect(),
+            Some(_) if kind == Kind::Oci => cases::for_cgroups(),
+            Some(_) => continue,
+        };
+        selected.retain(|case| is_selected(kind, case, filters));
         if selected.is_empty() || (backend::rootless::is_subprocess() && kind != Kind::Rootless) {
             continue;
         }
@@ -96,6 +103,7 @@ async fn run(filters: &[String]) -> bool {
             tally.skipped
         ));
     }
+    cases::observable::reference::clean_up();
     println!();
     for summary in summaries {
         println!("{summary}");

@@ -7,7 +7,6 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
-use barque_files::open_in_root;
 use barque_host::cgroup::{self, CPU_PERIOD_US, CgroupLayout};
 use nix::mount::{MsFlags, mount};
 use rustix::fs::{Mode, OFlags, ResolveFlags};
@@ -16,8 +15,9 @@ use serde_json::{Value, json};
 use super::device::{self, Node};
 use super::error::{ShimError, failed};
 use super::shared::SharedResources;
+use super::sysctl::PING_GROUPS;
 use super::user::{self, Identity};
-use super::{capabilities, device_filter, limits, mounts};
+use super::{capabilities, device_filter, limits, mounts, root_files, sysctl};
 use crate::cdi::Hook;
 use crate::layout::{ContainerDir, Network};
 use crate::protocol::CreateContainer;
@@ -54,14 +54,25 @@ pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, is_rootless
     Ok(mounted?)
 }
 
-/// Resolves the user in the mounted root and creates the working directory, as Docker does.
+/// Resolves the user in the mounted root and creates the working directory and standard files, as Docker
+/// does.
 pub(super) fn prepare_root(dir: &ContainerDir, spec: &CreateContainer) -> Result<Identity, ShimError> {
     let root = File::open(dir.rootfs()).map_err(failed("open the root file system"))?;
     let root = OwnedFd::from(root);
     let passwd = read_in_root(&root, "etc/passwd");
     let group = read_in_root(&root, "etc/group");
     let identity = user::resolve(&spec.user, &passwd, &group)?;
-    create_working_directory(&root, Path::new(&spec.cwd))?;
+    let cwd = Path::new(&spec.cwd);
+    if !cwd.is_absolute() || may_escape_root(cwd) {
+        return Err(ShimError::InvalidWorkingDirectory(cwd.to_owned()));
+    }
+    // A restarted container keeps its changes to these files.
+    if !dir.request().exists() {
+        root_files::create(&root).map_err(failed("create /etc/mtab and /.dockerenv"))?;
+    }
+    // The directory may be behind a link into a volume. The first process tries again after the mounts, and
+    // reports any error.
+    let _ = root_files::create_directories(&root, cwd);
     Ok(identity)
 }
 
@@ -79,24 +90,6 @@ fn read_in_root(root: &OwnedFd, path: &str) -> String {
         Ok(_) => String::from_utf8_lossy(&bytes).into_owned(),
         Err(_) => String::new(),
     }
-}
-
-fn create_working_directory(root: &OwnedFd, cwd: &Path) -> Result<(), ShimError> {
-    if !cwd.is_absolute() || may_escape_root(cwd) {
-        return Err(ShimError::InvalidWorkingDirectory(cwd.to_owned()));
-    }
-    let mut prefix = PathBuf::new();
-    for component in cwd.components() {
-        let Component::Normal(name) = component else { continue };
-        let failed = failed(format!("create the working directory \"{}\"", cwd.display()));
-        let parent = open_in_root(root, &prefix).map_err(&failed)?;
-        match rustix::fs::mkdirat(&parent, name, Mode::from_raw_mode(0o755)) {
-            Ok(()) | Err(rustix::io::Errno::EXIST) => {}
-            Err(err) => return Err(failed(err)),
-        }
-        prefix.push(name);
-    }
-    Ok(())
 }
 
 /// Returns whether a path may resolve through a process's open files, which could expose the host before the
@@ -139,9 +132,6 @@ pub(super) fn config(
     let host_devices =
         if spec.privileged && is_root { device::remaining_host_devices(&created) } else { Vec::new() };
     let capabilities = capabilities::granted(spec, has_device_filter)?;
-    if shared.pause_pid.is_some() && !spec.privileged {
-        reject_ptrace(&capabilities)?;
-    }
     let network = match spec.record.network {
         Network::Host => None,
         Network::Bridge | Network::None => Some(json!({ "type": "network" })),
@@ -152,8 +142,8 @@ pub(super) fn config(
         "namespaces": shared.namespaces(network),
         "cgroupsPath": spec.record.cgroup,
         "devices": created.iter().chain(&host_devices).map(Node::node).collect::<Vec<Value>>(),
-        "resources": resources(spec, cgroups, has_device_filter.then(|| created.iter().chain(&mounted)))?,
-        "sysctl": system_controls(spec),
+        "resources": resources(spec, &shared.record, cgroups, has_device_filter.then(|| created.iter().chain(&mounted)))?,
+        "sysctl": sysctl::at_launch(spec),
     });
     if !spec.privileged {
         linux["maskedPaths"] = json!(masked_paths());
@@ -161,7 +151,9 @@ pub(super) fn config(
             json!(["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]);
     }
     let confinement = Confinement::parse(&spec.linux.security_options)?;
-    let groups: Vec<u32> = user.groups.iter().chain(&spec.gpu_edits.additional_gids).copied().collect();
+    // With the primary group among them, a setgid program cannot drop that group (CVE-2022-36109).
+    let groups: Vec<&u32> = user.groups.iter().chain([&user.gid]).chain(&spec.gpu_edits.additional_gids).collect();
+    let effective = if user.uid == 0 { capabilities.as_slice() } else { &[] };
     Ok(json!({
         "ociVersion": "1.0.2",
         "process": {
@@ -171,7 +163,7 @@ pub(super) fn config(
             "env": environment(spec, user),
             "cwd": spec.cwd,
             // The empty sets clear capabilities that the agent may have inherited (CVE-2022-29162).
-            "capabilities": { "bounding": capabilities, "effective": capabilities, "permitted": capabilities,
+            "capabilities": { "bounding": capabilities, "effective": effective, "permitted": effective,
                 "inheritable": [], "ambient": [] },
             "rlimits": limits::rlimits(&spec.linux.ulimits, is_root)?,
             "noNewPrivileges": confinement.no_new_privileges,
@@ -207,15 +199,6 @@ fn masked_paths() -> Vec<PathBuf> {
     fixed.into_iter().map(PathBuf::from).chain(thermal).collect()
 }
 
-/// Rejects `SYS_PTRACE` in a shared PID namespace. Each new container there starts as a privileged fork of
-/// the shim with the host's root directory, which a container with that capability could take over.
-fn reject_ptrace(capabilities: &[&str]) -> Result<(), ShimError> {
-    if capabilities.contains(&"CAP_SYS_PTRACE") {
-        return Err(ShimError::PtraceWithSharedPids);
-    }
-    Ok(())
-}
-
 /// Builds the rootless OCI runtime configuration: no cgroups and a single UID and GID. With host networking,
 /// `/sys` is bind-mounted from the host, because the user namespace may not mount sysfs for that network.
 ///
@@ -248,20 +231,6 @@ pub(super) fn rootless_config(
         }
     }
     Ok(config)
-}
-
-/// The sysctl that selects which groups may send ICMP echo requests.
-const PING_GROUPS: &str = "net.ipv4.ping_group_range";
-
-/// Returns the container's sysctls. With a private network namespace, any user in the container may bind low
-/// ports and send pings.
-fn system_controls(spec: &CreateContainer) -> BTreeMap<&str, &str> {
-    let mut controls = BTreeMap::new();
-    if spec.record.network != Network::Host {
-        controls.extend([("net.ipv4.ip_unprivileged_port_start", "0"), (PING_GROUPS, "0 2147483647")]);
-    }
-    controls.extend(spec.linux.system_controls.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-    controls
 }
 
 fn environment(spec: &CreateContainer, user: &Identity) -> Vec<String> {
@@ -321,6 +290,7 @@ fn hooks(hooks: &[Hook]) -> Option<BTreeMap<&str, Vec<Value>>> {
 /// Builds the cgroup resource settings. `devices` is `None` if device access cannot be restricted.
 fn resources<'a>(
     spec: &CreateContainer,
+    task: &crate::layout::TaskRecord,
     cgroups: &CgroupLayout,
     devices: Option<impl Iterator<Item = &'a Node>>,
 ) -> Result<Value, ShimError> {
@@ -340,17 +310,21 @@ fn resources<'a>(
     if limits.pids > 0 && cgroups.has_controller("pids") {
         resources["pids"] = json!({ "limit": limits.pids });
     }
+    if *cgroups == CgroupLayout::V2 {
+        let task_limits = task.limits.unwrap_or_default();
+        resources["unified"] = json!(cgroup::unified_files(limits, &task.cgroup, &task_limits));
+    }
     if !cgroups.has_controller("memory") {
         return Ok(resources);
     }
     if limits.memory_bytes > 0 {
         resources["memory"]["limit"] = json!(limits.memory_bytes);
-        if cgroup::accounts_swap(cgroups) {
+        if *cgroups != CgroupLayout::V2 && cgroup::accounts_swap(cgroups) {
             // Swap is disabled unless requested, so a container that exceeds its memory limit is killed
             // rather than slowed down.
             resources["memory"]["swap"] = json!(limits.memory_bytes + limits.swap_bytes.unwrap_or_default());
         }
-    } else if limits.swap_bytes.is_some() {
+    } else if limits.swap_bytes.is_some_and(|bytes| bytes > 0) {
         return Err(ShimError::SwapWithoutMemoryLimit);
     }
     if limits.memory_reservation_bytes > 0 {
@@ -393,25 +367,6 @@ mod tests {
         assert!(of(&["label:type:x"]).unwrap_err().to_string().contains("label:type:x"));
         of(&["no-new-privileges:maybe"]).unwrap_err();
         of(&["apparmor"]).unwrap_err();
-    }
-
-    #[test]
-    fn rejects_sys_ptrace_in_shared_pid_namespace() {
-        reject_ptrace(&["CAP_CHOWN", "CAP_KILL"]).unwrap();
-        reject_ptrace(&["CAP_CHOWN", "CAP_SYS_PTRACE"]).unwrap_err();
-    }
-
-    #[test]
-    fn creates_working_directory_inside_root() {
-        let dir = tempfile::tempdir().unwrap();
-        let rootfs = dir.path().join("rootfs");
-        fs::create_dir(&rootfs).unwrap();
-        fs::create_dir(rootfs.join("real")).unwrap();
-        std::os::unix::fs::symlink("/real", rootfs.join("link")).unwrap();
-        let root = OwnedFd::from(File::open(&rootfs).unwrap());
-        create_working_directory(&root, Path::new("/link/a/b")).unwrap();
-        assert!(rootfs.join("real/a/b").is_dir());
-        create_working_directory(&root, Path::new("relative")).unwrap_err();
     }
 
     #[test]

@@ -24,7 +24,7 @@ use super::child::Child;
 use super::error::{ShimError, failed};
 use super::fork;
 use super::init::Role;
-use super::program::Program;
+use super::program::{self, Program};
 
 /// How long the shim waits for a process to call `execve`. A container can stop the process before it does.
 pub(super) const EXEC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -96,25 +96,28 @@ impl Target<'_> {
             libcontainer::apparmor::apply_profile(profile).map_err(failed("apply the AppArmor profile"))?;
         }
         syscall.close_range(0).map_err(failed("mark descriptors close-on-exec"))?;
-        cgroup::join(self.cgroup.0, self.cgroup.1).map_err(failed("join the cgroup"))?;
+        cgroup::join(self.cgroup.0, self.cgroup.1, self.first_process.pid)
+            .map_err(failed("join the cgroup"))?;
         for limit in process.rlimits().iter().flatten() {
             syscall.set_rlimit(limit).map_err(failed("set a resource limit"))?;
+        }
+        program::reset_priorities();
+        if let Stdio::Pipes([input, output, error]) = stdio {
+            nix::unistd::dup2_stdin(input)
+                .and_then(|()| nix::unistd::dup2_stdout(output))
+                .and_then(|()| nix::unistd::dup2_stderr(error))
+                .map_err(failed("connect the standard streams"))?;
+            self.program.own_standard_streams()?;
         }
         // The PID namespace applies only to children.
         rustix::thread::move_into_thread_name_spaces(self.first_process.fd(), self.namespaces)
             .map_err(failed("join the namespaces"))?;
         self.program.confine(user_namespace.as_ref())?;
-        match stdio {
-            Stdio::Pipes([input, output, error]) => nix::unistd::dup2_stdin(input)
-                .and_then(|()| nix::unistd::dup2_stdout(output))
-                .and_then(|()| nix::unistd::dup2_stderr(error))
-                .map_err(failed("connect the standard streams"))?,
-            Stdio::Terminal { socket, size } => {
-                libcontainer::tty::setup_console(syscall.as_ref(), socket.as_raw_fd(), false)
-                    .map_err(failed("open a terminal"))?;
-                // The program can run without a terminal size.
-                let _ = rustix::termios::tcsetwinsize(io::stdin().as_fd(), *size);
-            }
+        if let Stdio::Terminal { socket, size } = stdio {
+            libcontainer::tty::setup_console(syscall.as_ref(), socket.as_raw_fd(), false)
+                .map_err(failed("open a terminal"))?;
+            // The program can run without a terminal size.
+            let _ = rustix::termios::tcsetwinsize(io::stdin().as_fd(), *size);
         }
         rustix::io::fcntl_setfd(reporter, FdFlags::empty()).map_err(failed("pass the report socket"))?;
         self.program.exec_init(Role::Spawn(reporter.as_raw_fd()), args, env).map_err(failed("run init"))

@@ -50,9 +50,12 @@ pub(super) fn enter() -> Result<Infallible, ShimError> {
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_SLAVE | MsFlags::MS_REC, None::<&str>)
         .map_err(forbidden)?;
     // libcontainer tolerates unwritable cgroups only on cgroup v2, so mount that regardless of the host's
-    // version.
-    mount(Some("cgroup2"), "/sys/fs/cgroup", Some("cgroup2"), MsFlags::empty(), None::<&str>)
-        .map_err(failed("mount cgroup v2 at /sys/fs/cgroup"))?;
+    // version. The kernel does not mount a file system directly on itself, so a tmpfs goes in between. The
+    // mount is read-only, because nothing would remove cgroups that are created in a delegated one.
+    for kind in ["tmpfs", "cgroup2"] {
+        mount(Some(kind), "/sys/fs/cgroup", Some(kind), MsFlags::MS_RDONLY, None::<&str>)
+            .map_err(failed(format!("mount {kind} at /sys/fs/cgroup")))?;
+    }
     let mut args = std::env::args_os();
     let own_name = args.next().unwrap_or_default();
     let err = Command::new("/proc/self/exe").arg0(own_name).args(args).arg(IN_USERNS).exec();

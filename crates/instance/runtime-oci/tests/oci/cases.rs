@@ -47,10 +47,26 @@ pub(crate) const UNDER_VERSION_2: [&str; 5] = [
     "removal_leaves_nothing",
 ];
 
+/// Further tests that run in the guest of `cargo xtask cgroup-v2`, where all controllers are available.
+pub(crate) const NEED_CONTROLLERS: [&str; 8] = [
+    "exceeding_memory_limit_is_oom_kill",
+    "enforces_task_memory_limit",
+    "enforces_process_limit",
+    "task_cpu_weight_is_sum_of_containers",
+    "new_shim_recreates_task_cgroup",
+    "privileged_container_has_all_devices",
+    "shim_death_kills_its_containers",
+    "stopped_sandbox_has_no_processes",
+];
+
+/// Tests that run in rootless mode in that guest.
+pub(crate) const ROOTLESS_IN_GUEST: [&str; 4] =
+    ["container_is_confined", "enforces_process_limit", "exec_runs_commands", "removal_leaves_nothing"];
+
 tests! {
     enforces_device_permissions, applies_gpu_cdi_specification, sigkill_succeeds_when_shim_hangs,
     privileged_container_has_all_devices, shims_fork_from_zygote_and_outlive_it,
-    new_shim_recreates_task_cgroup,
+    new_shim_recreates_task_cgroup, stopped_sandbox_has_no_processes, stopping_sandbox_kills_running_container,
     runs_container_and_reports_exit, log_lines_record_their_source, applies_user_directory_hostname_and_environment,
     signals_determine_exit_codes, forwards_dynamic_port, start_fails_when_port_is_in_use,
     restarts_dead_port_proxy, bridge_containers_can_use_same_port, forwards_udp_in_both_directions,
@@ -919,7 +935,7 @@ async fn logs_exec_failure_of_invalid_executable() {
     spec.entry_point = vec!["/etc/motd".into()];
     world.runtime.create_container(&spec).await.unwrap();
     let err = world.runtime.start_container(&spec.id).await.unwrap_err();
-    assert!(err.message.contains("/etc/motd") && err.message.contains("permission"), "{err}");
+    assert!(err.message.contains("/etc/motd") && err.message.contains("Permission denied"), "{err}");
     let mut spec = container(&task, "script", &[]);
     spec.entry_point = vec!["/bin/no-program".into()];
     world.start_spec(&spec).await;

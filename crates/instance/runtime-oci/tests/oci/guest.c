@@ -8,9 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 static void on_signal(int signal) { _exit(40 + signal); }
@@ -46,6 +48,22 @@ static int echo_datagrams(int port) {
 
 static void report(const char *label, int ok) { printf("%s %s\n", label, ok ? "yes" : strerror(errno)); }
 
+static int idle(void) {
+    puts("ready");
+    fflush(stdout);
+    for (;;) pause();
+}
+
+static int write_text(const char *path, const char *text) { return write(open(path, O_WRONLY), text, strlen(text)) > 0; }
+
+/* Writes and then reads `mib` MiB, bypassing the page cache. */
+static int use_disk(int mib) {
+    size_t size = (size_t)mib << 20;
+    char *bytes = aligned_alloc(4096, size);
+    int file = open("/direct", O_CREAT | O_RDWR | O_DIRECT, 0600);
+    return pwrite(file, bytes, size, 0) == size && pread(file, bytes, size, 0) == size;
+}
+
 int main(int argc, char **argv) {
     const char *command = argc > 1 ? argv[1] : "";
     int number = argc > 2 ? atoi(argv[2]) : 0;
@@ -67,6 +85,20 @@ int main(int argc, char **argv) {
     if (!strcmp(command, "eat")) { /* allocates `number` MiB */
         for (int i = 0; i < number; i++) { char *p = malloc(1 << 20); if (!p) return 9; memset(p, 1, 1 << 20); }
         return 0;
+    }
+    if (!strcmp(command, "hold")) { /* keeps `number` MiB resident */
+        mmap(0, number << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+        return idle();
+    }
+    if (!strcmp(command, "spin")) { /* uses `number` ms of CPU time, or never stops */
+        for (clock_t start = clock(); !number || clock() - start < number * (CLOCKS_PER_SEC / 1000);) {}
+        return 0;
+    }
+    if (!strcmp(command, "disk")) return use_disk(number) ? idle() : 1;
+    if (!strcmp(command, "nest")) { /* moves into a child cgroup and delegates a controller to it */
+        mkdir("/sys/fs/cgroup/nested", 0755);
+        int moved = write_text("/sys/fs/cgroup/nested/cgroup.procs", "0");
+        return moved && write_text("/sys/fs/cgroup/cgroup.subtree_control", "+memory") ? idle() : 1;
     }
     if (!strcmp(command, "fork")) { /* prints how many processes it could fork */
         int forked = 0;

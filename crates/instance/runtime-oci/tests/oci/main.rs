@@ -5,15 +5,19 @@
 //!
 //! As root, the suite runs twice, the second time in an unprivileged subprocess whose containers are in user
 //! namespaces. `BARQUE_REQUIRE` calls these runs `root` and `rootless`. On cgroup v1 hosts, the tests that
-//! depend on cgroups run once more under cgroup v2.
+//! depend on cgroups run once more under cgroup v2, without controllers. `cargo xtask cgroup-v2` runs the limit,
+//! isolation and statistics tests in a virtual machine that has only cgroup v2.
 
 #![expect(clippy::unwrap_used, reason = "test code with a custom harness")]
 
 #[macro_use]
 mod cases;
+mod cgroups;
 mod isolation;
 mod measure;
+mod ports;
 mod shims;
+mod software;
 mod world;
 
 use std::os::unix::process::CommandExt;
@@ -56,7 +60,20 @@ fn main() -> ExitCode {
             || cases::UNDER_VERSION_2.contains(name)
             || isolation::UNDER_VERSION_2.contains(name)
     };
-    let all = [cases::all(), isolation::all(), measure::all()].concat();
+    let mut all = if world::is_in_guest() {
+        guest_tests(rootless)
+    } else {
+        [cases::all(), isolation::all(), measure::all()].concat()
+    };
+    if !rootless {
+        all.extend(cgroups::all());
+    }
+    if !rootless && !is_under_version_2 && !world::is_in_guest() {
+        all.extend(software::available(requires("programs")));
+    }
+    if !world::is_in_guest() {
+        all.extend(ports::available(requires("programs")));
+    }
     let trials = all.into_iter().filter(is_selected).map(|(name, test)| {
         let needs_root = cases::NEEDS_ROOT
             .iter()
@@ -82,6 +99,19 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     conclusion.exit_code()
+}
+
+/// Returns the tests for the guest of `cargo xtask cgroup-v2`, apart from [`cgroups::all`]. The guest has no
+/// Docker Engine.
+fn guest_tests(rootless: bool) -> Vec<(&'static str, world::Test)> {
+    let all = cases::all();
+    let find = |name: &&str| *all.iter().find(|(other, _)| other == name).unwrap();
+    if rootless {
+        return cases::ROOTLESS_IN_GUEST.iter().map(find).collect();
+    }
+    let cases = cases::UNDER_VERSION_2.iter().chain(&cases::NEED_CONTROLLERS).map(find);
+    let isolation = isolation::all().into_iter().filter(|(name, _)| !name.contains("docker"));
+    cases.chain(isolation).chain(cgroups::guest::all()).collect()
 }
 
 /// Set for the subprocess that runs under cgroup v2.

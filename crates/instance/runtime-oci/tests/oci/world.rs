@@ -32,6 +32,11 @@ pub(crate) fn is_rootless() -> bool {
     !rustix::process::geteuid().is_root()
 }
 
+/// Returns whether this process runs in the virtual machine of `cargo xtask cgroup-v2`.
+pub(crate) fn is_in_guest() -> bool {
+    std::env::var_os("BARQUE_TEST_CGROUP_V2_GUEST").is_some()
+}
+
 /// Counts the processes in the PID namespace of `pid`, a container's init process.
 pub(crate) fn count_processes_in_namespace(pid: u32) -> usize {
     let namespace_of = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
@@ -112,8 +117,10 @@ pub(crate) fn enter_version_2() {
 
 pub(crate) fn run(test: Pin<Box<dyn Future<Output = Result<(), String>>>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    // The guest's CPU is emulated.
+    let timeout = if is_in_guest() { 10 * TIMEOUT } else { TIMEOUT };
     runtime.block_on(async {
-        tokio::time::timeout(TIMEOUT, test).await.unwrap_or_else(|_| Err("the test timed out".to_owned()))
+        tokio::time::timeout(timeout, test).await.unwrap_or_else(|_| Err("the test timed out".to_owned()))
     })
 }
 
@@ -290,7 +297,7 @@ pub(crate) fn images() -> PathBuf {
     dir.path().to_owned()
 }
 
-fn config(root: &Path) -> OciConfig {
+pub(crate) fn config(root: &Path) -> OciConfig {
     let shim = vec!["/proc/self/exe".into(), "oci-shim".into()];
     let mut config = OciConfig::new(root, shim);
     config.images = images();
