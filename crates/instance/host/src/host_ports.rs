@@ -1,9 +1,11 @@
 //! Host port allocation. A port's availability is tested by binding it.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::os::fd::{AsFd, BorrowedFd};
 
 use rand::Rng;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with, sockopt};
 
 /// The dynamic port range used if the kernel's range cannot be read.
 const DYNAMIC_PORTS: (u16, u16) = (49_153, 65_535);
@@ -15,13 +17,35 @@ pub enum BoundPort {
     Udp(UdpSocket),
 }
 
-/// Binds a host port.
-pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<BoundPort> {
-    if udp {
-        UdpSocket::bind((ip, port)).map(BoundPort::Udp)
-    } else {
-        TcpListener::bind((ip, port)).map(BoundPort::Tcp)
+impl AsFd for BoundPort {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Tcp(listener) => listener.as_fd(),
+            Self::Udp(socket) => socket.as_fd(),
+        }
     }
+}
+
+/// Binds a host port. The unspecified address includes the host's IPv6 addresses, if the kernel has IPv6.
+pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<BoundPort> {
+    let kind = if udp { SocketType::DGRAM } else { SocketType::STREAM };
+    let open = |family| socket_with(family, kind, SocketFlags::CLOEXEC, None);
+    let (socket, address) = match ip.is_unspecified().then(|| open(AddressFamily::INET6)) {
+        Some(Ok(socket)) => {
+            sockopt::set_ipv6_v6only(&socket, false)?;
+            (socket, SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))
+        }
+        Some(Err(_)) | None => (open(AddressFamily::INET)?, SocketAddr::from((ip, port))),
+    };
+    // Connections of the port's previous owner may still be open. For UDP the option would share the port.
+    sockopt::set_socket_reuseaddr(&socket, !udp)?;
+    rustix::net::bind(&socket, &address)?;
+    if udp {
+        return Ok(BoundPort::Udp(socket.into()));
+    }
+    // The kernel lowers the backlog to `net.core.somaxconn`.
+    rustix::net::listen(&socket, i32::MAX)?;
+    Ok(BoundPort::Tcp(socket.into()))
 }
 
 /// Returns the kernel's ephemeral port range (inclusive), which long-lived services do not use.

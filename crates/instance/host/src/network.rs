@@ -1,8 +1,7 @@
 //! Container networking: a bridge, one veth pair per container, and address allocation.
 //!
 //! A network namespace is created with a container's init process and destroyed with it, along with its
-//! interfaces, so there is nothing to clean up. Published ports are forwarded by the shim's proxy
-//! (`shim::proxy`).
+//! interfaces, so there is nothing to clean up. Published ports are forwarded by kernel NAT (`nat`).
 //!
 //! The containers of an `awsvpc` task share one namespace, which their shim holds. The masters assign its
 //! address. It is attached to a separate bridge with all such tasks on this host, whichever agent started
@@ -21,6 +20,7 @@ mod filter;
 mod firewall;
 mod interface;
 mod lease;
+mod nat;
 mod outbound;
 mod overlay;
 pub(crate) mod redirect;
@@ -37,5 +37,6 @@ pub use filter::probe as probe_security_groups;
 pub(crate) use firewall::RuleGroup;
 pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};
 pub use lease::Leases;
+pub use nat::{PortForward, PortNat, Publication};
 pub use outbound::probe_masquerade;
 pub use tasks::{Attachment, TaskNetworks};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use barque_host::host_ports::dynamic_range;
-use barque_host::network::BridgeConfig;
+use barque_host::network::{BridgeConfig, PortNat};
 use barque_host::privileges::is_rootless;
 use barque_image::PullOptions;
 
@@ -24,14 +24,12 @@ pub struct OciConfig {
     pub shim_command: Vec<OsString>,
     /// Settings of the host's bridge.
     pub bridge: BridgeConfig,
-    /// Host address on which ports are published.
+    /// Host address on which ports are published. The unspecified address includes IPv6.
     pub publish_address: Ipv4Addr,
     /// Inclusive range of dynamic host ports.
     pub dynamic_ports: (u16, u16),
     /// Parent cgroup of all tasks, such as `/barque`.
     pub cgroup_parent: String,
-    /// Process limit for containers whose task definition specifies none.
-    pub pids_default: u32,
     /// Directories that contain CDI specifications of the host's GPUs. Later directories take precedence.
     pub cdi_directories: Vec<PathBuf>,
     /// Rotation policy for each container's log.
@@ -60,11 +58,15 @@ impl OciConfig {
             publish_address: Ipv4Addr::UNSPECIFIED,
             dynamic_ports: dynamic_range(),
             cgroup_parent: "/barque".to_owned(),
-            pids_default: 4096,
             cdi_directories: cdi::DIRECTORIES.map(PathBuf::from).to_vec(),
             log_rotation: Rotation::default(),
             pull: PullOptions::default(),
             shim_timeout: Duration::from_secs(60),
         }
+    }
+
+    /// Returns the NAT table for published ports, which requires root.
+    pub(crate) fn port_nat(&self) -> Option<PortNat> {
+        PortNat::new(&self.bridge).filter(|_| !is_rootless())
     }
 }

@@ -59,15 +59,16 @@ pub(super) fn create_request(
         layers: image.layers.clone(),
         args,
         env: environment(spec, defaults, &gpu_edits.env, &hostname),
-        cwd: first_set(&spec.working_directory, &defaults.working_dir, "/"),
+        cwd: absolute(&first_set(&spec.working_directory, &defaults.working_dir, "/")),
         user: first_set(&spec.user, &defaults.user, ""),
         hostname,
         readonly_root: spec.readonly_root_filesystem,
         privileged: spec.privileged,
         labels: spec.labels.clone(),
-        limits: Limits::from_resources(&spec.limits, config.pids_default),
+        limits: Limits::from_resources(&spec.limits),
         ports,
         dynamic_ports: config.dynamic_ports,
+        nat: config.port_nat(),
         subnet: config.bridge.subnet.to_string(),
         network_path: String::new(),
         log_segment_bytes: rotation.segment_bytes,
@@ -82,7 +83,21 @@ pub(super) fn create_request(
     })
 }
 
-/// Applies the `max-size` and `max-file` options of Docker's `json-file` driver.
+/// Removes `.` and `..` from a path without resolving symbolic links, as Docker does. A relative path starts
+/// at the root.
+fn absolute(path: &str) -> String {
+    let mut names = Vec::new();
+    for name in path.split('/') {
+        match name {
+            "" | "." => {}
+            ".." => drop(names.pop()),
+            name => names.push(name),
+        }
+    }
+    format!("/{}", names.join("/"))
+}
+
+/// Applies the options of Docker's `json-file` driver.
 fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, CreateError> {
     if !matches!(logs.driver.as_str(), "" | "json-file") {
         return Err(CreateError::UnsupportedLogDriver(logs.driver.clone()));
@@ -95,6 +110,8 @@ fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, Crea
             "max-file" => {
                 rotation.segments = value.parse().ok().filter(|count| *count > 0).ok_or_else(invalid)?;
             }
+            // These affect only how Docker stores and buffers its files, not the lines that a reader gets.
+            "tag" | "labels" | "labels-regex" | "env" | "env-regex" | "compress" | "mode" | "max-buffer-size" => {}
             _ => return Err(CreateError::UnsupportedLogOption(name.clone())),
         }
     }
@@ -102,14 +119,15 @@ fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, Crea
 }
 
 /// Merges the entry point and command as Docker does: overriding the entry point also discards the image's
-/// command.
+/// command, and the entry point `[""]` stands for none.
 fn args(spec: &ContainerSpec, defaults: &ProcessDefaults) -> Vec<String> {
     let (entry_point, command) = match (spec.entry_point.is_empty(), spec.command.is_empty()) {
         (true, true) => (&defaults.entrypoint, &defaults.cmd),
         (true, false) => (&defaults.entrypoint, &spec.command),
         (false, _) => (&spec.entry_point, &spec.command),
     };
-    [entry_point.as_slice(), command.as_slice()].concat()
+    let entry_point = if *entry_point == [""] { &[] } else { entry_point.as_slice() };
+    [entry_point, command.as_slice()].concat()
 }
 
 /// Merges the environment. The task definition overrides device variables, which override the image.
@@ -163,7 +181,8 @@ mod tests {
         };
         let bounded = rotation_with(&[("max-size", "5k"), ("max-file", "2")]).unwrap();
         assert_eq!((bounded.segment_bytes, bounded.segments), (5120, 2));
-        for invalid in [("max-size", "5x"), ("max-size", "0"), ("max-file", "none"), ("tag", "t")] {
+        assert_eq!(rotation_with(&[("max-size", "1.5 KiB"), ("tag", "t")]).unwrap().segment_bytes, 1536);
+        for invalid in [("max-size", "5x"), ("max-size", "0"), ("max-file", "none"), ("colour", "red")] {
             rotation_with(&[invalid]).unwrap_err();
         }
     }

@@ -8,10 +8,10 @@
 //! default.
 
 use std::io;
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use barque_host::cgroup::Limits;
+use barque_host::network::PortNat;
 use barque_runtime::{LinuxSettings, RuntimeError, RuntimeErrorKind, Tmpfs};
 use serde::{Deserialize, Serialize};
 
@@ -172,6 +172,9 @@ pub(crate) struct CreateContainer {
     pub(crate) ports: Vec<Port>,
     /// Inclusive range of dynamic host ports.
     pub(crate) dynamic_ports: (u16, u16),
+    /// The NAT table for `ports`. Without one, the proxy serves all clients.
+    #[serde(default)]
+    pub(crate) nat: Option<PortNat>,
     /// Subnet of the task's bridge, such as `10.177.0.0/16`. Used when the shim connects the container
     /// itself.
     #[serde(default)]
@@ -268,11 +271,6 @@ impl From<Failure> for RuntimeError {
         };
         Self::new(kind, failure.message)
     }
-}
-
-/// Returns the container address for the port at offset `offset` in a mapping.
-pub(crate) fn target(ip: Ipv4Addr, port: &Port, offset: usize) -> std::net::SocketAddr {
-    (ip, port.container_port.saturating_add(u16::try_from(offset).unwrap_or(u16::MAX))).into()
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
 use rtnetlink::packet_route::route::RouteType;
-use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
+use rtnetlink::{
+    Handle, LinkBridge, LinkBridgePort, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder,
+};
 use tokio::sync::OnceCell;
 
 use super::Leases;
@@ -82,6 +84,18 @@ impl Bridge {
             self.configure_container(pid, Some(ip)).await
         };
         with_timeout(connect).await
+    }
+
+    /// Lets the bridge send a frame back to the connected container that it came from. With `br_netfilter`,
+    /// that is how a container reaches its own published ports.
+    pub async fn enable_hairpin(&self, id: &str) -> Result<(), NetworkError> {
+        let enable = async {
+            let handle = netlink()?;
+            let port = LinkBridgePort::new(existing_index(&handle, &port_name(id)).await?).hairpin(true);
+            let enabled = handle.link().set_port(port.build()).execute().await;
+            enabled.map_err(NetworkError::netlink("enable hairpin mode on a bridge port"))
+        };
+        with_timeout(enable).await
     }
 
     /// Connects the bridge to its peers on other hosts. Does nothing if the bridge does not exist yet.

@@ -9,7 +9,7 @@ mod ruleset;
 mod transaction;
 
 pub(crate) use ruleset::TaskEndpoint;
-pub(crate) use transaction::{Position, Transaction, has_chain, mentions};
+pub(crate) use transaction::{Position, Transaction, UdpFlow, delete_udp_flows, has_chain, mentions};
 
 use std::collections::BTreeMap;
 use std::fs;

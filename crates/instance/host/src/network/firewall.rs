@@ -1,9 +1,9 @@
 //! Barque's rules in the host's firewall.
 //!
 //! Other programs flush and reload that firewall at any time, so a [`FirewallMonitor`] reinstalls what is
-//! missing. The expected rules follow from the host alone (its bridges, and the peer lists in the state
-//! directory). An agent therefore restores them without a master or a new task, agents that share a host
-//! agree on them, and `barque doctor` can check them.
+//! missing. The expected rules follow from the host alone (its bridges, and the peer lists and published
+//! ports in the state directory). An agent therefore restores them without a master or a new task, agents
+//! that share a host agree on them, and `barque doctor` can check them.
 //!
 //! The rules of security groups are in the namespace of the switch, which a reload of the host's firewall
 //! does not touch.
@@ -22,7 +22,7 @@ use nix::net::if_::if_nametoindex;
 use parking_lot::Mutex;
 
 use super::filter::Transaction;
-use super::{interface, outbound, overlay, redirect};
+use super::{PortNat, interface, outbound, overlay, redirect};
 use crate::NetworkError;
 
 use crate::netns::LOOPBACK;
@@ -47,6 +47,8 @@ pub(crate) enum RuleGroup {
     VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
     /// Redirects port 80 of the credentials endpoint to the agent, for tasks in network mode `host`.
     EndpointRedirect,
+    /// Forwards a bridge's published ports to its containers.
+    PublishedPorts(PortNat),
 }
 
 impl RuleGroup {
@@ -63,6 +65,7 @@ impl RuleGroup {
             Self::IpForward => Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0"),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).is_applied(),
             Self::EndpointRedirect => redirect::replacement().is_applied(),
+            Self::PublishedPorts(nat) => nat.is_installed(),
         }
     }
 
@@ -74,6 +77,7 @@ impl RuleGroup {
             Self::IpForward => fs::write(IP_FORWARD, "1"),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).commit(),
             Self::EndpointRedirect => redirect::replacement().commit(),
+            Self::PublishedPorts(nat) => nat.install(),
         };
         installed.map_err(NetworkError::install_rules(self))
     }
@@ -87,6 +91,7 @@ impl fmt::Display for RuleGroup {
             Self::IpForward => f.write_str("net.ipv4.ip_forward=1"),
             Self::VxlanPeers { network, .. } => write!(f, "the VXLAN sender filter of {network}"),
             Self::EndpointRedirect => f.write_str("the redirect of the credentials endpoint"),
+            Self::PublishedPorts(nat) => write!(f, "the published ports of {}", nat.bridge()),
         }
     }
 }
@@ -130,6 +135,7 @@ pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
             groups.extend(RuleGroup::outbound(&bridge, subnet));
         }
     }
+    groups.extend(PortNat::new(config).filter(PortNat::is_in_use).map(RuleGroup::PublishedPorts));
     groups
 }
 

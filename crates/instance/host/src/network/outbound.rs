@@ -57,6 +57,28 @@ pub(super) fn accept(bridge: &str) -> io::Result<()> {
     rules.commit()
 }
 
+/// Returns whether the `filter` table needs no further rule for the published ports of `subnet`.
+pub(super) fn accepts_published(subnet: Ipv4Net) -> io::Result<bool> {
+    Ok(!has_chain(FILTER, FORWARD)? || mentions(FILTER, FORWARD, &published_comment(subnet))?)
+}
+
+/// Accepts connections to the published ports of `subnet`, if the `filter` table needs a rule for them. The
+/// rule comes last, so that restrictions in `DOCKER-USER` apply as they do to Docker's ports. With
+/// `iptables-legacy`, the rules of [`accept`] already cover these connections.
+pub(super) fn accept_published(subnet: Ipv4Net) -> io::Result<()> {
+    if accepts_published(subnet)? {
+        return Ok(());
+    }
+    let mut rules = Transaction::new(FILTER);
+    rules.accept_translated(FORWARD, subnet, &published_comment(subnet));
+    rules.commit()
+}
+
+/// Returns the comment that identifies the rule. A rule that named the bridge would satisfy [`is_accepted`].
+fn published_comment(subnet: Ipv4Net) -> String {
+    format!("barque-ports-{subnet}")
+}
+
 /// Returns the chain and position for the rules. Docker reserves `DOCKER-USER` for such rules and jumps to it
 /// before it drops unknown traffic. In `FORWARD` they come last, so that the operator's rules take
 /// precedence.

@@ -7,8 +7,9 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 
-use barque_host::cgroup::{self, CgroupLayout};
+use barque_host::cgroup::{self, CgroupLayout, Frozen};
 use barque_host::host_ports::BoundPort;
+use barque_host::network::Publication;
 use barque_runtime::LogSource;
 use libcontainer::container::Container as Lib;
 use libcontainer::container::builder::ContainerBuilder;
@@ -20,17 +21,18 @@ use serde_json::Value;
 
 use super::child::Child;
 use super::error::{ShimError, error_chain};
+use super::init::START_SIGNAL;
 use super::join::{self, Target};
 use super::ports::BoundRange;
 use super::program::Program;
 use super::shared::SharedResources;
 use super::terminal::TerminalSocket;
 use super::userns::Rootless;
-use super::{bundle, device_filter, log_line, network, ports, proxy, volume};
-use crate::layout::{self, ContainerDir, ExitRecord, Network, StartedRecord, now_ms};
+use super::{file_system, sysctl, bundle, device_filter, log_line, network, ports, proxy, volume};
+use crate::layout::{self, ContainerDir, ContainerRecord, ExitRecord, Network, StartedRecord, now_ms};
 use crate::logfile::{LogWriter, Rotation};
 use crate::process::ProcessIdentity;
-use crate::protocol::{CreateContainer, Failure, FailureKind, target};
+use crate::protocol::{CreateContainer, Failure, FailureKind};
 use crate::signal;
 
 /// Maximum size of one read of a container's output, so that a verbose container cannot starve the others.
@@ -50,8 +52,6 @@ pub(super) struct Container {
     /// The device cgroup rules from the OCI configuration.
     devices: Value,
     namespaces: ThreadNameSpaceType,
-    /// Reaches end of file once the init process has called `execve` and is no longer a fork of the shim.
-    executed: Option<UnixStream>,
     lib: Option<Lib>,
     pub(super) init: Option<Child>,
     /// Whether the PID namespace is shared, so that other processes survive the exit of the init process.
@@ -63,6 +63,8 @@ pub(super) struct Container {
     outputs: [Option<OwnedFd>; 2],
     pub(super) started: Option<StartedRecord>,
     pub(super) exit: Option<ExitRecord>,
+    /// Declared before `ports`, so that the rules are dropped while the ports are still reserved.
+    nat: Option<Publication>,
     ports: Vec<BoundRange>,
     pub(super) proxy: Option<Child>,
     oom_kills_before: u64,
@@ -85,6 +87,7 @@ impl Container {
         let configure = || -> Result<(Program, Value, LogWriter), Failure> {
             let create_error = |err: ShimError| Failure::new(FailureKind::Create, err);
             let user = bundle::prepare_root(&dir, &spec).map_err(create_error)?;
+            file_system::mount_all(&spec.record.volumes).map_err(create_error)?;
             volume::populate(&spec.record.volumes, &dir.rootfs()).map_err(create_error)?;
             let config = if rootless.is_some() {
                 bundle::rootless_config(&dir, &spec, &user, shared)
@@ -128,7 +131,6 @@ impl Container {
             program,
             devices: config["linux"]["resources"]["devices"].clone(),
             namespaces: join::namespaces(&config),
-            executed: None,
             lib: None,
             init: None,
             shares_pid_namespace: !shared.has_private_pid_namespaces(),
@@ -136,6 +138,7 @@ impl Container {
             outputs: [None, None],
             started: None,
             exit: None,
+            nat: None,
             ports: Vec::new(),
             proxy: None,
             oom_kills_before: 0,
@@ -178,9 +181,10 @@ impl Container {
             .with_executor(self.program.clone())
             .with_root_path(self.dir.state())
             .map_err(|err| failed(&err))?;
-        let (executed, inherited) = UnixStream::pair().map_err(|err| failed(&err))?;
+        // The socket reaches end of file once the process has called `execve` and is no longer a fork of the shim.
+        let (mut executed, inherited) = UnixStream::pair().map_err(|err| failed(&err))?;
         executed.set_read_timeout(Some(join::EXEC_TIMEOUT)).map_err(|err| failed(&err))?;
-        let (lib, stdin, outputs) =
+        let (mut lib, stdin, outputs) =
             if self.spec.pseudo_terminal { self.with_terminal(builder)? } else { self.with_pipes(builder)? };
         // The container has mounted the volumes, so the staging mounts can be released.
         drop(volumes);
@@ -194,6 +198,10 @@ impl Container {
             };
             restrict(&group, &self.devices).map_err(|err| Failure::new(FailureKind::Start, err))?;
         }
+        lib.start().map_err(|err| failed(&err))?;
+        executed.read_to_end(&mut Vec::new()).map_err(|err| {
+            Failure::new(FailureKind::Start, format!("the container's init program has not started: {err}"))
+        })?;
         let pid = lib.pid().and_then(|pid| Pid::from_raw(pid.as_raw()));
         let pid = pid.ok_or_else(|| Failure::new(FailureKind::Start, "the container has no init process"))?;
         let init = Child::new(pid).map_err(|err| failed(&err))?;
@@ -202,7 +210,6 @@ impl Container {
             layout::write_json(&self.dir.init(), &identity).map_err(|err| failed(&err))?;
         }
         self.lib = Some(lib);
-        self.executed = Some(executed);
         self.init = Some(init);
         self.stdin = stdin;
         self.outputs = outputs;
@@ -254,12 +261,13 @@ impl Container {
             return Ok(started.clone());
         }
         let rootless = self.rootless.clone();
-        let (Some(lib), Some(init)) = (&mut self.lib, &self.init) else {
+        let Some(init) = &self.init else {
             return Err(Failure::new(
                 FailureKind::Start,
                 "the container's init process has not been created",
             ));
         };
+        sysctl::apply_to_interface(&self.spec, init).map_err(|err| Failure::new(FailureKind::Start, err))?;
         let mut published = self.spec.ports.clone();
         if let Some(ip) = self.spec.record.ip {
             let range = self.spec.dynamic_ports;
@@ -268,9 +276,10 @@ impl Container {
                 .or_else(|_| ports::bind(&self.spec.record.ports, range))
                 .map_err(|err| Failure::new(FailureKind::Start, err))?;
             published = bound.iter().map(|(port, _)| *port).collect();
+            let nat = ports::publish(self.spec.nat.as_ref(), ip, &bound);
             self.proxy =
                 spawn_proxy(ip, &bound, bridge_netns(rootless.as_deref())).map_err(|err| failed(&err))?;
-            self.ports = bound;
+            (self.nat, self.ports) = (nat, bound);
         }
         let started = StartedRecord {
             pid: init.pid.as_raw_nonzero().get().unsigned_abs(),
@@ -281,10 +290,10 @@ impl Container {
         let result = layout::preallocate(&self.dir.exit())
             .and_then(|()| layout::write_json(&self.dir.started(), &started))
             .map_err(|err| failed(&err))
-            .and_then(|()| lib.start().map_err(|err| failed(&err)));
+            .and_then(|()| signal::send(init.pid, START_SIGNAL).map_err(|err| failed(&err)));
         if let Err(failure) = result {
             let _ = fs::remove_file(self.dir.started());
-            self.stop_proxy();
+            self.release_ports();
             return Err(failure);
         }
         self.started = Some(started.clone());
@@ -356,8 +365,10 @@ impl Container {
     fn record_exit(&mut self, exit_code: i32, cgroups: &CgroupLayout) -> ExitRecord {
         self.init = None;
         self.stdin = None;
-        self.stop_proxy();
+        self.release_ports();
         if self.shares_pid_namespace {
+            // A process that keeps forking could otherwise escape.
+            let _frozen = Frozen::new(cgroups, &self.spec.record.cgroup);
             cgroup::kill_all(cgroups, &self.spec.record.cgroup);
         }
         for source in [LogSource::Stdout, LogSource::Stderr] {
@@ -389,24 +400,32 @@ impl Container {
         }
     }
 
-    /// Returns the target that an exec session joins. Waits until the container's first process has executed
-    /// the init program; before that, a session with `SYS_PTRACE` could reach the host through it.
+    /// Freezes the container if it could trace the processes of its siblings. While a sibling is launched, its
+    /// first process is a privileged fork of the shim, which would give the tracer control of the host.
+    pub(super) fn freeze_if_tracer(&self, cgroups: &CgroupLayout) -> Result<Option<Frozen>, Failure> {
+        let is_tracer = self.shares_pid_namespace && !self.spec.privileged && self.program.can_trace;
+        let ContainerRecord { name, cgroup, .. } = &self.spec.record;
+        is_tracer.then(|| Frozen::new(cgroups, cgroup)).transpose().map_err(|err| {
+            Failure::new(FailureKind::Start, format!("failed to pause {name}, which has SYS_PTRACE: {err}"))
+        })
+    }
+
+    /// Returns the target that an exec session joins.
     pub(super) fn join_target<'a>(&'a self, cgroups: &'a CgroupLayout) -> Result<Target<'a>, Failure> {
-        let (Some(first_process), Some(_), Some(mut executed)) =
-            (&self.init, &self.started, self.executed.as_ref())
-        else {
+        let (Some(first_process), Some(_)) = (&self.init, &self.started) else {
             return Err(Failure::new(FailureKind::Start, "the container is not running"));
         };
-        executed.read_to_end(&mut Vec::new()).map_err(|err| {
-            Failure::new(FailureKind::Start, format!("the container's program has not started: {err}"))
-        })?;
         let cgroup = (cgroups, self.spec.record.cgroup.as_str());
         Ok(Target { first_process, namespaces: self.namespaces, cgroup, program: &self.program })
     }
 
-    fn stop_proxy(&mut self) {
+    /// Releases the host ports. Data that the container has already sent is still delivered.
+    fn release_ports(&mut self) {
+        if let Some(Err(err)) = self.nat.as_mut().map(Publication::withdraw) {
+            log_line(&format!("{}: failed to remove the NAT rules: {err}", self.spec.record.name));
+        }
         if let Some(proxy) = self.proxy.take() {
-            proxy.kill_and_reap();
+            proxy::stop(&proxy);
         }
         self.ports.clear();
     }
@@ -467,9 +486,7 @@ fn spawn_proxy(
     if bound.is_empty() {
         return Ok(None);
     }
-    let flattened = bound.iter().flat_map(|(port, sockets)| {
-        sockets.iter().enumerate().map(move |(offset, bound)| (target(ip, port, offset), bound))
-    });
-    let targets: Vec<(SocketAddr, &BoundPort)> = flattened.collect();
+    let targets: Vec<(SocketAddr, &BoundPort)> =
+        ports::forwards(ip, bound).map(|(forward, socket)| (forward.target.into(), socket)).collect();
     proxy::spawn(&targets, network).and_then(Child::new).map(Some)
 }

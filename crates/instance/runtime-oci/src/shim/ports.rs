@@ -1,10 +1,18 @@
-//! Binds host ports before a container starts, so that a conflict fails the start.
+//! Binds host ports before a container starts, so that a conflict fails the start, and adds them to the
+//! kernel's NAT table. The sockets reserve the ports even if NAT diverts all their traffic.
 
 use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use barque_host::host_ports::{self, BoundPort};
+use barque_host::network::{PortForward, PortNat, Publication};
+use rustix::net::RecvFlags;
 
+use super::log_line;
 use crate::layout::Port;
+
+/// More datagrams than fit in a default receive buffer. The bound keeps a flood from blocking the shim.
+const DISCARDED_DATAGRAMS_MAX: u32 = 1024;
 
 /// A published port or port range, with one socket per port.
 pub(super) type BoundRange = (Port, Vec<BoundPort>);
@@ -63,10 +71,38 @@ fn bind_range(requested: &Port, first: u16, last: u16) -> Result<BoundRange, Por
     Ok((Port { host_port, ..*requested }, bound))
 }
 
+/// Returns each single port of the container at `ip`, with its socket.
+pub(super) fn forwards(
+    ip: Ipv4Addr,
+    bound: &[BoundRange],
+) -> impl Iterator<Item = (PortForward, &BoundPort)> {
+    bound.iter().flat_map(move |(port, sockets)| {
+        sockets.iter().zip(0..port.port_count).map(move |(socket, offset)| {
+            let host = SocketAddrV4::new(port.bind_ip, port.host_port.saturating_add(offset));
+            let target = SocketAddrV4::new(ip, port.container_port.saturating_add(offset));
+            (PortForward { udp: port.udp, host, target }, socket)
+        })
+    })
+}
+
+/// Adds the ports to the NAT table. If that fails, the proxy serves all clients.
+pub(super) fn publish(nat: Option<&PortNat>, ip: Ipv4Addr, bound: &[BoundRange]) -> Option<Publication> {
+    let nat = nat.filter(|_| !bound.is_empty())?.clone();
+    let published = nat.publish(ip, forwards(ip, bound).map(|(forward, _)| forward).collect());
+    let publication =
+        published.inspect_err(|err| log_line(&format!("{err}; using the userspace proxy"))).ok()?;
+    // If the proxy replied to a datagram that arrived before the rules, that client would bypass NAT.
+    for (_, socket) in forwards(ip, bound).filter(|(forward, _)| forward.udp) {
+        let discard = |_| rustix::net::recv(socket, &mut [0_u8; 1], RecvFlags::DONTWAIT).is_ok();
+        (0..DISCARDED_DATAGRAMS_MAX).all(discard);
+    }
+    Some(publication)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::{Ipv4Addr, TcpListener};
+    use std::net::TcpListener;
 
     fn port(host_port: u16, udp: bool) -> Port {
         Port { bind_ip: Ipv4Addr::LOCALHOST, container_port: 80, host_port, port_count: 1, udp }

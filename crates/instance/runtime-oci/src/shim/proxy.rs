@@ -1,34 +1,43 @@
 //! The userspace proxy that forwards published ports into a container. The shim forks it as a separate
-//! process, which dies with the shim.
+//! process, which dies with the shim, so that a busy port never delays the shim.
 //!
-//! It needs no packet filter or external binary, and a busy port never delays the shim. The trade-off is that
-//! the container sees the bridge's address as the peer address.
+//! It serves the clients that kernel NAT does not: IPv6 clients, all clients in rootless mode, and those that
+//! connect while the host's firewall lacks the NAT rules. The container sees the bridge's address as their
+//! address.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod tcp;
+mod udp;
+
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
-use std::sync::Arc;
 use std::time::Duration;
 
 use barque_host::host_ports::BoundPort;
 use nix::sched::{CloneFlags, setns};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::process::{Pid, Signal};
+use tokio::net::{TcpListener, UdpSocket};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
+use super::child::Child;
 use super::fork;
+use tcp::Connections;
 
-/// Maximum number of concurrent connections per port. Further connections wait in the listen backlog.
-const CONNECTIONS_MAX: usize = 4096;
-/// Maximum number of tracked peers per UDP port.
-const UDP_PEERS_MAX: usize = 1024;
-/// Idle time after which a UDP peer is evicted.
-const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(90);
-/// Timeout for connecting to the container.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const DATAGRAM_BYTES_MAX: usize = 65_536;
+/// Timeout for the proxy to release its ports.
+const STOP_TIMEOUT: Timespec = Timespec { tv_sec: 3, tv_nsec: 0 };
+/// Timeout for clients to receive what a container sent before it exited.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// The descriptor limit that the proxy requests: the kernel's default for `fs.nr_open`.
+const DESCRIPTORS_MAX: u64 = 1 << 20;
+/// Maximum number of UDP flows per container. Each takes one of about 28,000 ephemeral ports.
+const UDP_FLOWS_MAX: usize = 16_384;
+/// The number of flows that a UDP port may have however many ports share the maximum.
+const UDP_FLOWS_PER_PORT_MIN: usize = 16;
 
 /// Starts the process that forwards `ports` to their targets. It connects from `network`, if given, while the
 /// listening sockets stay in the namespace where they were bound.
@@ -36,13 +45,10 @@ const DATAGRAM_BYTES_MAX: usize = 65_536;
 /// # Errors
 ///
 /// Returns an error if the fork fails.
-pub(super) fn spawn(
-    ports: &[(SocketAddr, &BoundPort)],
-    network: Option<&File>,
-) -> io::Result<rustix::process::Pid> {
+pub(super) fn spawn(ports: &[(SocketAddr, &BoundPort)], network: Option<&File>) -> io::Result<Pid> {
     let parent = rustix::process::getpid();
     fork::fork(|| {
-        let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+        let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
         // The parent may have died before the death signal was set.
         if rustix::process::getppid() != Some(parent) {
             return 1;
@@ -50,114 +56,85 @@ pub(super) fn spawn(
         if network.is_some_and(|network| setns(network.as_fd(), CloneFlags::CLONE_NEWNET).is_err()) {
             return 1;
         }
-        let keep: BTreeSet<RawFd> = ports
-            .iter()
-            .map(|(_, bound)| match bound {
-                BoundPort::Tcp(listener) => listener.as_raw_fd(),
-                BoundPort::Udp(socket) => socket.as_raw_fd(),
-            })
-            .collect();
+        let keep: BTreeSet<RawFd> = ports.iter().map(|(_, bound)| bound.as_fd().as_raw_fd()).collect();
         fork::close_all_but(&keep);
         i32::from(run(ports).is_err())
     })
 }
 
+/// Stops the proxy of an exited container and waits until it has released the ports. A detached process
+/// finishes the open connections.
+pub(super) fn stop(proxy: &Child) {
+    let _ = rustix::process::kill_process(proxy.pid, Signal::TERM);
+    let _ =
+        rustix::event::poll(&mut [PollFd::from_borrowed_fd(proxy.fd(), PollFlags::IN)], Some(&STOP_TIMEOUT));
+    proxy.kill_and_reap();
+}
+
 fn run(ports: &[(SocketAddr, &BoundPort)]) -> io::Result<()> {
+    let descriptors = raise_descriptor_limit()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let mut tasks = JoinSet::new();
-        for (target, bound) in ports {
-            let target = *target;
-            match bound {
-                BoundPort::Tcp(listener) => {
-                    let listener = listener.try_clone()?;
-                    listener.set_nonblocking(true)?;
-                    tasks.spawn(forward_tcp(TcpListener::from_std(listener)?, target));
-                }
-                BoundPort::Udp(socket) => {
-                    let socket = socket.try_clone()?;
-                    socket.set_nonblocking(true)?;
-                    tasks.spawn(forward_udp(Arc::new(UdpSocket::from_std(socket)?), target));
-                }
-            }
+    let connections = Connections::default();
+    let mut terminate = runtime.block_on(async {
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut listeners = listen(ports, &connections, descriptors)?;
+        tokio::select! {
+            _ = terminate.recv() => {}
+            // The shim restarts this process.
+            _ = listeners.join_next() => return Err(io::Error::other("a listener has panicked")),
         }
-        // These tasks end only on failure, after which the shim restarts this process.
-        match tasks.join_next().await {
-            Some(Ok(result)) => result,
-            Some(Err(err)) => Err(io::Error::other(err)),
-            None => Ok(()),
-        }
-    })
+        // Forward the container's last datagrams.
+        tokio::task::yield_now().await;
+        listeners.shutdown().await;
+        Ok(terminate)
+    })?;
+    if !connections.is_empty() {
+        // The child has no death signal, so it also outlives the shim.
+        fork::fork(|| {
+            runtime.block_on(async {
+                tokio::select! {
+                    _ = tokio::time::timeout(DRAIN_TIMEOUT, connections.drain()) => 0,
+                    _ = terminate.recv() => 1,
+                }
+            })
+        })?;
+    }
+    // Dropping the runtime would remove the connections from the epoll instance that the child shares.
+    std::process::exit(0)
 }
 
-async fn forward_tcp(listener: TcpListener, target: SocketAddr) -> io::Result<()> {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut connections = JoinSet::new();
-    loop {
-        let Ok(permit) = permits.clone().acquire_owned().await else { return Ok(()) };
-        let mut client = tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok((client, _peer)) => client,
-                Err(_) => {
-                    // Probably out of descriptors; retry after some have been closed.
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                    continue;
-                }
-            },
-            Some(_) = connections.join_next() => continue,
-        };
-        connections.spawn(async move {
-            let _permit = permit;
-            if let Ok(Ok(mut server)) =
-                tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await
-            {
-                let _ = client.set_nodelay(true);
-                let _ = server.set_nodelay(true);
-                // Connection errors concern only the two peers.
-                let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+/// Starts one task per port. Each owns this process's only descriptor of its socket.
+fn listen(
+    ports: &[(SocketAddr, &BoundPort)],
+    connections: &Connections,
+    descriptors: usize,
+) -> io::Result<JoinSet<()>> {
+    let udp_ports = ports.iter().filter(|(_, bound)| matches!(bound, BoundPort::Udp(_))).count();
+    let flows_max = (UDP_FLOWS_MAX.min(descriptors / 2) / udp_ports.max(1)).max(UDP_FLOWS_PER_PORT_MIN);
+    let mut listeners = JoinSet::new();
+    for (target, bound) in ports {
+        let socket = bound.as_fd().try_clone_to_owned()?;
+        // This process exits without dropping the original.
+        nix::unistd::close(bound.as_fd().as_raw_fd())?;
+        rustix::io::ioctl_fionbio(&socket, true)?;
+        match bound {
+            BoundPort::Tcp(_) => listeners.spawn(tcp::serve(
+                TcpListener::from_std(socket.into())?,
+                *target,
+                connections.clone(),
+            )),
+            BoundPort::Udp(_) => {
+                listeners.spawn(udp::serve(UdpSocket::from_std(socket.into())?, *target, flows_max))
             }
-        });
+        };
     }
+    Ok(listeners)
 }
 
-async fn forward_udp(socket: Arc<UdpSocket>, target: SocketAddr) -> io::Result<()> {
-    let mut peers: BTreeMap<SocketAddr, Arc<UdpSocket>> = BTreeMap::new();
-    let mut reply_tasks: JoinSet<SocketAddr> = JoinSet::new();
-    let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
-    loop {
-        let (length, peer) = tokio::select! {
-            received = socket.recv_from(&mut buffer) => match received {
-                Ok(received) => received,
-                // The error is an ICMP response to an earlier reply.
-                Err(_) => continue,
-            },
-            Some(Ok(idle_peer)) = reply_tasks.join_next() => {
-                peers.remove(&idle_peer);
-                continue;
-            }
-        };
-        let upstream = match peers.get(&peer) {
-            Some(upstream) => upstream.clone(),
-            None if peers.len() >= UDP_PEERS_MAX => continue,
-            None => {
-                let upstream = Arc::new(UdpSocket::bind("0.0.0.0:0").await?);
-                upstream.connect(target).await?;
-                peers.insert(peer, upstream.clone());
-                reply_tasks.spawn(forward_replies(socket.clone(), upstream.clone(), peer));
-                upstream
-            }
-        };
-        let _ = upstream.send(&buffer[..length]).await;
-    }
-}
-
-/// Forwards a container's datagrams back to one peer until the idle timeout.
-async fn forward_replies(socket: Arc<UdpSocket>, upstream: Arc<UdpSocket>, peer: SocketAddr) -> SocketAddr {
-    let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
-    while let Ok(received) = tokio::time::timeout(UDP_IDLE_TIMEOUT, upstream.recv(&mut buffer)).await {
-        if let Ok(length) = received {
-            let _ = socket.send_to(&buffer[..length], peer).await;
-        }
-    }
-    peer
+/// Raises the descriptor limit as far as this process may, and returns it.
+fn raise_descriptor_limit() -> io::Result<usize> {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    let raise = |limit: u64| setrlimit(Resource::RLIMIT_NOFILE, limit, limit);
+    let _ = raise(hard.max(DESCRIPTORS_MAX)).or_else(|_| raise(hard));
+    Ok(usize::try_from(getrlimit(Resource::RLIMIT_NOFILE)?.0).unwrap_or(usize::MAX))
 }

@@ -9,11 +9,14 @@
 //! A task's port passes only IPv4 and ARP. IP broadcasts and VLAN-tagged frames are dropped, because the
 //! rules cannot inspect them.
 
+mod conntrack;
 mod inspect;
+mod nat;
 mod outbound;
 mod peers;
 mod port;
 
+pub(crate) use conntrack::{UdpFlow, delete_udp_flows};
 pub(crate) use inspect::{has_chain, mentions};
 pub(crate) use outbound::Position;
 
@@ -160,7 +163,7 @@ pub(crate) struct Transaction {
 struct Contents {
     /// Rule counts by NUL-terminated chain name.
     rule_counts: BTreeMap<Vec<u8>, usize>,
-    /// Keys by set name.
+    /// Keys, each followed by its value in a map, by set name.
     elements: BTreeMap<CString, BTreeSet<Vec<u8>>>,
 }
 
@@ -309,9 +312,14 @@ impl Transaction {
     /// # Errors
     ///
     /// Returns the kernel's error, in which case nothing has changed.
-    pub(crate) fn commit(mut self) -> io::Result<()> {
+    pub(crate) fn commit(self) -> io::Result<()> {
+        self.commit_keeping_socket().map(drop)
+    }
+
+    /// Like [`Self::commit`], but lets the caller choose when to close the socket, which can block.
+    pub(crate) fn commit_keeping_socket(mut self) -> io::Result<Option<OwnedFd>> {
         if self.changes == 0 {
-            return Ok(());
+            return Ok(None);
         }
         self.chained.request().op_batch_end_do(&batch_header());
         let mut messages = self.chained.finalize().buf().clone();
@@ -325,7 +333,7 @@ impl Transaction {
                     return Err(io::Error::from_raw_os_error(-code));
                 }
                 if number == self.changes {
-                    return Ok(());
+                    return Ok(Some(socket));
                 }
             }
         }
@@ -383,7 +391,7 @@ impl Transaction {
         chain: &str,
         write: impl FnOnce(Expressions<&mut Vec<u8>>) -> Expressions<&mut Vec<u8>>,
     ) {
-        self.rule_at(Position::Last, family, chain, write);
+        self.rule_at(Position::Last, family, chain, None, write);
     }
 
     fn rule_at(
@@ -391,6 +399,7 @@ impl Transaction {
         position: Position,
         family: u8,
         chain: &str,
+        comment: Option<&str>,
         write: impl FnOnce(Expressions<&mut Vec<u8>>) -> Expressions<&mut Vec<u8>>,
     ) {
         let (table, chain) = (self.table.clone(), c_string(chain));
@@ -401,7 +410,13 @@ impl Transaction {
         write(PushExprListAttrs::new(&mut expressions));
         let mut request =
             self.request().set_create().set_flags(position as u16).op_newrule_do(&header(family));
-        let mut rule = request.encode().push_table(&table).push_chain(&chain).nested_expressions();
+        let mut rule = request.encode().push_table(&table).push_chain(&chain);
+        if let Some(comment) = comment.map(|comment| c_string(comment).into_bytes_with_nul()) {
+            // The type `NFTNL_UDATA_RULE_COMMENT`, the length and the text.
+            let prefix = [0, u8::try_from(comment.len()).unwrap_or_default()];
+            rule = rule.push_userdata(&[prefix.as_slice(), &comment].concat());
+        }
+        let mut rule = rule.nested_expressions();
         rule.as_vec_mut().extend_from_slice(&expressions);
     }
 }

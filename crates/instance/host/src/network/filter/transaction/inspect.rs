@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 
 use netlink_bindings::nftables::{Chained, Request};
 use netlink_bindings::utils::{chop_header, find_attr};
@@ -20,6 +20,7 @@ const NFT_TABLE_F_DORMANT: u32 = 1;
 const NFTA_RULE_CHAIN: u16 = 2;
 const NFTA_SET_ELEM_LIST_ELEMENTS: u16 = 3;
 const NFTA_SET_ELEM_KEY: u16 = 1;
+const NFTA_SET_ELEM_DATA: u16 = 2;
 const NFTA_DATA_VALUE: u16 = 1;
 
 impl Transaction {
@@ -49,7 +50,7 @@ impl Transaction {
             let lists = query(|request| {
                 request.op_getsetelem_dump(&header(INET4)).encode().push_table(&self.table).push_set(set);
             })?;
-            if lists.iter().flat_map(|list| element_keys(list)).collect::<BTreeSet<_>>() != *keys {
+            if lists.iter().flat_map(|list| elements(list)).collect::<BTreeSet<_>>() != *keys {
                 return Ok(false);
             }
         }
@@ -69,8 +70,8 @@ pub(crate) fn has_chain(table: &str, chain: &str) -> io::Result<bool> {
     Ok(!chains.is_empty())
 }
 
-/// Returns whether any rule in a chain refers to `name`, an interface or another chain. Returns `false` if
-/// the chain does not exist.
+/// Returns whether any rule in a chain refers to `name`, an interface, another chain or a comment. Returns
+/// `false` if the chain does not exist.
 pub(crate) fn mentions(table: &str, chain: &str, name: &str) -> io::Result<bool> {
     let rules = query(|request| {
         request
@@ -83,12 +84,15 @@ pub(crate) fn mentions(table: &str, chain: &str, name: &str) -> io::Result<bool>
     Ok(rules.iter().any(|rule| rule.windows(name.len()).any(|bytes| bytes == name)))
 }
 
-fn element_keys(message: &[u8]) -> Vec<Vec<u8>> {
+/// Returns each element's key, followed by its value if it has one.
+fn elements(message: &[u8]) -> Vec<Vec<u8>> {
     let list = find_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default();
     let mut position = 0;
     std::iter::from_fn(|| chop_header(list, &mut position))
-        .filter_map(|(_, element)| find_attr(find_attr(element, NFTA_SET_ELEM_KEY)?, NFTA_DATA_VALUE))
-        .map(<[u8]>::to_vec)
+        .filter_map(|(_, element)| {
+            let part = |kind| find_attr(find_attr(element, kind)?, NFTA_DATA_VALUE);
+            Some([part(NFTA_SET_ELEM_KEY)?, part(NFTA_SET_ELEM_DATA).unwrap_or_default()].concat())
+        })
         .collect()
 }
 
@@ -98,19 +102,28 @@ fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>> {
     let mut request = Chained::new(0);
     encode(request.request());
     let socket = send_messages(request.finalize().buf())?;
-    let (mut replies, mut buffer) = (Vec::new(), vec![0; RECEIVE_BYTES]);
+    let mut replies = Vec::new();
+    match receive(&socket, |reply| replies.push(reply.to_vec())) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        received => received.map(|()| replies),
+    }
+}
+
+/// Passes the attributes of each reply to `handle`, until the kernel has completed the request.
+pub(super) fn receive(socket: &OwnedFd, mut handle: impl FnMut(&[u8])) -> io::Result<()> {
+    let mut buffer = vec![0; RECEIVE_BYTES];
     loop {
         let received = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
         for (kind, _, payload) in messages(buffer.get(..received).unwrap_or_default()) {
             if kind != MESSAGE_DONE && kind != MESSAGE_ERROR {
-                replies.push(payload.get(HEADER_BYTES..).unwrap_or_default().to_vec());
+                handle(payload.get(HEADER_BYTES..).unwrap_or_default());
                 continue;
             }
-            if code(payload) == 0 {
-                return Ok(replies);
-            }
-            let error = io::Error::from_raw_os_error(-code(payload));
-            return if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) };
+            return if code(payload) == 0 {
+                Ok(())
+            } else {
+                Err(io::Error::from_raw_os_error(-code(payload)))
+            };
         }
     }
 }

@@ -1,6 +1,9 @@
-//! Rules for outbound container traffic and its replies.
+//! Rules for outbound container traffic, and for accepting forwarded traffic.
 
-use super::{Expressions, INET4, SOURCE, Transaction, accept, c_string, differs, equals, load, mask, meta};
+use super::nat::within;
+use super::{
+    DESTINATION, Expressions, INET4, SOURCE, Transaction, accept, c_string, differs, equals, load, meta,
+};
 use ipnet::Ipv4Net;
 use netlink_bindings::nftables::{MetaKeys, Registers};
 use netlink_bindings::traits::Pusher;
@@ -10,6 +13,8 @@ const POSTROUTING: u32 = 4;
 const SOURCE_NAT_PRIORITY: i32 = 100;
 /// The conntrack states `ESTABLISHED` and `RELATED`.
 const ESTABLISHED_OR_RELATED: u16 = 2 | 4;
+/// The virtual conntrack state `DNAT`.
+const DNAT: u16 = 1 << 7;
 /// Layout of `xt_conntrack_mtinfo3`: its size, the offset of its match flags, the `XT_CONNTRACK_STATE` flag,
 /// and the offset of its state mask.
 const MATCH_INFO_BYTES: usize = 168;
@@ -33,8 +38,7 @@ impl Transaction {
         self.recreate_table(INET4);
         self.typed_chain(INET4, CHAIN, c"nat", (POSTROUTING, SOURCE_NAT_PRIORITY));
         self.rule(INET4, CHAIN, |rule| {
-            let source = load(rule, &SOURCE, Registers::Reg3200);
-            let rule = equals(mask(source, &subnet.netmask().octets(), &[0; 4]), &subnet.network().octets());
+            let rule = within(load(rule, &SOURCE, Registers::Reg3200), subnet);
             let rule = differs(meta(rule, MetaKeys::Oifname, Registers::Reg3200), &interface_bytes(bridge));
             rule.nested_elem().push_name(c"masq").end_nested()
         });
@@ -44,9 +48,16 @@ impl Transaction {
     /// does not exist.
     pub(crate) fn accept_forwarding(&mut self, chain: &str, position: Position, bridge: &str) {
         let (from, to) = (MetaKeys::Iifname, MetaKeys::Oifname);
-        self.rule_at(position, INET4, chain, |rule| accept(match_interface(rule, from, bridge)));
-        self.rule_at(position, INET4, chain, |rule| {
-            accept(match_established(match_interface(rule, to, bridge)))
+        self.rule_at(position, INET4, chain, None, |rule| accept(match_interface(rule, from, bridge)));
+        self.rule_at(position, INET4, chain, None, |rule| {
+            accept(match_state(match_interface(rule, to, bridge), ESTABLISHED_OR_RELATED))
+        });
+    }
+
+    /// Appends a rule that accepts the traffic that destination NAT has directed to `subnet`.
+    pub(crate) fn accept_translated(&mut self, chain: &str, subnet: Ipv4Net, comment: &str) {
+        self.rule_at(Position::Last, INET4, chain, Some(comment), |rule| {
+            accept(match_state(within(load(rule, &DESTINATION, Registers::Reg3200), subnet), DNAT))
         });
     }
 }
@@ -56,11 +67,11 @@ fn match_interface<P: Pusher>(list: Expressions<P>, key: MetaKeys, interface: &s
     equals(meta(list, key, Registers::Reg3200), &interface_bytes(interface))
 }
 
-/// Matches established and related packets. This uses the `iptables` conntrack match, because `iptables`
+/// Matches packets in any of the `states`. This uses the `iptables` conntrack match, because `iptables`
 /// rejects tables with expressions it does not know, which would stop Docker from starting.
-fn match_established<P: Pusher>(list: Expressions<P>) -> Expressions<P> {
+fn match_state<P: Pusher>(list: Expressions<P>, states: u16) -> Expressions<P> {
     let mut info = [0; MATCH_INFO_BYTES];
-    for (offset, value) in [(MATCH_FLAGS_OFFSET, MATCH_STATE), (STATE_MASK_OFFSET, ESTABLISHED_OR_RELATED)] {
+    for (offset, value) in [(MATCH_FLAGS_OFFSET, MATCH_STATE), (STATE_MASK_OFFSET, states)] {
         info[offset..offset + 2].copy_from_slice(&value.to_ne_bytes());
     }
     let expression = list.nested_elem().nested_data_match().push_name(c"conntrack").push_rev(3);
