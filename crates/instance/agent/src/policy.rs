@@ -160,7 +160,7 @@ impl TaskPolicy {
                 resolve(Path::new(&device.host_path)).unwrap_or_else(|_| PathBuf::from(&device.host_path));
             if let Some(host_device) = device::find_protected_device(&path).filter(|_| !self.disks) {
                 return Err(policy_violation(&format!(
-                    "tasks may not use the device {host_device} (`tasks.disks`)"
+                    "tasks may not use the device {host_device}; to allow it, set `tasks.disks = true`"
                 )));
             }
         }

@@ -55,8 +55,14 @@ pub fn is_rootless() -> bool {
 /// Returns whether a process, given as a PID or `self`, has every capability and can therefore start fully
 /// privileged containers.
 pub fn has_all_capabilities(process: &str) -> bool {
-    let all = (1 << CAPABILITIES.len()) - 1;
+    let all = (1 << known_capabilities().len()) - 1;
     bounding_set(process) & all == all
+}
+
+/// Returns the [`CAPABILITIES`] that this kernel supports.
+pub fn known_capabilities() -> &'static [&'static str] {
+    let last = fs::read_to_string("/proc/sys/kernel/cap_last_cap").unwrap_or_default();
+    last.trim().parse().ok().and_then(|last: usize| CAPABILITIES.get(..=last)).unwrap_or(&CAPABILITIES)
 }
 
 /// Returns whether this process has `CAP_SYS_RESOURCE` (24), which it needs to raise its hard limits.

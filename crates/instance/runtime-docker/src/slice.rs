@@ -102,8 +102,8 @@ mod tests {
             memory_mib: 64,
             ..ResourceLimits::default()
         };
-        let call = start_arguments(&name(&TaskKey("0af1".to_owned())), &Limits::from_resources(&limits, 0))
-            .join(" ");
+        let call =
+            start_arguments(&name(&TaskKey("0af1".to_owned())), &Limits::from_resources(&limits)).join(" ");
         let (_, arguments) = call.split_once("StartTransientUnit ").unwrap();
         assert_eq!(
             arguments,

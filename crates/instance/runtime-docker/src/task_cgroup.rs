@@ -45,7 +45,7 @@ impl TaskCgroups {
         if [cpu_quota_millis, memory_mib, pids_max] == [0; 3] {
             return Ok(None);
         }
-        let limits = Limits::from_resources(&sandbox.limits, 0);
+        let limits = Limits::from_resources(&sandbox.limits);
         let result = match self {
             Self::Unavailable => return Ok(None),
             Self::Systemd => slice::ensure(&sandbox.task, &limits).await,

@@ -19,10 +19,12 @@ pub(crate) enum CreateError {
     InvalidLogOption { name: String, value: String },
     #[error("invalid volume name \"{0}\"")]
     InvalidVolumeName(String),
-    #[error(
-        "the volume {0} requires a Docker volume driver; the oci runtime supports only local volumes without options"
-    )]
+    #[error("the volume {0} requires a Docker volume plugin; the oci runtime supports only the driver local")]
     UnsupportedVolumeDriver(String),
+    #[error("the volume {volume} has the unknown driver option {option}; the options are type, device and o")]
+    UnknownVolumeOption { volume: String, option: String },
+    #[error("the volume {volume} lacks the driver option {option}")]
+    MissingVolumeOption { volume: String, option: &'static str },
     #[error("the volume {0} does not exist on this host, and autoprovision is off")]
     MissingVolume(String),
     #[error("failed to create the volume {name}: {source}")]

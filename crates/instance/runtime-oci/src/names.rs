@@ -8,6 +8,7 @@ use std::net::Ipv4Addr;
 use barque_runtime::{ContainerId, ContainerSpec, NameSettings, resolv_conf};
 
 use super::error::CreateError;
+use super::etc_files::STANDARD_HOSTS;
 use super::layout::{ContainerDir, ContainerRecord};
 
 /// A linked container.
@@ -46,16 +47,22 @@ pub(super) fn write(
     links: &[LinkedContainer],
     uses_agent_dns: bool,
 ) -> io::Result<()> {
-    let mut hosts = fs::read_to_string(dir.etc("hosts"))?;
+    let mut entries = String::new();
     for link in links {
         let aliases = [link.alias.as_str(), &link.record.name, &link.record.runtime_id[..12]];
         let distinct: BTreeSet<&str> = aliases.into_iter().collect();
         let names: Vec<&str> = distinct.into_iter().collect();
-        hosts.push_str(&format!("{}\t{}\n", link.ip, names.join(" ")));
+        entries.push_str(&format!("{}\t{}\n", link.ip, names.join(" ")));
     }
     for (name, address) in &names.extra_hosts {
-        hosts.push_str(&format!("{address}\t{name}\n"));
+        entries.push_str(&format!("{address}\t{name}\n"));
     }
+    let mut hosts = fs::read_to_string(dir.etc("hosts"))?;
+    // As in Docker, these entries take precedence over the container's own.
+    hosts.insert_str(
+        if hosts.starts_with(STANDARD_HOSTS) { STANDARD_HOSTS.len() } else { hosts.len() },
+        &entries,
+    );
     fs::write(dir.etc("hosts"), hosts)?;
     let resolv = fs::read_to_string(dir.etc("resolv.conf"))?;
     let resolv = override_resolv_conf(&resolv, names);
@@ -76,13 +83,13 @@ fn override_resolv_conf(host_resolv_conf: &str, names: &NameSettings) -> String 
     };
     let mut lines: Vec<String> =
         host_resolv_conf.lines().filter(|line| !is_replaced(line)).map(str::to_owned).collect();
-    lines.extend(names.dns_servers.iter().map(|server| format!("nameserver {server}")));
     // As in Docker, a single dot means no search domains.
     let domains: Vec<&str> =
         names.dns_search_domains.iter().map(String::as_str).filter(|domain| *domain != ".").collect();
     if !domains.is_empty() {
         lines.push(format!("search {}", domains.join(" ")));
     }
+    lines.extend(names.dns_servers.iter().map(|server| format!("nameserver {server}")));
     lines.into_iter().map(|line| line + "\n").collect()
 }
 

@@ -111,7 +111,8 @@ fn rotation(mut rotation: Rotation, logs: &LogSettings) -> Result<Rotation, Crea
                 rotation.segments = value.parse().ok().filter(|count| *count > 0).ok_or_else(invalid)?;
             }
             // These affect only how Docker stores and buffers its files, not the lines that a reader gets.
-            "tag" | "labels" | "labels-regex" | "env" | "env-regex" | "compress" | "mode" | "max-buffer-size" => {}
+            "tag" | "labels" | "labels-regex" | "env" | "env-regex" | "compress" | "mode"
+            | "max-buffer-size" => {}
             _ => return Err(CreateError::UnsupportedLogOption(name.clone())),
         }
     }

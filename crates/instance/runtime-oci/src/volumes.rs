@@ -1,18 +1,23 @@
 //! Resolves a container's volumes to host paths before the create request is sent to its shim.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use barque_runtime::{
     ContainerId, ContainerSpec, MountSource, Volume, VolumeScope, VolumesFrom, is_plain_name,
 };
+use nix::mount::MsFlags;
 
 use super::error::CreateError;
 use super::host::Host;
 use super::layout::{self, TaskDir, VolumeMount};
+use super::local_driver::FileSystem;
 
 /// The only volume driver available without Docker.
 const LOCAL: &str = "local";
+
+/// Serializes the creation of shared volumes, which tasks that start together all attempt.
+static CREATING_SHARED_VOLUME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
 impl Host {
     /// Returns the volumes of a container: its own, those from other containers, and anonymous volumes for
@@ -29,11 +34,17 @@ impl Host {
         let task = self.task_dir(&spec.id.task);
         let mut volumes: Vec<VolumeMount> = Vec::new();
         for mount in &spec.mounts {
-            let (path, is_host) = match &mount.source {
-                MountSource::Host(path) => (path.clone(), true),
-                MountSource::Volume(volume) => (self.volume(&task, volume)?, false),
+            let mut volume = match &mount.source {
+                // The agent's policy has resolved the path.
+                MountSource::Host(path) => VolumeMount {
+                    create_if_missing: true,
+                    populate: false,
+                    ..directory(path.clone(), &mount.container_path)
+                },
+                MountSource::Volume(volume) => self.volume(&task, volume, &mount.container_path)?,
             };
-            add(&mut volumes, path, &mount.container_path, mount.read_only, is_host);
+            volume.read_only |= mount.read_only;
+            volumes.push(volume);
         }
         for from in &spec.volumes_from {
             for volume in self.volumes_of(spec, from)? {
@@ -53,7 +64,7 @@ impl Host {
             let host_path = task.volume(&format!("~{}~{number}", spec.id.name));
             fs::create_dir_all(&host_path)
                 .map_err(|source| CreateError::CreateVolume { name: path.clone(), source })?;
-            add(&mut volumes, host_path, &path, false, false);
+            volumes.push(directory(canonical(&host_path), &path));
         }
         for (number, volume) in volumes.iter_mut().enumerate() {
             volume.staging = task.staging(&spec.id.name, number);
@@ -69,32 +80,64 @@ impl Host {
             .ok_or_else(|| CreateError::MissingSourceContainer(from.container.clone()))
     }
 
-    /// Returns the host path of a volume, creating it if allowed.
-    fn volume(&self, task: &TaskDir, volume: &Volume) -> Result<PathBuf, CreateError> {
+    /// Returns the mount of a named volume, creating the volume if allowed.
+    fn volume(
+        &self,
+        task: &TaskDir,
+        volume: &Volume,
+        container_path: &str,
+    ) -> Result<VolumeMount, CreateError> {
         let name = &volume.name;
         if !is_plain_name(name) {
             return Err(CreateError::InvalidVolumeName(name.clone()));
         }
-        if !matches!(volume.driver.as_str(), "" | LOCAL) || !volume.options.is_empty() {
+        if !matches!(volume.driver.as_str(), "" | LOCAL) {
             return Err(CreateError::UnsupportedVolumeDriver(name.clone()));
         }
         let failed = |source| CreateError::CreateVolume { name: name.clone(), source };
         let VolumeScope::Shared { autoprovision } = volume.scope else {
             let host_path = task.volume(name);
             fs::create_dir_all(&host_path).map_err(failed)?;
-            return Ok(host_path);
+            return with_options(volume, directory(canonical(&host_path), container_path), None);
         };
         let volume_dir = self.config.root.join("volumes").join(name);
-        let data = volume_dir.join("data");
-        if !data.is_dir() {
-            if !autoprovision {
-                return Err(CreateError::MissingVolume(name.clone()));
+        let (data, options) = (volume_dir.join("data"), volume_dir.join("options.json"));
+        {
+            let _creating = CREATING_SHARED_VOLUME.lock();
+            if !data.is_dir() {
+                if !autoprovision {
+                    return Err(CreateError::MissingVolume(name.clone()));
+                }
+                FileSystem::parse(name, &volume.options)?;
+                fs::create_dir_all(&volume_dir)
+                    .and_then(|()| layout::write_json(&volume_dir.join("labels.json"), &volume.labels))
+                    .and_then(|()| layout::write_json(&options, &volume.options))
+                    .and_then(|()| layout::sync(&options))
+                    .and_then(|()| fs::create_dir(&data))
+                    .map_err(failed)?;
             }
-            fs::create_dir_all(&data).map_err(failed)?;
-            layout::write_json(&volume_dir.join("labels.json"), &volume.labels).map_err(failed)?;
         }
-        Ok(data)
+        // As in Docker, a shared volume keeps the options with which it was created.
+        let stored = Volume { options: layout::read_json(&options).unwrap_or_default(), ..volume.clone() };
+        with_options(&stored, directory(canonical(&data), container_path), Some(volume_dir.join("users")))
     }
+}
+
+/// Applies the driver options of a volume to its mount. See [`FileSystem::users`] for `users`.
+fn with_options(
+    volume: &Volume,
+    mut mount: VolumeMount,
+    users: Option<PathBuf>,
+) -> Result<VolumeMount, CreateError> {
+    let Some(file_system) = FileSystem::parse(&volume.name, &volume.options)? else { return Ok(mount) };
+    mount.read_only = file_system.flags().contains(MsFlags::MS_RDONLY);
+    // Docker populates a tmpfs too, but unmounts it before the container starts.
+    mount.populate = !mount.read_only && (file_system.kind != "tmpfs" || volume.bound_path().is_some());
+    match volume.bound_path() {
+        Some(path) => path.clone_into(&mut mount.path),
+        None => mount.file_system = Some(FileSystem { users, ..file_system }),
+    }
+    Ok(mount)
 }
 
 /// Removes trailing slashes from a container path.
@@ -105,15 +148,20 @@ fn destination(path: &str) -> String {
     }
 }
 
-fn add(volumes: &mut Vec<VolumeMount>, path: PathBuf, container_path: &str, read_only: bool, is_host: bool) {
-    // The runtime's own directory may be behind a symlink. Host paths from tasks are already resolved.
-    let path = if is_host { path } else { path.canonicalize().unwrap_or(path) };
-    volumes.push(VolumeMount {
+/// Resolves symbolic links, because the runtime's own directory may be behind one.
+fn canonical(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+/// Returns a writable mount of a directory that is populated from the image.
+fn directory(path: PathBuf, container_path: &str) -> VolumeMount {
+    VolumeMount {
         path,
         destination: destination(container_path),
         staging: PathBuf::new(),
-        read_only,
-        create_if_missing: is_host,
-        populate: !is_host,
-    });
+        read_only: false,
+        create_if_missing: false,
+        populate: true,
+        file_system: None,
+    }
 }

@@ -135,7 +135,7 @@ pub struct ResourceLimits {
     pub memory_mib: u32,
     /// Soft memory limit in MiB; 0 means none.
     pub memory_reservation_mib: u32,
-    /// Maximum number of processes and threads; 0 means the runtime's default.
+    /// Maximum number of processes and threads; 0 means no limit.
     pub pids_max: u32,
     /// Swap in MiB in addition to the hard memory limit, which must be set; `None` means no swap.
     pub swap_mib: Option<u32>,

@@ -4,7 +4,7 @@ mod docker;
 mod oci;
 pub(crate) mod rootless;
 mod sim;
-mod tool;
+pub(crate) mod tool;
 
 use std::sync::Arc;
 
@@ -49,6 +49,9 @@ pub(crate) trait Backend: Send + Sync {
     /// Opens the runtime of the named host, creating it if necessary. Reopening it simulates an agent
     /// restart. Every case has its own host.
     async fn open(&self, host: &str) -> Result<Arc<dyn Runtime>, String>;
+
+    /// Adds an image that the Docker Engine has, given in the format of `docker save`.
+    async fn load(&self, _archive: &[u8]) {}
 
     /// Removes what the suite has created on this host.
     async fn clean_up(&self) {}

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 
 use crate::backend::Kind;
+use crate::cases::observable;
 use crate::docker_registry;
 use crate::fixture::Fixture;
 
@@ -34,6 +35,12 @@ pub(crate) enum Needs {
     /// A real registry accessed by Barque's own client rather than by a Docker Engine, which has its own
     /// registry configuration.
     OwnRegistry,
+    /// A comparison with a container that the `docker` command runs.
+    Reference,
+    /// The `oci` runtime as root.
+    RootOci,
+    /// The `oci` runtime as root, and a Docker Engine that pulls the same images.
+    DockerImages,
 }
 
 impl Case {
@@ -41,6 +48,16 @@ impl Case {
     pub(crate) fn skip(&self, kind: Kind) -> Option<&'static str> {
         let needs_registry = matches!(self.needs, Needs::Registry | Needs::OwnRegistry);
         match kind {
+            Kind::Docker | Kind::Oci if self.needs == Needs::Reference => {
+                observable::reference::skip_reason()
+            }
+            _ if self.needs == Needs::Reference => {
+                Some("only containers that root runs are compared with Docker's")
+            }
+            Kind::Oci if self.needs == Needs::DockerImages => observable::reference::skip_reason(),
+            _ if matches!(self.needs, Needs::RootOci | Needs::DockerImages) && kind != Kind::Oci => {
+                Some("specific to the oci runtime as root")
+            }
             Kind::Sim if needs_registry => Some("the simulated runtime does not use registries"),
             Kind::Docker if self.needs == Needs::OwnRegistry => {
                 Some("the Docker Engine has its own registry configuration")

@@ -24,16 +24,15 @@ pub const CPU_PERIOD_US: u64 = 100_000;
 
 impl Limits {
     /// Converts from task definition units.
-    pub fn from_resources(limits: &ResourceLimits, pids_default: u32) -> Self {
+    pub fn from_resources(limits: &ResourceLimits) -> Self {
         const MIB: i64 = 1 << 20;
-        let pids = if limits.pids_max == 0 { pids_default } else { limits.pids_max };
         Self {
             // The kernel's minimum weight is 2. One core is 1024 in both units.
             cpu_shares: u64::from(limits.cpu_units).clamp(2, 262_144),
             cpu_quota_us: i64::from(limits.cpu_quota_millis) * 100,
             memory_bytes: i64::from(limits.memory_mib) * MIB,
             memory_reservation_bytes: i64::from(limits.memory_reservation_mib) * MIB,
-            pids: i64::from(pids),
+            pids: i64::from(limits.pids_max),
             swap_bytes: limits.swap_mib.map(|mib| i64::from(mib) * MIB),
             swappiness: limits.swappiness,
         }

@@ -152,7 +152,8 @@ pub(super) fn config(
     }
     let confinement = Confinement::parse(&spec.linux.security_options)?;
     // With the primary group among them, a setgid program cannot drop that group (CVE-2022-36109).
-    let groups: Vec<&u32> = user.groups.iter().chain([&user.gid]).chain(&spec.gpu_edits.additional_gids).collect();
+    let groups: Vec<&u32> =
+        user.groups.iter().chain([&user.gid]).chain(&spec.gpu_edits.additional_gids).collect();
     let effective = if user.uid == 0 { capabilities.as_slice() } else { &[] };
     Ok(json!({
         "ociVersion": "1.0.2",

@@ -1,8 +1,6 @@
 //! Determines which Linux capabilities a container is granted.
 
-use std::fs;
-
-use barque_host::privileges::{CAPABILITIES, bounding_set};
+use barque_host::privileges::{bounding_set, known_capabilities};
 
 use super::error::ShimError;
 use crate::protocol::CreateContainer;
@@ -25,7 +23,7 @@ const DEFAULT_CAPABILITIES: [&str; 14] = [
     "CAP_SETFCAP",
 ];
 
-/// The name that selects all capabilities.
+/// The name that selects all capabilities that the agent has.
 const ALL: &str = "ALL";
 
 /// Returns the capabilities to grant: Docker's defaults with the requested additions and removals, applied as
@@ -46,7 +44,7 @@ pub(super) fn granted(
     };
     let mut granted = Vec::new();
     let mut missing = Vec::new();
-    for (number, name) in CAPABILITIES.iter().enumerate().take(known_count()) {
+    for (number, name) in known_capabilities().iter().enumerate() {
         match requirement(spec, name) {
             Requirement::Denied => {}
             Requirement::Optional if !can_grant(number, name) => {}
@@ -76,7 +74,7 @@ fn requirement(spec: &CreateContainer, name: &str) -> Requirement {
     if spec.privileged {
         Requirement::Optional
     } else if lists(add, ALL) {
-        if lists(drop, short) { Requirement::Denied } else { Requirement::Required }
+        if lists(drop, short) { Requirement::Denied } else { Requirement::Optional }
     } else if lists(add, short) {
         Requirement::Required
     } else if lists(drop, ALL) || lists(drop, short) || !DEFAULT_CAPABILITIES.contains(&name) {
@@ -84,10 +82,4 @@ fn requirement(spec: &CreateContainer, name: &str) -> Requirement {
     } else {
         Requirement::Optional
     }
-}
-
-/// Returns the number of capabilities that this kernel supports.
-fn known_count() -> usize {
-    let last = fs::read_to_string("/proc/sys/kernel/cap_last_cap").ok();
-    last.and_then(|last| last.trim().parse::<usize>().ok()).map_or(CAPABILITIES.len(), |last| last + 1)
 }

@@ -28,7 +28,7 @@ use super::program::Program;
 use super::shared::SharedResources;
 use super::terminal::TerminalSocket;
 use super::userns::Rootless;
-use super::{file_system, sysctl, bundle, device_filter, log_line, network, ports, proxy, volume};
+use super::{bundle, device_filter, file_system, log_line, network, ports, proxy, sysctl, volume};
 use crate::layout::{self, ContainerDir, ContainerRecord, ExitRecord, Network, StartedRecord, now_ms};
 use crate::logfile::{LogWriter, Rotation};
 use crate::process::ProcessIdentity;

@@ -1,8 +1,8 @@
 //! Host devices in containers.
 
-use std::fs;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::Path;
+use std::{fs, io};
 
 use barque_runtime::Device;
 use serde_json::{Value, json};
@@ -63,6 +63,24 @@ pub(super) fn remaining_host_devices(requested: &[Node]) -> Vec<Node> {
     }
     nodes.retain(|node| requested.iter().all(|other| other.path != node.path));
     nodes
+}
+
+/// Corrects two mistakes of libcontainer in the container's `/dev`: the name of the link `core`, and the
+/// world-writable directories that it creates for device nodes. Runs in the container's first process.
+pub(super) fn repair_dev() -> io::Result<()> {
+    // The link is absent if the kernel lacks its target.
+    let _ = fs::rename("/dev/kcore", "/dev/core");
+    let (file_system, mut pending) = (fs::metadata("/dev")?.dev(), vec![Path::new("/dev").to_owned()]);
+    while let Some(directory) = pending.pop() {
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() && entry.metadata()?.dev() == file_system {
+                fs::set_permissions(entry.path(), fs::Permissions::from_mode(0o755))?;
+                pending.push(entry.path());
+            }
+        }
+    }
+    Ok(())
 }
 
 fn collect(

@@ -56,11 +56,11 @@ pub(super) enum ShimError {
     MissingCapabilities(Vec<&'static str>),
     #[error("the process configuration has no capability sets")]
     NoCapabilitySets,
-    #[error("SYS_PTRACE cannot be combined with pidMode task; remove one of them")]
-    PtraceWithSharedPids,
+    #[error("executable '{0}' not found in $PATH")]
+    NotInPath(String),
     #[error("the oci runtime does not support the security option {0}")]
     UnsupportedSecurityOption(String),
-    #[error("a swap limit requires a hard memory limit on the container")]
+    #[error("a swap limit requires a hard memory limit on the container or the task")]
     SwapWithoutMemoryLimit,
     #[error("unknown ulimit \"{0}\"")]
     UnknownUlimit(String),

@@ -5,10 +5,16 @@
  *   init --spawn FD PROGRAM...  runs the program as a sibling and reports its process ID on FD
  *   init --pause                holds a PID namespace open and reaps orphans
  *
+ * The first two wait for START_SIGNAL from the shim.
+ *
  * It links no C library, so it runs in any image. The headers supply constants only. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <signal.h>
+#include <stddef.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -17,12 +23,14 @@
 #define CLONE_AS_SIBLING 0x8000 /* CLONE_PARENT */
 #define PATH_BYTES_MAX 4096
 #define SIGNAL_MAX 64
+#define START_SIGNAL 64
 #define EXIT_NOT_RUN 126
 #define EXIT_EXEC_FAILED 255
 
 /* Each architecture supplies an entry point, which passes the initial stack to start(), and a system call, which
  * returns a negative error number on failure. */
 #if defined(__x86_64__)
+#define NATIVE_ARCH AUDIT_ARCH_X86_64
 __asm__(".text\n.globl _start\n_start: mov %rsp, %rdi\n and $-16, %rsp\n call start\n");
 
 static long call(long number, long a, long b, long c, long d) {
@@ -32,6 +40,7 @@ static long call(long number, long a, long b, long c, long d) {
     return number;
 }
 #elif defined(__aarch64__)
+#define NATIVE_ARCH AUDIT_ARCH_AARCH64
 __asm__(".text\n.globl _start\n_start: mov x0, sp\n bl start\n");
 
 static long call(long number, long a, long b, long c, long d) {
@@ -163,9 +172,37 @@ static int run_as_sibling(const char *descriptor, const char **argv, const char 
     return 0;
 }
 
+/* Other containers of the task can send the signal too. A sender outside this PID namespace has the ID 0, which is
+ * then also the parent's. */
+static void wait_for_start(void) {
+    static const unsigned long start_signal = 1UL << (START_SIGNAL - 1);
+    static siginfo_t info;
+    while (call(SYS_rt_sigtimedwait, (long)&start_signal, (long)&info, 0, 8) < 0 || info.si_code != SI_USER ||
+           info.si_pid != call(SYS_getppid, 0, 0, 0, 0)) {}
+}
+
 static int hold_namespace(void) {
-    /* This process is outside the containers' cgroups, so they must not be able to trace it. */
+    /* This process is outside the containers' cgroups, and a container with SYS_PTRACE can take it over. The filter
+     * leaves it no way to open a file, allocate memory or start a process. */
+    static struct sock_filter rules[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, NATIVE_ARCH, 0, 4),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_close, 3, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_wait4, 2, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_rt_sigtimedwait, 1, 0),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = {sizeof rules / sizeof *rules, rules};
     call(SYS_prctl, PR_SET_DUMPABLE, 0, 0, 0);
+    call(SYS_prctl, PR_SET_NO_NEW_PRIVS, 1, 0, 0);
+    long error = call(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, (long)&filter, 0);
+    if (error) {
+        /* The shim reads errors from standard output. */
+        call(SYS_dup3, 1, 2, 0, 0);
+        return fail("init --pause", error, EXIT_NOT_RUN);
+    }
     /* The shim waits for end of file on these. */
     for (long fd = 0; fd < 3; fd++) call(SYS_close, fd, 0, 0, 0);
     return supervise(0);
@@ -174,6 +211,7 @@ static int hold_namespace(void) {
 static int run(long argc, const char **argv, const char **envp) {
     call(SYS_prctl, PR_SET_NAME, (long)"init", 0, 0);
     call(SYS_rt_sigprocmask, SIG_SETMASK, (long)&ALL_SIGNALS, 0, 8);
+    if (argc > 2 && (equal(argv[1], "--exec") || equal(argv[1], "--"))) wait_for_start();
     if (argc > 2 && equal(argv[1], "--exec")) return fail(argv[2], execute(argv + 2, envp), EXIT_EXEC_FAILED);
     if (argc > 2 && equal(argv[1], "--")) return run_as_child(argv + 2, envp);
     if (argc > 3 && equal(argv[1], "--spawn")) return run_as_sibling(argv[2], argv + 3, envp);

@@ -19,6 +19,9 @@ use rustix::mount::{self, FsMountFlags, FsOpenFlags, MountAttrFlags};
 const EXECUTABLE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/init"));
 const NAME: &str = "init";
 
+/// The signal for which [`Role::Exec`] and [`Role::Supervise`] wait before they run the program.
+pub(super) const START_SIGNAL: i32 = 64;
+
 /// The mode in which the init program runs.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Role {
@@ -29,7 +32,7 @@ pub(super) enum Role {
     /// Starts the program as a child of the shim and exits. Writes native `i32` values to the descriptor: the
     /// process ID, and a negative error number if the program cannot be run.
     Spawn(RawFd),
-    /// Keeps a PID namespace alive. Closes its standard streams once it can no longer be traced.
+    /// Keeps a PID namespace alive. Closes its standard streams once it is confined.
     Pause,
 }
 

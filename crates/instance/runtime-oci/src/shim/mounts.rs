@@ -2,9 +2,11 @@
 //! volumes and tmpfs mounts.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use barque_files::open_in_root;
 use barque_host::cgroup::CgroupLayout;
 use barque_runtime::{NamespaceMode, Tmpfs};
 use libcontainer::syscall::linux::{AT_EMPTY_PATH, AT_RECURSIVE, MOUNT_ATTR_NOSYMFOLLOW, MountAttr};
@@ -15,15 +17,16 @@ use serde_json::{Value, json};
 
 use super::error::{ShimError, failed};
 use super::mount_point::Tree;
+use super::root_files::NETWORK_FILES;
 use super::shared::SharedResources;
 use crate::layout::ContainerDir;
+use crate::local_driver::PROPAGATION_OPTIONS;
 use crate::protocol::CreateContainer;
 
 /// Default size of `/dev/shm` in MiB, as in Docker.
 pub(super) const SHARED_MEMORY_MIB: u32 = 64;
 /// Mount options that are rejected for tmpfs because they change the kind of mount.
-const FORBIDDEN_TMPFS_OPTIONS: [&str; 9] =
-    ["remount", "bind", "rbind", "shared", "rshared", "slave", "rslave", "unbindable", "runbindable"];
+const FORBIDDEN_TMPFS_OPTIONS: [&str; 3] = ["remount", "bind", "rbind"];
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 /// Source name of the tmpfs that holds an unprivileged container's cgroup v1 hierarchies.
@@ -67,16 +70,16 @@ pub(super) fn all(
         requested.push((mount, Some(&volume.path)));
     }
     for tmpfs in &spec.tmpfs {
-        requested.push((tmpfs_mount(tmpfs)?, None));
+        requested.push((tmpfs_mount(tmpfs, &dir.rootfs())?, None));
     }
     let gpu_mounts = spec.gpu_edits.mounts.iter().map(|mount| {
         let options: Vec<&str> = mount.options.iter().map(String::as_str).chain(["rbind"]).collect();
         json!({ "destination": mount.container_path, "type": "bind", "source": mount.host_path, "options": options })
     });
     requested.extend(gpu_mounts.chain(devices).map(|mount| (mount, None)));
-    for file in ["hosts", "hostname", "resolv.conf"] {
+    for file in NETWORK_FILES {
         let mount = json!({ "destination": format!("/etc/{file}"), "type": "bind", "source": dir.etc(file),
-            "options": ["rbind", "rprivate", "rw"] });
+            "options": ["rbind", "rprivate", if spec.readonly_root { "ro" } else { "rw" }] });
         if !requested.iter().any(|(other, _)| destination_of(other) == destination_of(&mount)) {
             requested.insert(0, (mount, None));
         }
@@ -181,7 +184,7 @@ fn destination_of(mount: &Value) -> Option<&str> {
     mount["destination"].as_str()
 }
 
-fn tmpfs_mount(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
+fn tmpfs_mount(tmpfs: &Tmpfs, rootfs: &Path) -> Result<Value, ShimError> {
     let is_allowed = |option: &&String| !FORBIDDEN_TMPFS_OPTIONS.contains(&option.as_str());
     if let Some(option) = tmpfs.options.iter().find(|option| !is_allowed(option)) {
         return Err(ShimError::UnsupportedTmpfsOption {
@@ -190,7 +193,14 @@ fn tmpfs_mount(tmpfs: &Tmpfs) -> Result<Value, ShimError> {
         });
     }
     let mut options = vec!["nosuid".to_owned(), "nodev".to_owned(), "noexec".to_owned()];
-    options.extend(tmpfs.options.iter().cloned());
+    // As in runc, the default mode is that of the image's directory.
+    let covered = File::open(rootfs).ok().and_then(|root| {
+        open_in_root(&root.into(), Path::new(&tmpfs.container_path)).and_then(rustix::fs::fstat).ok()
+    });
+    options.extend(covered.map(|stat| format!("mode={:o}", stat.st_mode & 0o7777)));
+    options.extend(
+        tmpfs.options.iter().filter(|option| !PROPAGATION_OPTIONS.contains(&option.as_str())).cloned(),
+    );
     options.push(format!("size={}m", tmpfs.size_mib));
     let path = match tmpfs.container_path.trim_end_matches('/') {
         "" => "/",

@@ -7,19 +7,20 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::rc::Rc;
 
 use libcontainer::oci_spec::runtime::{Process, Spec};
 use libcontainer::syscall::syscall::create_syscall;
-use libcontainer::workload::default::DefaultExecutor;
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::SigSet;
 use nix::unistd::Gid;
-use rustix::fs::{Mode, OFlags, ResolveFlags};
+use rustix::fs::{Access, AtFlags, FileType, Mode, OFlags, ResolveFlags, Uid};
+use rustix::io::Errno;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -27,7 +28,7 @@ use super::error::{ShimError, failed};
 use super::init::{Init, Role};
 use super::mounts::DeferredChanges;
 use super::seccomp::Filter;
-use super::{fork, userns};
+use super::{device, fork, root_files, userns};
 use crate::protocol::CreateContainer;
 
 /// A container's program, and the confinement that all of its processes share.
@@ -40,6 +41,9 @@ pub(super) struct Program {
     filter: Option<Rc<Filter>>,
     mounts: DeferredChanges,
     has_init: bool,
+    has_null_input: bool,
+    /// Whether the container has `SYS_PTRACE`.
+    pub(super) can_trace: bool,
     /// Whether the shim runs in a user namespace.
     pub(super) is_rootless: bool,
     /// The UID and GID that the process appears to have, in rootless mode.
@@ -61,14 +65,13 @@ impl Program {
         let granted = full["capabilities"]["bounding"].as_array().into_iter().flatten();
         let granted: Vec<&str> = granted.filter_map(Value::as_str).collect();
         let filter = (!spec.privileged).then(|| Filter::new(&granted).map(Rc::new)).transpose()?;
+        let can_trace = granted.contains(&"CAP_SYS_PTRACE");
         // Without a HOME, libcontainer calls getpwuid(3), which loads NSS modules from the image
         // (CVE-2019-14271).
-        let path = spec.env.iter().map(String::as_str).filter(|variable| variable.starts_with("PATH="));
-        let env: Vec<&str> = path.chain(["HOME=/"]).collect();
         config["process"] = json!({
             "user": { "uid": 0, "gid": 0 },
             "cwd": "/",
-            "env": env,
+            "env": ["HOME=/"],
             "args": full["args"],
             "terminal": full["terminal"],
             "rlimits": full["rlimits"],
@@ -80,6 +83,8 @@ impl Program {
             filter,
             mounts: DeferredChanges::from_mounts(&config["mounts"]),
             has_init: spec.linux.init_process,
+            has_null_input: !spec.interactive && !spec.pseudo_terminal,
+            can_trace,
             is_rootless: false,
             mapped_user: None,
             processes_max: None,
@@ -123,6 +128,55 @@ impl Program {
             .map_err(failed("drop capabilities"))
     }
 
+    /// Gives the standard streams to the container's user, who could otherwise not open `/dev/stdout`.
+    pub(super) fn own_standard_streams(&self) -> Result<(), ShimError> {
+        let user = self.process.user().uid();
+        for stream in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
+            let stat = rustix::fs::fstat(stream).map_err(failed("inspect a standard stream"))?;
+            let is_pipe = FileType::from_raw_mode(stat.st_mode) == FileType::Fifo;
+            if stat.st_uid != user && !self.is_rootless && (is_pipe || rustix::termios::isatty(stream)) {
+                rustix::fs::fchown(stream, Some(Uid::from_raw(user)), None)
+                    .map_err(failed("change the owner of a standard stream"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Completes the container in its first process, and confines that process.
+    fn prepare_first_process(&self) -> Result<(), ShimError> {
+        self.mounts.apply()?;
+        device::repair_dev().map_err(failed("set up /dev"))?;
+        // A mount may cover the directory that was created in the image. Entering it reports any error.
+        let _ = File::open("/").map(|root| root_files::create_directories(&root.into(), self.process.cwd()));
+        if self.has_null_input {
+            // libcontainer opens it read-only, but programs that expect a terminal write to it.
+            let null = File::options().read(true).write(true).open("/dev/null");
+            null.and_then(|null| Ok(nix::unistd::dup2_stdin(null)?)).map_err(failed("open /dev/null"))?;
+        }
+        reset_priorities();
+        self.own_standard_streams()?;
+        self.confine(None)?;
+        self.check_executable()
+    }
+
+    /// Checks that this process, which must be confined, may execute the container's program.
+    fn check_executable(&self) -> Result<(), ShimError> {
+        let name = self.process.args().iter().flatten().next().map_or("", String::as_str);
+        let check = |path: &Path| {
+            rustix::fs::accessat(rustix::fs::CWD, path, Access::EXEC_OK, AtFlags::EACCESS)?;
+            if path.is_file() { Ok(()) } else { Err(Errno::ACCESS) }
+        };
+        if name.contains('/') {
+            return check(Path::new(name)).map_err(failed(format!("execute '{name}'")));
+        }
+        let search_path = self.env().iter().find_map(|variable| variable.strip_prefix("PATH="));
+        let mut directories = search_path.unwrap_or_default().split(':');
+        if directories.any(|directory| check(&Path::new(directory).join(name)).is_ok()) {
+            return Ok(());
+        }
+        Err(ShimError::NotInPath(name.to_owned()))
+    }
+
     /// Rejects magic links, because one such as `/proc/self/fd/7` could lead to a host directory
     /// (CVE-2024-21626).
     fn enter_working_directory(&self) -> rustix::io::Result<()> {
@@ -143,17 +197,21 @@ impl Program {
     }
 }
 
+/// Resets the nice value and the OOM score, so that a container does not inherit the preference that the
+/// agent's service has. Undoing a handicap may need privileges that the agent lacks, which is harmless.
+pub(super) fn reset_priorities() {
+    let _ = rustix::process::setpriority_process(None, 0);
+    let _ = fs::write("/proc/self/oom_score_adj", "0");
+}
+
 impl Executor for Program {
-    /// Runs in the first process after its mounts are set up and before it waits to be started. This is the
-    /// last callback whose error reaches the shim.
-    fn validate(&self, spec: &Spec) -> Result<(), ExecutorValidationError> {
-        let confined = self.mounts.apply().and_then(|()| self.confine(None));
-        confined.map_err(|err| ExecutorValidationError::ArgValidationError(err.to_string()))?;
-        if self.has_init {
-            // A signal that arrives before the init program runs stays pending.
-            let _ = SigSet::all().thread_block();
-        }
-        DefaultExecutor {}.validate(spec)
+    /// Runs in the first process after its mounts are set up and before it executes the init program. This is
+    /// the last callback whose error reaches the shim.
+    fn validate(&self, _: &Spec) -> Result<(), ExecutorValidationError> {
+        // A signal that arrives before the init program runs stays pending.
+        let _ = SigSet::all().thread_block();
+        self.prepare_first_process()
+            .map_err(|err| ExecutorValidationError::ArgValidationError(err.to_string()))
     }
 
     /// The environment is passed to `execveat` instead, so that it cannot influence the shim's code.

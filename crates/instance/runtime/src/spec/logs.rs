@@ -14,17 +14,21 @@ pub struct LogSettings {
     pub waits_for_delivery: bool,
 }
 
-/// Parses a size such as `10m`, as Docker does. Returns `None` if it is invalid or 0.
+/// Parses a size such as `10m`, `1.5g` or `64 KiB`, as Docker does. Returns `None` if it is invalid or 0.
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let unit = match &text[digits.len()..] {
+    let unit: u64 = match &text[digits.len()..] {
         "" | "b" => 1,
-        "k" | "kb" => 1 << 10,
-        "m" | "mb" => 1 << 20,
-        "g" | "gb" => 1 << 30,
+        "k" | "kb" | "kib" => 1 << 10,
+        "m" | "mb" | "mib" => 1 << 20,
+        "g" | "gb" | "gib" => 1 << 30,
+        "t" | "tb" | "tib" => 1 << 40,
         _ => return None,
     };
-    digits.parse::<u64>().ok()?.checked_mul(unit).filter(|bytes| *bytes > 0)
+    let (whole, fraction) = digits.trim_end().split_once('.').unwrap_or((digits.trim_end(), ""));
+    let scale = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
+    let scaled = format!("{whole}{fraction}").parse::<u64>().ok()?.checked_mul(unit)?;
+    Some(scaled / scale).filter(|bytes| *bytes > 0)
 }

@@ -20,7 +20,14 @@ const SUBNET: &str = "10.179.0.0/16";
 /// Runs as a shim if the arguments request it. The `oci` runtime executes this test binary as its shim.
 pub(crate) fn run_as_shim() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
-    (arguments.next()? == SHIM).then(|| barque_runtime_oci::shim_main(arguments))
+    arguments.next().filter(|argument| argument == SHIM)?;
+    if !rootless::is_unprivileged() {
+        // Containers must not inherit these settings from the agent's service.
+        std::fs::write("/proc/self/oom_score_adj", "1").expect("set the OOM score");
+        let _ignored = rustix::process::nice(-1);
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    }
+    Some(barque_runtime_oci::shim_main(arguments))
 }
 
 pub(crate) struct Oci {
@@ -51,6 +58,13 @@ impl Oci {
 impl Backend for Oci {
     fn kind(&self) -> Kind {
         if rootless::is_unprivileged() { Kind::Rootless } else { Kind::Oci }
+    }
+
+    async fn load(&self, archive: &[u8]) {
+        let file = tempfile::NamedTempFile::new().expect("create a file");
+        std::fs::write(&file, archive).expect("write the archive");
+        let store = ImageStore::open(self.directory.path().join("images")).expect("open the image store");
+        store.load_archive(file.path(), None).expect("load the image");
     }
 
     async fn open(&self, host: &str) -> Result<Arc<dyn Runtime>, String> {

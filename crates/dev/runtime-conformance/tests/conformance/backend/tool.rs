@@ -14,7 +14,7 @@ pub(crate) fn recipe() -> Result<ImageRecipe, Unavailable> {
     let file = |path: &str, contents: Vec<u8>, mode| ImageFile { path: path.to_owned(), contents, mode };
     Ok(ImageRecipe {
         files: vec![
-            file("tool", compile()?, 0o755),
+            file("tool", compile(SOURCE)?, 0o755),
             file("etc/passwd", b"root:x:0:0::/:/tool\nsailor:x:1234:2345::/:/tool\n".to_vec(), 0o644),
             file("etc/group", b"root:x:0:\nsailor:x:2345:\ncrew:x:3456:\n".to_vec(), 0o644),
             file("srv/here", b"here\n".to_vec(), 0o644),
@@ -27,11 +27,12 @@ pub(crate) fn recipe() -> Result<ImageRecipe, Unavailable> {
     })
 }
 
-fn compile() -> Result<Vec<u8>, Unavailable> {
+/// Compiles a C file to a static executable.
+pub(crate) fn compile(source: &str) -> Result<Vec<u8>, Unavailable> {
     let unavailable = |reason: String| Unavailable::new("cc", reason);
     let directory = tempfile::tempdir().map_err(|error| unavailable(error.to_string()))?;
     let binary = directory.path().join("tool");
-    let compiled = Command::new("cc").args(["-static", "-O1", "-s", "-o"]).arg(&binary).arg(SOURCE).output();
+    let compiled = Command::new("cc").args(["-static", "-O1", "-s", "-o"]).arg(&binary).arg(source).output();
     let compiled =
         compiled.map_err(|error| unavailable(format!("failed to run the C compiler (cc): {error}")))?;
     if !compiled.status.success() {

@@ -17,9 +17,11 @@
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/user.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -157,6 +159,24 @@ static int probe_system_calls(void) {
     return kill(responder, SIGKILL);
 }
 
+/* Makes a process that is blocked in a system call execute getpid, and then restores it. */
+static void hijack(pid_t pid) {
+#ifdef __x86_64__
+    struct user_regs_struct saved, changed;
+    say("attach", !ptrace(PTRACE_SEIZE, pid, 0, 0) && !ptrace(PTRACE_INTERRUPT, pid, 0, 0) && waitpid(pid, 0, 0) == pid);
+    ptrace(PTRACE_GETREGS, pid, 0, &saved);
+    changed = saved;
+    changed.rax = SYS_getpid, changed.orig_rax = -1, changed.rip -= 2;
+    ptrace(PTRACE_SETREGS, pid, 0, &changed);
+    for (int stop = 0; stop < 2; stop++) ptrace(PTRACE_SYSCALL, pid, 0, 0), waitpid(pid, 0, 0);
+    ptrace(PTRACE_GETREGS, pid, 0, &changed);
+    ptrace(PTRACE_SETREGS, pid, 0, &saved);
+    ptrace(PTRACE_DETACH, pid, 0, 0);
+    errno = -changed.rax;
+    say("getpid", (long)changed.rax > 0);
+#endif
+}
+
 int main(int argc, char **argv) {
     const char *what = argc > 1 ? argv[1] : "";
     struct stat file;
@@ -172,6 +192,7 @@ int main(int argc, char **argv) {
         for (int fd = 0; fd < 1024; fd++)
             if (fcntl(fd, F_GETFD) >= 0) printf("%d\n", fd);
     } else if (!strcmp(what, "link")) say("link", (remove(argv[3]), !symlink(argv[2], argv[3])));
+    else if (!strcmp(what, "hijack")) hijack(atoi(argv[2]));
     else if (!strcmp(what, "cgroups")) attack_cgroups();
     else if (!strcmp(what, "kernel-files")) attack_kernel_files();
     else if (!strcmp(what, "system-calls")) return probe_system_calls();

@@ -69,8 +69,10 @@ pub(super) async fn a_shared_pid_namespace_gives_no_access_to_the_host() {
     let chmod = exec(&world, &spec.id, &["attacker", "chmod", "/proc/1/exe"]).await;
     assert_eq!(chmod, "chmod: Permission denied\n");
 
-    // A sibling watches while other containers are created and started.
-    let watcher = sibling(&spec, "watcher", &search("watch"));
+    // A sibling that can trace every process watches while other containers are created and started.
+    let mut watcher = sibling(&spec, "watcher", &search("watch"));
+    watcher.linux.capabilities_add = vec!["SYS_PTRACE".into()];
+    watcher.limits.cpu_units = 1024;
     world.start_spec(&watcher).await;
     world.wait_for_line(&watcher.id, "watching").await;
     for name in ["first", "second", "third"] {
@@ -78,9 +80,11 @@ pub(super) async fn a_shared_pid_namespace_gives_no_access_to_the_host() {
     }
     world.runtime.signal_container(&watcher.id, 15).await.unwrap();
     assert_eq!(world.text(&watcher.id).await, ["watching"]);
-    let mut tracer = sibling(&spec, "tracer", &SLEEP);
-    tracer.linux.capabilities_add = vec!["SYS_PTRACE".into()];
-    assert!(try_start(&world, &tracer).await.unwrap_err().message.contains("SYS_PTRACE"));
+    let mut tracer = sibling(&watcher, "tracer", &["attacker", "hijack", "1"]);
+    tracer.limits.cpu_units = 0;
+    if cfg!(target_arch = "x86_64") {
+        assert_eq!(output(&mut world, &tracer).await, ["attach: yes", "getpid: Operation not permitted"]);
+    }
 }
 
 /// CVE-2016-9962.
@@ -189,7 +193,7 @@ pub(super) async fn the_agents_capabilities_and_groups_are_not_inherited() {
     for path in ["/proc/1/status", "/proc/self/status"] {
         let status = exec(&world, &spec.id, &["guest", "cat", path]).await;
         let field = |name| status_field(status.lines(), name);
-        assert_eq!(["CapInh", "CapAmb", "Groups"].map(field), ["0000000000000000", "0000000000000000", ""]);
+        assert_eq!(["CapInh", "CapAmb", "Groups"].map(field), ["0000000000000000", "0000000000000000", "0"]);
         assert_eq!(field("CapPrm"), field("CapBnd"));
     }
 }
