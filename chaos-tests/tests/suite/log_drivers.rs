@@ -155,6 +155,7 @@ async fn merges_logs_of_service_tasks() {
     assert!(rejection.contains("has no container missing; its containers are: main"), "{rejection}");
 
     check_follow_adds_new_task(&installation, &api).await;
+    check_long_line(&installation, &api).await;
 }
 
 /// Checks that following a service picks up new tasks.
@@ -175,4 +176,18 @@ async fn check_follow_adds_new_task(installation: &Installation, api: &Api) {
     lines(4).await;
     follow.kill().unwrap();
     follow.wait().unwrap();
+}
+
+/// Checks that a line that the runtime stores in several parts is printed as one line.
+async fn check_long_line(installation: &Installation, api: &Api) {
+    let line = "x".repeat(40_000);
+    let spec = Some(workload::definition(&installation.image(), "wide", &["say", &line]));
+    api.task_definitions().register_task_definition(RegisterTaskDefinitionRequest { spec }).await.unwrap();
+    let request = RunTaskRequest { task_definition: "wide".into(), count: 1, ..RunTaskRequest::default() };
+    let task = workload::id(&api.tasks().run_task(request).await.unwrap().into_inner().tasks[0]);
+    workload::wait_for_status(api, &task, "STOPPED").await;
+    for arguments in [&["logs", &task][..], &["logs", &task, "--follow"]] {
+        let output = command_line::text(installation, arguments);
+        assert!(output == format!("{line}\n"), "{arguments:?} printed {} lines", output.lines().count());
+    }
 }

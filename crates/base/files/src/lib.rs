@@ -34,9 +34,9 @@ pub mod path;
 pub mod unpack;
 
 pub use archive::{Archive, Chunk};
-pub use entries::{METADATA_BYTES_MAX, entries};
+pub use entries::{Contents, Entry, METADATA_BYTES_MAX, entries};
 pub use error::FilesError;
 pub use options::{BYTES_MAX, Ownership, TopLevel};
 pub use pack::pack;
 pub use path::{FileKind, FileStat, confined_components, open_in_root, stat};
-pub use unpack::{header_number, unpack};
+pub use unpack::unpack;

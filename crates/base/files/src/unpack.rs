@@ -4,17 +4,16 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{self as rfs, AtFlags, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
+use rustix::fs::{self as rfs, AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
 use rustix::io::Errno;
-use tar::{Entry, EntryType, Header};
+use tar::EntryType;
 
 use crate::archive::{Archive, ArchiveReader};
 use crate::options::{BYTES_MAX, Ownership, TopLevel};
 use crate::path::{confined_components, open_below, open_in_root};
-use crate::{FilesError, entries, kernel};
+use crate::{Entry, FilesError, entries, kernel};
 
 /// Unpacks an archive into the directory at `path` below `root`, on a blocking thread. Returns the number of
 /// devices and FIFOs that were skipped.
@@ -77,10 +76,8 @@ impl Unpacker {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "unknown entry types are rejected")]
-    fn entry<R: Read>(&mut self, entry: &mut Entry<'_, R>) -> Result<(), FilesError> {
-        let kind = entry.header().entry_type();
-        let entry_path = OsStr::from_bytes(&entry.path_bytes()).to_owned();
-        let Some(parts) = self.destination(Path::new(&entry_path))? else {
+    fn entry(&mut self, entry: &mut Entry<'_>) -> Result<(), FilesError> {
+        let Some(parts) = self.destination(&entry.path)? else {
             // The destination directory keeps its own attributes.
             return Ok(());
         };
@@ -88,32 +85,34 @@ impl Unpacker {
         let Some((name, parents)) = parts.split_last() else { return Ok(()) };
         self.finish_directories(&path)?;
         let parent = self.parent(parents)?;
-        let attributes = attributes(entry.header(), self.owners)?;
+        let attributes = Attributes {
+            mode: Mode::from_raw_mode(entry.mode & self.owners.mode_bits()),
+            owner: matches!(self.owners, Ownership::Kept).then_some((entry.uid, entry.gid)),
+            times: entry.times.clone(),
+        };
         let failed = |err: io::Error| FilesError::at(&path, err);
-        match kind {
+        match entry.kind {
             EntryType::Directory => {
                 self.create_directory(&parent, name, PendingDirectory { path, attributes })
             }
-            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+            EntryType::Regular => {
                 let mut remaining = BYTES_MAX - self.bytes;
                 let copied = create_atomically(&parent, name, |temp_name| {
-                    write_file(&parent, temp_name, entry, &mut remaining, &attributes)
+                    write_file(&parent, temp_name, &mut entry.contents, &mut remaining, &attributes)
                 });
                 self.bytes = BYTES_MAX - remaining;
                 if remaining == 0 { Err(FilesError::TooLarge) } else { copied.map_err(failed) }
             }
             EntryType::Symlink => {
-                let target = entry.link_name_bytes().unwrap_or_default().into_owned();
                 let link = create_atomically(&parent, name, |temp_name| {
-                    create_symlink(&parent, temp_name, &target, &attributes)
+                    create_symlink(&parent, temp_name, &entry.target, &attributes)
                 });
                 link.map_err(failed)
             }
             EntryType::Link => {
-                let target = entry.link_name().map_err(failed)?.unwrap_or_default().into_owned();
-                let target = self.destination(&target)?.unwrap_or_default();
+                let target = self.destination(&entry.target)?.unwrap_or_default();
                 let Some((target, parents)) = target.split_last() else {
-                    return Err(escape_error(&entry_path));
+                    return Err(escape_error(entry.path.as_os_str()));
                 };
                 let target_parent = self.parent(parents)?;
                 let link = create_atomically(&parent, name, |temp_name| {
@@ -208,37 +207,6 @@ fn escape_error(path: &OsStr) -> FilesError {
     FilesError::Malformed(format!("{} escapes the destination directory", path.display()))
 }
 
-/// Returns a numeric header field, treating a blank field as 0 like other tar readers.
-///
-/// # Errors
-///
-/// Returns the error in `value` if the field is not blank.
-pub fn header_number(value: io::Result<u64>, field: &[u8]) -> io::Result<u64> {
-    if field.iter().all(|byte| matches!(byte, 0 | b' ')) { Ok(0) } else { value }
-}
-
-fn attributes(header: &Header, owners: Ownership) -> Result<Attributes, FilesError> {
-    let malformed = |err: io::Error| FilesError::Malformed(err.to_string());
-    let id = |id: u64| u32::try_from(id).map_err(|err| FilesError::Malformed(err.to_string()));
-    let fields = header.as_old();
-    let owner = match owners {
-        Ownership::Kept => {
-            let uid = header_number(header.uid(), &fields.uid).map_err(malformed)?;
-            let gid = header_number(header.gid(), &fields.gid).map_err(malformed)?;
-            Some((Uid::from_raw(id(uid)?), Gid::from_raw(id(gid)?)))
-        }
-        Ownership::Dropped => None,
-    };
-    let seconds =
-        i64::try_from(header_number(header.mtime(), &fields.mtime).map_err(malformed)?).unwrap_or_default();
-    let time = Timespec { tv_sec: seconds, tv_nsec: 0 };
-    Ok(Attributes {
-        mode: Mode::from_raw_mode(header.mode().map_err(malformed)? & owners.mode_bits()),
-        owner,
-        times: Timestamps { last_access: time, last_modification: time },
-    })
-}
-
 /// Creates a file under a temporary name, then renames it into place.
 fn create_atomically(
     parent: &OwnedFd,
@@ -254,20 +222,18 @@ fn create_atomically(
 
 /// Writes the contents of an entry, up to `remaining` bytes, and subtracts the bytes written from
 /// `remaining`.
-fn write_file<R: Read>(
+fn write_file(
     parent: &OwnedFd,
     temp_name: &str,
-    entry: &mut Entry<'_, R>,
+    contents: impl Read,
     remaining: &mut u64,
     attributes: &Attributes,
 ) -> io::Result<()> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let mut file = File::from(rfs::openat(parent, temp_name, flags, Mode::from_raw_mode(0o600))?);
-    let size = entry.size();
-    let copied = io::copy(&mut entry.take(*remaining), &mut file)?;
-    *remaining -= copied;
-    if copied < size {
-        return Err(io::ErrorKind::UnexpectedEof.into());
+    *remaining -= io::copy(&mut contents.take(*remaining), &mut file)?;
+    if *remaining == 0 {
+        return Err(io::ErrorKind::FileTooLarge.into());
     }
     Ok(apply_attributes(&file, attributes)?)
 }
@@ -275,10 +241,10 @@ fn write_file<R: Read>(
 fn create_symlink(
     parent: &OwnedFd,
     temp_name: &str,
-    target: &[u8],
+    target: &Path,
     attributes: &Attributes,
 ) -> io::Result<()> {
-    rfs::symlinkat(OsStr::from_bytes(target), parent, temp_name)?;
+    rfs::symlinkat(target, parent, temp_name)?;
     if let Some((uid, gid)) = attributes.owner {
         ignore_chown_denied(rfs::chownat(
             parent,

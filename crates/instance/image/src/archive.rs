@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use barque_runtime::ImageInfo;
 use serde::Deserialize;
 
-use super::config::{ImageConfig, host_architecture};
+use super::config::ImageConfig;
+use super::platform::{self, Platform};
 use super::store::{Origin, RefRecord};
 use super::{ImageError, ImageStore, digest, layer, reference};
 
@@ -47,12 +48,6 @@ struct Descriptor {
     platform: Option<Platform>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-struct Platform {
-    architecture: String,
-    os: String,
 }
 
 impl ImageStore {
@@ -152,20 +147,18 @@ impl StagedArchive {
         let reject = |error| ImageError::malformed("not an image archive", error);
         barque_files::entries(stream, reject, |entry| {
             number += 1;
-            let Ok(name) = entry.path().map(|path| normalize_name(&path)) else { return Ok(()) };
-            let kind = entry.header().entry_type();
+            let (name, kind) = (normalize_name(&entry.path), entry.kind);
             if kind.is_file() {
                 let path = directory.join(number.to_string());
                 let mut file = File::create(&path).map_err(ImageError::io("failed to create", &path))?;
-                io::copy(entry, &mut file).map_err(malformed)?;
+                io::copy(&mut entry.contents, &mut file).map_err(malformed)?;
                 staged.files.insert(name, path);
             } else if kind.is_symlink() || kind.is_hard_link() {
                 // Older versions of `docker save` write a repeated layer as a link to its first copy.
-                let target = entry.link_name().map_err(malformed)?.unwrap_or_default().into_owned();
                 let base = if kind.is_symlink() { Path::new(&name).parent() } else { None };
                 staged
                     .links
-                    .insert(name.clone(), normalize_name(&base.unwrap_or(Path::new("")).join(target)));
+                    .insert(name.clone(), normalize_name(&base.unwrap_or(Path::new("")).join(&entry.target)));
             }
             Ok(())
         })?;
@@ -208,8 +201,9 @@ impl StagedArchive {
 
     fn oci_images(&self) -> Result<Vec<ArchiveImage>, ImageError> {
         let index: OciDocument = parse(&self.document("index.json")?)?;
-        let mut images = Vec::new();
-        for descriptor in &index.manifests {
+        let mut images: Vec<ArchiveImage> = Vec::new();
+        // Each name has one image, for the best platform.
+        for descriptor in supported(&index.manifests) {
             let names: Vec<String> = ["io.containerd.image.name", "org.opencontainers.image.ref.name"]
                 .iter()
                 .filter_map(|key| descriptor.annotations.get(*key).cloned())
@@ -217,6 +211,9 @@ impl StagedArchive {
                 .filter(|name| name.contains(['/', ':']))
                 .take(1)
                 .collect();
+            if !names.is_empty() && images.iter().any(|image| image.names == names) {
+                continue;
+            }
             if let Some(image) = self.oci_image(descriptor, &names, 0)? {
                 images.push(image);
             }
@@ -230,7 +227,7 @@ impl StagedArchive {
         names: &[String],
         depth: u32,
     ) -> Result<Option<ArchiveImage>, ImageError> {
-        if depth > INDEX_DEPTH_MAX || !matches_platform(descriptor) {
+        if depth > INDEX_DEPTH_MAX {
             return Ok(None);
         }
         let bytes = self.document(&blob_name(&descriptor.digest)?)?;
@@ -251,7 +248,7 @@ impl StagedArchive {
                 manifest_digest: descriptor.digest.clone(),
             }));
         }
-        for inner in &document.manifests {
+        for inner in supported(&document.manifests) {
             if let Some(image) = self.oci_image(inner, names, depth + 1)? {
                 return Ok(Some(image));
             }
@@ -260,12 +257,9 @@ impl StagedArchive {
     }
 }
 
-fn matches_platform(descriptor: &Descriptor) -> bool {
-    let architecture = host_architecture();
-    descriptor
-        .platform
-        .as_ref()
-        .is_none_or(|platform| platform.os == "linux" && platform.architecture == architecture)
+/// Returns the manifests that this host can run, best first.
+fn supported(manifests: &[Descriptor]) -> Vec<&Descriptor> {
+    platform::supported(manifests, |descriptor| descriptor.platform.clone())
 }
 
 fn blob_name(digest: &str) -> Result<String, ImageError> {

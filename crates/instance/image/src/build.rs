@@ -5,9 +5,9 @@ use std::io;
 
 use barque_runtime::ImageInfo;
 
-use super::config::{self, ImageConfig, ProcessDefaults, RootFs};
+use super::config::{ImageConfig, ProcessDefaults, RootFs};
 use super::store::{Origin, RefRecord};
-use super::{ImageError, ImageStore, digest, reference};
+use super::{ImageError, ImageStore, digest, platform, reference};
 
 /// A file in an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl ImageStore {
         let diff_id = digest::sha256(&archive);
         self.add_layer(&diff_id, archive.as_slice())?;
         let config = ImageConfig {
-            architecture: config::host_architecture().to_owned(),
+            architecture: platform::host_architecture().to_owned(),
             os: "linux".to_owned(),
             config: ProcessDefaults {
                 user: recipe.user.clone(),

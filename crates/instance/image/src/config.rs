@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::ImageError;
+use super::platform::{canonical_architecture, host_architecture};
 
 /// The fields of an image configuration that are needed to run the image. The store keeps the full
 /// configuration as raw bytes.
@@ -81,7 +82,7 @@ impl ImageConfig {
         let config: Self =
             serde_json::from_slice(bytes).map_err(|err| ImageError::malformed("image configuration", err))?;
         let host = host_architecture();
-        if !config.architecture.is_empty() && config.architecture != host {
+        if !config.architecture.is_empty() && canonical_architecture(&config.architecture) != host {
             let reason = format!("built for {}, but this host is {host}", config.architecture);
             return Err(ImageError::malformed("image", reason));
         }
@@ -98,14 +99,5 @@ impl ImageConfig {
             ));
         }
         Ok(config)
-    }
-}
-
-/// Returns this host's CPU architecture as image configurations name it.
-pub(crate) fn host_architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
     }
 }

@@ -5,28 +5,30 @@
 //! neither `..` nor a symlink in the same layer can escape it.
 //!
 //! An unprivileged user ([`Privileges::User`]) cannot change file ownership, so all files belong to that
-//! user, who is root inside the containers. Devices and file capabilities are skipped, and directories stay
+//! user, who is root inside the containers. Devices, ACLs and file capabilities are skipped, and directories stay
 //! writable by their owner so that they can be populated and removed. Overlayfs then reads its attributes
 //! from `user.overlay.*` (mount option `userxattr`).
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Read};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use barque_files::{confined_components, entries, header_number, open_in_root};
-use rustix::fs::{
-    self as rfs, AtFlags, Dev, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid, XattrFlags,
-};
-use tar::{Entry, EntryType};
+use barque_files::{Entry, confined_components, entries, open_in_root};
+use rustix::fs::{self as rfs, AtFlags, FileType, Gid, Mode, OFlags, Timestamps, Uid, XattrFlags};
+use rustix::io::Errno;
+use tar::EntryType;
 
 use super::ImageError;
+use super::metadata::{Metadata, open_path, proc_path};
 
 const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &[u8] = b".wh..wh..opq";
 /// Maximum unpacked size of a layer, to guard against decompression bombs.
 const LAYER_BYTES_MAX: u64 = 64 << 30;
+/// Maximum memory for the directory timestamps of a layer, in bytes.
+const DIRECTORY_TIMES_BYTES_MAX: usize = 64 << 20;
 
 /// The privileges of the unpacking process, which determine what archive metadata is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,8 +52,14 @@ pub(crate) fn decompress<'a>(stream: impl Read + 'a) -> io::Result<Box<dyn Read 
     let head = stream.fill_buf()?;
     Ok(if head.starts_with(&[0x1f, 0x8b]) {
         Box::new(flate2::bufread::MultiGzDecoder::new(stream))
-    } else if head.starts_with(&[0x28, 0xb5, 0x2f, 0xfd]) {
+    } else if matches!(head, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) {
+        // The second pattern is a skippable frame, with which parallel compressors start.
         Box::new(zstd::stream::read::Decoder::with_buffer(stream)?)
+    } else if matches!(
+        head,
+        [0xfd, b'7', b'z', b'X', b'Z', 0, ..] | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..]
+    ) {
+        return Err(io::Error::other("xz and bzip2 compression are not supported: use gzip or zstd"));
     } else {
         Box::new(stream)
     })
@@ -62,7 +70,13 @@ pub(crate) fn decompress<'a>(stream: impl Read + 'a) -> io::Result<Box<dyn Read 
 pub(crate) fn unpack(root: &Path, stream: impl Read, privileges: Privileges) -> Result<u64, ImageError> {
     let root_fd = rfs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|err| ImageError::io("failed to open", root)(err.into()))?;
-    let mut unpacker = Unpacker { root: root_fd, privileges, directory_times: Vec::new(), bytes: 0 };
+    let mut unpacker = Unpacker {
+        root: root_fd,
+        privileges,
+        directory_times: Vec::new(),
+        directory_times_bytes: 0,
+        bytes: 0,
+    };
     entries(stream, |error| ImageError::malformed("layer", error), |entry| unpacker.entry(entry))?;
     unpacker.finish();
     Ok(unpacker.bytes)
@@ -72,80 +86,95 @@ struct Unpacker {
     root: OwnedFd,
     privileges: Privileges,
     /// Applied last, because creating entries in a directory updates its timestamps.
-    directory_times: Vec<(OwnedFd, Timestamps)>,
+    directory_times: Vec<(PathBuf, Timestamps)>,
+    directory_times_bytes: usize,
     bytes: u64,
 }
 
-struct Attributes {
-    mode: Mode,
-    /// `None` keeps the current user as the owner.
-    uid: Option<Uid>,
-    gid: Option<Gid>,
-    times: Timestamps,
-    xattrs: Vec<(String, Vec<u8>)>,
-}
-
 impl Unpacker {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "entry types added in the future are rejected")]
-    fn entry<R: Read>(&mut self, entry: &mut Entry<'_, R>) -> Result<(), ImageError> {
-        let kind = entry.header().entry_type();
-        let display_path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        let path = entry.path().map_err(|err| ImageError::malformed("layer", err))?.into_owned();
-        let components =
-            confined_components(&path).ok_or_else(|| ImageError::Escape(display_path.clone()))?;
+    fn entry(&mut self, entry: &mut Entry<'_>) -> Result<(), ImageError> {
+        let display_path = entry.path.display().to_string();
+        let escape = || ImageError::Escape(display_path.clone());
         let failed =
             |err: io::Error| ImageError::malformed(format!("failed to unpack \"{display_path}\""), err);
-        let attributes = attributes(entry, self.privileges).map_err(failed)?;
-        let Some((name, parents)) = components.split_last() else {
-            let root = self.root.try_clone().map_err(failed)?;
-            return self.set_directory(root, attributes).map_err(failed);
-        };
+        let components = confined_components(&entry.path).ok_or_else(escape)?;
+        // The root directory of a container belongs to its writable layer.
+        let Some((name, parents)) = components.split_last() else { return Ok(()) };
         let parent = self.parent(parents).map_err(failed)?;
         if let Some(hidden) = name.as_bytes().strip_prefix(WHITEOUT) {
-            if !matches!(hidden, b"." | b".." | b"") {
-                return whiteout(&parent, name, self.privileges).map_err(failed);
+            if matches!(hidden, b"." | b".." | b"") {
+                return Err(escape());
             }
-            return Err(ImageError::Escape(display_path));
+            return whiteout(&parent, name, self.privileges).map_err(failed);
         }
-        match kind {
-            EntryType::Directory => self.directory(&parent, name, attributes).map_err(failed),
-            EntryType::Link => {
-                let target = entry.link_name().map_err(failed)?.unwrap_or_default().into_owned();
-                let target_parts =
-                    confined_components(&target).ok_or_else(|| ImageError::Escape(display_path.clone()))?;
-                self.hard_link(&parent, name, &target_parts).map_err(failed)
+        if entry.kind.is_hard_link() {
+            let target = confined_components(&entry.target).ok_or_else(escape)?;
+            self.hard_link(&parent, name, &target).map_err(failed)?;
+            // The file may be read-only already, which prevents an unprivileged user from setting attributes.
+            entry.xattrs.retain(|_| self.privileges == Privileges::Root);
+            return self.set_metadata(&parent, name, entry).map_err(failed);
+        }
+        self.create(&parent, name, entry).map_err(failed)
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "entry types added in the future are rejected")]
+    fn create(&mut self, parent: &OwnedFd, name: &OsStr, entry: &mut Entry<'_>) -> io::Result<()> {
+        let existing = rfs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW).ok();
+        let is_directory = existing.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir());
+        if existing.is_some() && !(is_directory && entry.kind.is_dir()) {
+            remove_existing(parent, name)?;
+        }
+        let node = |kind| rfs::mknodat(parent, name, kind, Mode::RUSR | Mode::WUSR, entry.device);
+        match entry.kind {
+            EntryType::Directory => {
+                if !is_directory {
+                    rfs::mkdirat(parent, name, Mode::RWXU)?;
+                }
+                self.directory_times_bytes +=
+                    entry.path.as_os_str().len() + size_of::<(PathBuf, Timestamps)>();
+                if self.directory_times_bytes <= DIRECTORY_TIMES_BYTES_MAX {
+                    self.directory_times.push((entry.path.clone(), entry.times.clone()));
+                }
             }
-            EntryType::Symlink => {
-                let target = entry.link_name_bytes().unwrap_or_default().into_owned();
-                symlink(&parent, name, &target, &attributes).map_err(failed)
-            }
+            EntryType::Regular => self.file(parent, name, &mut entry.contents)?,
+            EntryType::Symlink => rfs::symlinkat(&entry.target, parent, name)?,
+            EntryType::Fifo => node(FileType::Fifo)?,
+            // A character device 0:0 is a whiteout, which any user can create.
+            EntryType::Char if entry.device == 0 => node(FileType::CharacterDevice)?,
             // Container mounts are `nodev`, so the device could not be opened anyway.
-            EntryType::Char | EntryType::Block if self.privileges == Privileges::User => Ok(()),
-            EntryType::Char | EntryType::Block | EntryType::Fifo => {
-                device(&parent, name, kind, entry.header(), &attributes).map_err(failed)
-            }
-            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
-                self.file(&parent, name, entry, &attributes).map_err(failed)
-            }
-            other => Err(ImageError::malformed(
-                "layer",
-                format!("\"{display_path}\" has unknown entry type {other:?}"),
-            )),
+            EntryType::Char | EntryType::Block if self.privileges == Privileges::User => return Ok(()),
+            EntryType::Char => node(FileType::CharacterDevice)?,
+            EntryType::Block => node(FileType::BlockDevice)?,
+            other => return Err(io::Error::other(format!("unknown entry type {other:?}"))),
         }
+        self.set_metadata(parent, name, entry)
+    }
+
+    fn set_metadata(&self, parent: &OwnedFd, name: &OsStr, entry: &mut Entry<'_>) -> io::Result<()> {
+        let is_root = self.privileges == Privileges::Root;
+        entry.xattrs.retain(|(name, _)| is_root || name.starts_with(b"user."));
+        let metadata = Metadata {
+            owner: is_root.then_some((entry.uid, entry.gid)),
+            mode: if entry.kind.is_dir() && !is_root { entry.mode | 0o700 } else { entry.mode },
+            times: entry.times.clone(),
+            xattrs: std::mem::take(&mut entry.xattrs),
+        };
+        metadata.apply(&open_path(parent, name)?)
     }
 
     /// Opens an entry's parent directory beneath the root, creating missing directories.
     fn parent(&self, parents: &[OsString]) -> io::Result<OwnedFd> {
         let path: PathBuf = parents.iter().collect();
         match open_in_root(&self.root, &path) {
-            Err(rustix::io::Errno::NOENT) => {}
+            Err(Errno::NOENT) => {}
             other => return Ok(other?),
         }
         let mut prefix = PathBuf::new();
         for name in parents {
             let directory = open_in_root(&self.root, &prefix)?;
-            match rfs::mkdirat(&directory, name.as_os_str(), Mode::from_raw_mode(0o755)) {
-                Ok(()) | Err(rustix::io::Errno::EXIST) => {}
+            match rfs::mkdirat(&directory, name.as_os_str(), Mode::RWXU) {
+                Ok(()) => self.set_implicit_metadata(&directory, name)?,
+                Err(Errno::EXIST) => {}
                 Err(err) => return Err(err.into()),
             }
             prefix.push(name);
@@ -153,33 +182,13 @@ impl Unpacker {
         Ok(open_in_root(&self.root, &path)?)
     }
 
-    fn directory(&mut self, parent: &OwnedFd, name: &OsStr, attributes: Attributes) -> io::Result<()> {
-        match rfs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() => {}
-            Ok(_) => {
-                rfs::unlinkat(parent, name, AtFlags::empty())?;
-                rfs::mkdirat(parent, name, Mode::from_raw_mode(0o700))?;
-            }
-            Err(_) => rfs::mkdirat(parent, name, Mode::from_raw_mode(0o700))?,
+    /// Gives a directory without an entry the metadata that Docker gives it, regardless of this process's umask.
+    fn set_implicit_metadata(&self, parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
+        if self.privileges == Privileges::Root {
+            rfs::chownat(parent, name, Some(Uid::ROOT), Some(Gid::ROOT), AtFlags::SYMLINK_NOFOLLOW)?;
         }
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let directory = rfs::openat(parent, name, flags, Mode::empty())?;
-        self.set_directory(directory, attributes)
-    }
-
-    fn set_directory(&mut self, directory: OwnedFd, attributes: Attributes) -> io::Result<()> {
-        let mut mode = attributes.mode;
-        if self.privileges == Privileges::User {
-            mode |= Mode::RWXU;
-        }
-        rfs::fchown(&directory, attributes.uid, attributes.gid)?;
-        rfs::fchmod(&directory, mode)?;
-        set_xattrs(&directory, &attributes.xattrs)?;
-        // Limit the number of open descriptors. Further directories keep the time of unpacking.
-        if self.directory_times.len() < 256 {
-            self.directory_times.push((directory, attributes.times));
-        }
-        Ok(())
+        let inherited = Mode::from_raw_mode(rfs::fstat(parent)?.st_mode) & Mode::SGID;
+        Ok(rfs::chmodat(parent, name, Mode::from_raw_mode(0o755) | inherited, AtFlags::empty())?)
     }
 
     fn hard_link(&self, parent: &OwnedFd, name: &OsStr, target: &[OsString]) -> io::Result<()> {
@@ -190,89 +199,32 @@ impl Unpacker {
         Ok(rfs::linkat(&target_parent, target_name.as_os_str(), parent, name, AtFlags::empty())?)
     }
 
-    fn file<R: Read>(
-        &mut self,
-        parent: &OwnedFd,
-        name: &OsStr,
-        entry: &mut Entry<'_, R>,
-        attributes: &Attributes,
-    ) -> io::Result<()> {
-        remove_existing(parent, name)?;
+    fn file(&mut self, parent: &OwnedFd, name: &OsStr, contents: impl Read) -> io::Result<()> {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mut file = std::fs::File::from(rfs::openat(parent, name, flags, Mode::from_raw_mode(0o600))?);
         let remaining = LAYER_BYTES_MAX.saturating_sub(self.bytes);
-        let copied = io::copy(&mut entry.take(remaining.saturating_add(1)), &mut file)?;
+        let copied = io::copy(&mut contents.take(remaining.saturating_add(1)), &mut file)?;
         if copied > remaining {
             return Err(io::Error::other("the layer unpacks to more than 64 GiB"));
         }
         self.bytes += copied;
-        rfs::fchown(&file, attributes.uid, attributes.gid)?;
-        // Set the attributes while the file is still writable.
-        set_xattrs(file.as_fd(), &attributes.xattrs)?;
-        rfs::fchmod(&file, attributes.mode)?;
-        Ok(rfs::futimens(&file, &attributes.times)?)
+        Ok(())
     }
 
-    fn finish(&mut self) {
-        for (directory, times) in self.directory_times.drain(..).rev() {
-            // Directory timestamps are cosmetic, so a failure does not reject the image.
-            let _ = rfs::futimens(&directory, &times);
+    fn finish(&self) {
+        for (path, times) in &self.directory_times {
+            // A later entry may have replaced the directory. Timestamps are cosmetic, so a failure does not
+            // reject the image.
+            let _ = open_in_root(&self.root, path).and_then(|directory| rfs::futimens(&directory, times));
         }
     }
-}
-
-fn attributes<R: Read>(entry: &mut Entry<'_, R>, privileges: Privileges) -> io::Result<Attributes> {
-    let header = entry.header();
-    let is_root = privileges == Privileges::Root;
-    let mode = Mode::from_raw_mode(header.mode()? & 0o7777);
-    let fields = header.as_old();
-    let uid = header_number(header.uid(), &fields.uid)?;
-    let uid = Uid::from_raw(u32::try_from(uid).map_err(io::Error::other)?);
-    let gid = header_number(header.gid(), &fields.gid)?;
-    let gid = Gid::from_raw(u32::try_from(gid).map_err(io::Error::other)?);
-    let seconds = i64::try_from(header_number(header.mtime(), &fields.mtime)?).unwrap_or(0);
-    let time = Timespec { tv_sec: seconds, tv_nsec: 0 };
-    let mut xattrs = Vec::new();
-    if let Some(extensions) = entry.pax_extensions()? {
-        for extension in extensions {
-            let extension = extension?;
-            let Some(name) = extension.key().ok().and_then(|key| key.strip_prefix("SCHILY.xattr.")) else {
-                continue;
-            };
-            // `trusted.overlay.*` and `user.overlay.*` attributes would let an image redirect overlayfs
-            // lookups.
-            let is_user_xattr = name.starts_with("user.") && !name.starts_with("user.overlay.");
-            if is_user_xattr || (is_root && name == "security.capability") {
-                xattrs.push((name.to_owned(), extension.value_bytes().to_owned()));
-            }
-        }
-    }
-    Ok(Attributes {
-        mode,
-        uid: is_root.then_some(uid),
-        gid: is_root.then_some(gid),
-        times: Timestamps { last_access: time, last_modification: time },
-        xattrs,
-    })
-}
-
-fn set_xattrs(file: impl AsFd, xattrs: &[(String, Vec<u8>)]) -> io::Result<()> {
-    for (name, value) in xattrs {
-        match rfs::fsetxattr(&file, name.as_str(), value, XattrFlags::empty()) {
-            Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => {}
-            Err(err) => return Err(err.into()),
-        }
-    }
-    Ok(())
 }
 
 /// Removes an earlier entry with the same name in this layer.
 fn remove_existing(parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
     match rfs::unlinkat(parent, name, AtFlags::empty()) {
-        Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
-        Err(rustix::io::Errno::ISDIR) => {
-            std::fs::remove_dir_all(Path::new(&format!("/proc/self/fd/{}", parent.as_raw_fd())).join(name))
-        }
+        Ok(()) | Err(Errno::NOENT) => Ok(()),
+        Err(Errno::ISDIR) => std::fs::remove_dir_all(Path::new(&proc_path(parent)).join(name)),
         Err(err) => Err(err.into()),
     }
 }
@@ -293,38 +245,9 @@ fn whiteout(parent: &OwnedFd, name: &OsStr, privileges: Privileges) -> io::Resul
     // A whiteout is the only device that an unprivileged user may create.
     match rfs::mknodat(parent, hidden, FileType::CharacterDevice, Mode::empty(), 0) {
         // This layer has its own entry with that name, which already hides the lower one.
-        Ok(()) | Err(rustix::io::Errno::EXIST) => Ok(()),
+        Ok(()) | Err(Errno::EXIST) => Ok(()),
         Err(err) => Err(err.into()),
     }
-}
-
-fn symlink(parent: &OwnedFd, name: &OsStr, target: &[u8], attributes: &Attributes) -> io::Result<()> {
-    remove_existing(parent, name)?;
-    rfs::symlinkat(OsStr::from_bytes(target), parent, name)?;
-    rfs::chownat(parent, name, attributes.uid, attributes.gid, AtFlags::SYMLINK_NOFOLLOW)?;
-    Ok(rfs::utimensat(parent, name, &attributes.times, AtFlags::SYMLINK_NOFOLLOW)?)
-}
-
-fn device(
-    parent: &OwnedFd,
-    name: &OsStr,
-    kind: EntryType,
-    header: &tar::Header,
-    attributes: &Attributes,
-) -> io::Result<()> {
-    let (file_type, number): (_, Dev) = if kind.is_fifo() {
-        (FileType::Fifo, 0)
-    } else {
-        let number = rfs::makedev(header.device_major()?.unwrap_or(0), header.device_minor()?.unwrap_or(0));
-        // In an overlay, a character device 0:0 is a whiteout.
-        if number == 0 {
-            return Err(io::Error::other("device 0:0 is reserved for whiteouts"));
-        }
-        (if kind.is_block_special() { FileType::BlockDevice } else { FileType::CharacterDevice }, number)
-    };
-    remove_existing(parent, name)?;
-    rfs::mknodat(parent, name, file_type, attributes.mode, number)?;
-    Ok(rfs::chownat(parent, name, attributes.uid, attributes.gid, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
 #[cfg(test)]

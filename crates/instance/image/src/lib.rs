@@ -23,14 +23,18 @@
 //!
 //! Modules: `reference` parses image references; `config` parses image configurations; `layer` unpacks
 //! layers; `archive` loads `docker save` and OCI archives; `registry` and `pull` access registries; `build`
-//! builds images locally; `store` manages the files.
+//! builds images locally; `platform` selects a manifest from an index; `store` manages the files; `copy`
+//! populates volumes; `metadata` sets owners, permissions, timestamps and extended attributes.
 
 mod archive;
 mod build;
 mod config;
+mod copy;
 mod digest;
 mod error;
 mod layer;
+mod metadata;
+mod platform;
 mod pull;
 pub mod reference;
 mod registry;
@@ -38,6 +42,7 @@ mod store;
 
 pub use build::{ImageFile, ImageRecipe};
 pub use config::{ImageConfig, ProcessDefaults, RootFs};
+pub use copy::copy_directory;
 pub use error::{ImageError, ReferenceError};
 pub use pull::PullOptions;
 pub use registry::{Proxies, Registries, RegistrySettings};

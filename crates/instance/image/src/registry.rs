@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
 use oci_client::errors::OciDistributionError;
+use oci_client::manifest::ImageIndexEntry;
 use oci_client::{Client, Reference};
 
+use super::platform::{self, Platform};
 use super::reference;
 
 /// Timeout for establishing a connection to a registry.
@@ -74,9 +76,22 @@ impl Registries {
             https_proxy: proxy(&self.proxies.https).or_else(|| http_proxy.clone()),
             http_proxy,
             no_proxy: Some(no_proxy.to_owned()),
+            platform_resolver: Some(Box::new(select_manifest)),
             ..ClientConfig::default()
         })
     }
+}
+
+/// Returns the digest of the best manifest for this host.
+fn select_manifest(manifests: &[ImageIndexEntry]) -> Option<String> {
+    let supported = platform::supported(manifests, |entry| {
+        entry.platform.as_ref().map(|platform| Platform {
+            os: platform.os.to_string(),
+            architecture: platform.architecture.to_string(),
+            variant: platform.variant.clone(),
+        })
+    });
+    supported.first().map(|entry| entry.digest.clone())
 }
 
 /// Adds the `http://` scheme, which proxy settings often omit.

@@ -60,6 +60,13 @@ impl Joiner {
             self.lines[slot] = Some(open);
             return Vec::new();
         }
+        // A part can end within a character, whose first bytes then belong to the next message.
+        let last_chunk = open.bytes.utf8_chunks().last().filter(|_| line.is_partial);
+        let incomplete_bytes = last_chunk.map_or(0, |chunk| chunk.invalid().len());
+        if incomplete_bytes > 0 {
+            let bytes = open.bytes.split_off(open.bytes.len() - incomplete_bytes);
+            self.lines[slot] = Some(Pending { bytes, before, since: Instant::now(), ..open });
+        }
         self.join(open)
     }
 
@@ -173,6 +180,18 @@ mod tests {
     #[test]
     fn splits_long_messages_at_char_boundaries() {
         check("", 5, &["o aäaäa"], &[("aäa", 0), ("äa", 1)]);
+    }
+
+    #[test]
+    fn keeps_a_character_that_spans_two_parts() {
+        let mut joiner = Joiner::new(None, 4);
+        let mut text = String::new();
+        for (bytes, is_partial) in [(b"abc\xc3".to_vec(), true), (b"\xa4d".to_vec(), false)] {
+            let (source, position) = (LogSource::Stdout, LogPosition::default());
+            let messages = joiner.push(LogLine { at_ms: 1, source, bytes, is_partial, position });
+            text.extend(messages.into_iter().map(|message| message.text));
+        }
+        assert_eq!(text, "abcäd");
     }
 
     #[test]

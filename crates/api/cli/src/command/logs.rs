@@ -1,6 +1,7 @@
 //! `barque logs`.
 
 mod follow;
+mod join;
 mod lines;
 mod merge;
 

@@ -56,7 +56,7 @@ async fn serve(
                     at_ms: 1,
                     stderr: false,
                     line,
-                    is_agent_message: false,
+                    ..LogLine::default()
                 };
                 outbound.send(frame(Frame::LogLine(line))).await?;
             }

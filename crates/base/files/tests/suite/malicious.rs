@@ -100,9 +100,6 @@ async fn rejects_oversized_metadata() {
         let outcome = unpacked(oversized_metadata(Header::new_gnu(), kind)).await;
         assert!(matches!(outcome, Err(FilesError::MetadataTooLarge)), "{kind:?}: {outcome:?}");
     }
-    // The old tar format has no extension headers.
-    let outcome = unpacked(oversized_metadata(Header::new_old(), EntryType::XHeader)).await;
-    assert!(matches!(outcome, Err(FilesError::Malformed(_))), "{outcome:?}");
 }
 
 #[tokio::test]

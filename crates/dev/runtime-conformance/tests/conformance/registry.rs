@@ -1,4 +1,4 @@
-//! A minimal registry that serves one image with one small file.
+//! A minimal registry that serves one repository from memory.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -19,8 +19,14 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
+    /// Serves one image with one small file.
     pub(crate) async fn start() -> Self {
-        let files = Arc::new(files());
+        Self::serve(files()).await
+    }
+
+    /// Serves `files`, whose keys are `manifests/REFERENCE` and `blobs/DIGEST`.
+    pub(crate) async fn serve(files: BTreeMap<String, Vec<u8>>) -> Self {
+        let files = Arc::new(files);
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a port");
         let address = listener.local_addr().expect("get the local address").to_string();
         let server = tokio::spawn(async move {
@@ -35,11 +41,16 @@ impl Registry {
 
     /// Returns the image reference.
     pub(crate) fn image(&self) -> String {
-        format!("{}/team/small:1", self.address)
+        self.tagged("1")
+    }
+
+    /// Returns the reference of a tag.
+    pub(crate) fn tagged(&self, tag: &str) -> String {
+        format!("{}/team/small:{tag}", self.address)
     }
 }
 
-fn digest(bytes: &[u8]) -> String {
+pub(crate) fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex::encode(Sha256::digest(bytes)))
 }
 
@@ -69,9 +80,8 @@ fn files() -> BTreeMap<String, Vec<u8>> {
             "digest": digest(&compressed), "size": compressed.len() }],
     });
     let manifest = manifest.to_string().into_bytes();
-    let path = |kind: &str, name: &str| format!("/v2/team/small/{kind}/{name}");
+    let path = |kind: &str, name: &str| format!("{kind}/{name}");
     BTreeMap::from([
-        ("/v2/".to_owned(), b"{}".to_vec()),
         (path("manifests", "1"), manifest.clone()),
         (path("manifests", &digest(&manifest)), manifest),
         (path("blobs", &digest(&config)), config),
@@ -83,17 +93,20 @@ async fn respond(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
     let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut buffer).await {
-            Ok(read) if read > 0 => request.extend_from_slice(&buffer[..read]),
+            // Docker tries a TLS handshake first.
+            Ok(read) if read > 0 && buffer[0] != 0x16 => request.extend_from_slice(&buffer[..read]),
             _ => return,
         }
     }
     let request = String::from_utf8_lossy(&request);
     let path = request.split(' ').nth(1).unwrap_or_default();
-    let (status, body) = match files.get(path) {
+    let (status, body) = match files.get(path.trim_start_matches("/v2/team/small/")) {
+        None if path == "/v2/" => ("200 OK", &b"{}"[..]),
         Some(body) => ("200 OK", body.as_slice()),
         None => ("404 Not Found", &br#"{"errors":[{"code":"MANIFEST_UNKNOWN","message":"no"}]}"#[..]),
     };
-    let kind = if path.contains("/blobs/") { "application/octet-stream" } else { MANIFEST };
+    let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let kind = document["mediaType"].as_str().unwrap_or("application/octet-stream");
     let (length, digest) = (body.len(), digest(body));
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n\

@@ -11,7 +11,6 @@ use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 /// Poll interval for containers that have not started yet.
@@ -91,19 +90,16 @@ async fn follow(
     query: LogQuery,
     caller: &CallerSender,
 ) -> Outcome {
-    let mut lines: SelectAll<BoxStream<'static, (String, LogLine)>> = SelectAll::new();
+    let mut lines: SelectAll<BoxStream<'static, Frame>> = SelectAll::new();
     let mut ticker = tokio::time::interval(POLL_INTERVAL);
     loop {
         tokio::select! {
-            Some((name, line)) = lines.next() => caller.send(frame(&name, line)).await?,
+            Some(frame) = lines.next() => caller.send(frame).await?,
             _ = ticker.tick(), if !waiting.is_empty() => {
                 let mut still_waiting: Vec<String> = Vec::new();
                 for name in waiting {
                     match shared.runtime.logs(&container_id(task, &name), query).await {
-                        Ok(log) => {
-                            let container_name = name.clone();
-                            lines.push(ReceiverStream::new(log).map(move |line| (container_name.clone(), line)).boxed());
-                        }
+                        Ok(log) => lines.push(frames(name, log)),
                         Err(error) if error.kind == RuntimeErrorKind::NotFound => {
                             // A container that has not exited may still start.
                             still_waiting.extend(Some(name).filter(|name| !shared.views.has_ended(task, name)));
@@ -118,12 +114,27 @@ async fn follow(
     }
 }
 
+/// Converts a followed log to frames. Docker reports an unterminated last line as partial, so such a line is
+/// completed when the log ends. Otherwise the client would hold it back until all containers have exited.
+fn frames(container: String, log: mpsc::Receiver<LogLine>) -> BoxStream<'static, Frame> {
+    let lines = futures::stream::unfold((log, Vec::<LogLine>::new()), |(mut log, mut endings)| async move {
+        let line = log.recv().await.or_else(|| endings.pop())?;
+        endings.retain(|ending| ending.source != line.source);
+        if line.is_partial {
+            endings.push(LogLine { bytes: Vec::new(), is_partial: false, ..line });
+        }
+        Some((line, (log, endings)))
+    });
+    lines.map(move |line| frame(&container, line)).boxed()
+}
+
 fn frame(container: &str, line: LogLine) -> Frame {
     Frame::LogLine(barque_proto::agent::v1::LogLine {
         container: container.to_owned(),
         at_ms: line.at_ms,
         stderr: line.source == LogSource::Stderr,
         line: line.bytes.into(),
+        is_partial: line.is_partial,
         is_agent_message: false,
     })
 }
@@ -143,6 +154,7 @@ fn delivery_notes(shared: &Shared, task: TaskId, containers: &[String]) -> Vec<F
                 at_ms: shared.clock.now().0,
                 stderr: true,
                 line: messages.join("; ").into(),
+                is_partial: false,
                 is_agent_message: true,
             })
         })

@@ -288,6 +288,30 @@ fn replaces_symlink_without_following_it() {
 }
 
 #[test]
+fn metadata_of_a_link_does_not_reach_its_target() {
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    let state = || outside.path().metadata().map(|file| (file.mode(), file.mtime(), file.nlink())).unwrap();
+    let (before, root) = (state(), tempfile::tempdir().unwrap());
+    let entries = ["d link/", &format!("l link {}", outside.path().display()), "h hard link"];
+    unpack(root.path(), layer(&entries).as_slice(), Privileges::current()).unwrap();
+    assert_eq!(state(), before);
+}
+
+#[test]
+fn skips_overlayfs_attributes() {
+    let names = ["trusted.overlay.redirect", "user.overlay.redirect", "security.selinux"];
+    let keys = names.map(|name| format!("SCHILY.xattr.{name}"));
+    let mut builder = tar::Builder::new(Vec::new());
+    builder.append_pax_extensions(keys.iter().map(|key| (key.as_str(), b"/etc".as_slice()))).unwrap();
+    let archive = [builder.get_ref().clone(), layer(&["d dir/"])].concat();
+    let root = tempfile::tempdir().unwrap();
+    unpack(root.path(), archive.as_slice(), Privileges::current()).unwrap();
+    for name in names {
+        assert_ne!(rfs::lgetxattr(root.path().join("dir"), name, &mut [0; 64]), Ok(4), "{name}");
+    }
+}
+
+#[test]
 fn rejects_oversized_entry_name() {
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(EntryType::GNULongName);

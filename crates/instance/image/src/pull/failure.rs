@@ -71,6 +71,12 @@ pub(super) fn explain(image: &Reference, auth: &RegistryAuth, error: &OciDistrib
         format!("the registry {registry} refused \"{name}\": {} ({response})", access_denied_hint(user))
     };
     let message = match error {
+        OciDistributionError::ImageManifestNotFoundError(reason) if reason.contains("index manifest") => {
+            format!(
+                "no matching manifest for linux/{} in the index of \"{name}\"",
+                crate::platform::host_architecture()
+            )
+        }
         OciDistributionError::ImageManifestNotFoundError(_) => not_found(),
         OciDistributionError::AuthenticationFailure(response) => denied(response),
         OciDistributionError::UnauthorizedError { .. } => denied("unauthorized"),

@@ -25,16 +25,8 @@ const DONE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 #[cfg(test)]
 pub(super) fn read(dir: &Path, query: LogQuery) -> io::Result<Vec<LogLine>> {
     let mut cursor = Cursor::after(dir.to_owned(), query.after)?;
-    let mut lines = VecDeque::new();
-    while let Some(line) = cursor.next()? {
-        if line.at_ms >= query.since_ms {
-            lines.push_back(line);
-            if query.tail != 0 && lines.len() > query.tail as usize {
-                lines.pop_front();
-            }
-        }
-    }
-    Ok(lines.into())
+    let lines = cursor.tail(if query.tail == 0 { u32::MAX } else { query.tail })?;
+    Ok(lines.into_iter().filter(|line| line.at_ms >= query.since_ms).collect())
 }
 
 /// Sends existing and new lines to `out`. Returns when `done` reports that the writer has finished and all
@@ -55,15 +47,7 @@ pub(crate) async fn follow(
     // The reactor can treat an inotify descriptor like the read end of a pipe.
     let watch = pipe::Receiver::from_owned_fd_unchecked(watch)?;
     let mut cursor = Cursor::after(dir.to_owned(), query.after)?;
-    let mut tail = VecDeque::new();
-    if query.tail != 0 {
-        while let Some(line) = cursor.next()? {
-            tail.push_back(line);
-            if tail.len() > query.tail as usize {
-                tail.pop_front();
-            }
-        }
-    }
+    let tail = if query.tail == 0 { Vec::new() } else { cursor.tail(query.tail)? };
     for line in tail {
         if line.at_ms >= query.since_ms && out.send(line).await.is_err() {
             return Ok(());
@@ -116,6 +100,27 @@ impl Cursor {
             Err(err) => return Err(err),
         }
         Ok(cursor)
+    }
+
+    /// Reads to the current end of the log and returns all parts of its last `count` lines.
+    fn tail(&mut self, count: u32) -> io::Result<Vec<LogLine>> {
+        let mut lines: VecDeque<Vec<LogLine>> = VecDeque::new();
+        // The parts of the incomplete line of standard output and of standard error.
+        let mut incomplete: [Vec<LogLine>; 2] = Default::default();
+        while let Some(part) = self.next()? {
+            let (parts, is_partial) =
+                (&mut incomplete[usize::from(part.source == LogSource::Stderr)], part.is_partial);
+            parts.push(part);
+            if !is_partial {
+                lines.push_back(std::mem::take(parts));
+            }
+            if lines.len() > count as usize {
+                lines.pop_front();
+            }
+        }
+        let mut parts: Vec<LogLine> = lines.into_iter().chain(incomplete).flatten().collect();
+        parts.sort_by_key(|part| part.position);
+        Ok(parts)
     }
 
     /// Returns the next complete line, or `None` if there is none yet.

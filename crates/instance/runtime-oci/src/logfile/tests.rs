@@ -69,6 +69,8 @@ fn splits_long_lines_without_loss() {
         [7, 4, 7],
         "only the last part of each line is complete"
     );
+    let tail = read(dir.path(), LogQuery { tail: 2, ..LogQuery::default() }).unwrap();
+    assert_eq!(texts(&tail).concat(), format!("next{long}"), "tail counts whole lines");
 }
 
 #[test]

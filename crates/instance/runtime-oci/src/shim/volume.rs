@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 
 use barque_files::open_in_root;
 use barque_host::staging;
-use rustix::fs::{self as rfs, AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid};
+use barque_image::copy_directory;
+use rustix::fs::{self as rfs, Dir, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::error::{ShimError, failed};
 use crate::layout::VolumeMount;
 
-/// Populates each empty volume with the image's content at its mount point, including owner and permissions.
+/// Populates each empty volume with the image's content at its mount point, including its metadata.
 ///
 /// # Errors
 ///
@@ -28,15 +29,11 @@ pub(super) fn populate(volumes: &[VolumeMount], rootfs: &Path) -> Result<(), Shi
         let relative = Path::new(&volume.destination).strip_prefix("/").unwrap_or(Path::new(""));
         // There is nothing to copy if the image lacks this directory.
         let Ok(image) = open_in_root(&root, relative) else { continue };
-        let populated = staging::open(&volume.path, false).and_then(|volume| {
-            let volume = open_directory(&volume, ".")?;
-            if is_empty(&volume)? {
-                copy(&image, &volume)?;
-                copy_metadata(&volume, &rfs::fstat(&image)?)?;
-            }
-            Ok(())
-        });
-        populated.map_err(failed(format!("populate the volume at {}", volume.destination)))?;
+        let copy = || -> io::Result<()> {
+            let volume = open_directory(&staging::open(&volume.path, false)?, ".")?;
+            if is_empty(&volume)? { copy_directory(&image, &volume) } else { Ok(()) }
+        };
+        copy().map_err(failed(format!("populate the volume at {}", volume.destination)))?;
     }
     Ok(())
 }
@@ -81,57 +78,6 @@ fn is_empty(directory: &OwnedFd) -> Result<bool, Errno> {
     Ok(true)
 }
 
-/// Copies files, directories and symlinks recursively. Devices, pipes and sockets are skipped.
-fn copy(from: &OwnedFd, to: &OwnedFd) -> Result<(), Errno> {
-    for entry in Dir::read_from(from)? {
-        let entry = entry?;
-        let name = entry.file_name();
-        if matches!(name.to_bytes(), b"." | b"..") {
-            continue;
-        }
-        let stat = rfs::statat(from, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        match FileType::from_raw_mode(stat.st_mode) {
-            FileType::Directory => {
-                rfs::mkdirat(to, name, Mode::from_raw_mode(0o700))?;
-                let (source, target) = (open_directory(from, name)?, open_directory(to, name)?);
-                copy(&source, &target)?;
-                copy_metadata(&target, &stat)?;
-            }
-            FileType::RegularFile => {
-                let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
-                let source = rfs::openat(from, name, flags | OFlags::RDONLY, Mode::empty())?;
-                let new = flags | OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
-                let target = rfs::openat(to, name, new, Mode::from_raw_mode(0o600))?;
-                let (mut source, mut target) = (File::from(source), File::from(target));
-                io::copy(&mut source, &mut target)
-                    .map_err(|err| Errno::from_io_error(&err).unwrap_or(Errno::IO))?;
-                copy_metadata(&OwnedFd::from(target), &stat)?;
-            }
-            FileType::Symlink => {
-                let target = rfs::readlinkat(from, name, Vec::new())?;
-                rfs::symlinkat(target.as_c_str(), to, name)?;
-            }
-            FileType::Fifo
-            | FileType::Socket
-            | FileType::CharacterDevice
-            | FileType::BlockDevice
-            | FileType::Unknown => {}
-        }
-    }
-    Ok(())
-}
-
-/// Applies the owner and permissions in `source` to a file.
-fn copy_metadata(file: &OwnedFd, source: &Stat) -> Result<(), Errno> {
-    let owned = rfs::fchown(file, Some(Uid::from_raw(source.st_uid)), Some(Gid::from_raw(source.st_gid)));
-    match owned {
-        // In rootless mode all files have the same owner.
-        Ok(()) | Err(Errno::PERM | Errno::INVAL | Errno::OVERFLOW) => {}
-        Err(err) => return Err(err),
-    }
-    rfs::fchmod(file, Mode::from_raw_mode(source.st_mode & 0o7777))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -155,6 +101,7 @@ mod tests {
             read_only: false,
             create_if_missing: false,
             populate: true,
+            file_system: None,
         };
         populate(std::slice::from_ref(&mounted), &dir.join("rootfs")).unwrap();
         assert_eq!(fs::read_to_string(volume.join("below/file")).unwrap(), "text");

@@ -1,5 +1,6 @@
 //! Follows the logs of several tasks, including tasks that a service starts later.
 
+use super::join::WholeLines;
 use super::{Log, Logs, Printer};
 use crate::error::Error;
 use barque_proto::agent::v1::LogLine;
@@ -81,10 +82,10 @@ async fn read(
     sender: mpsc::Sender<(String, LogLine)>,
 ) -> (String, Result<(), Error>) {
     let lines = async {
-        let mut lines = client.logs(log.request).await?.into_inner();
-        while let Some(response) = lines.message().await? {
+        let mut lines = WholeLines::new(client.logs(log.request).await?.into_inner());
+        while let Some(line) = lines.next().await? {
             // The printer has stopped.
-            if sender.send((log.task.clone(), response.line.unwrap_or_default())).await.is_err() {
+            if sender.send((log.task.clone(), line)).await.is_err() {
                 break;
             }
         }

@@ -1,23 +1,22 @@
 //! Merges the current logs of several tasks by timestamp.
 
+use super::join::WholeLines;
 use super::{Log, Printer};
 use crate::error::Error;
 use barque_proto::agent::v1::LogLine;
-use barque_proto::control::v1::LogsResponse;
 use barque_proto::control::v1::tasks_client::TasksClient;
-use tonic::Streaming;
 use tonic::transport::Channel;
 
 /// A log that is being read, with its next line.
 struct Head {
     task: String,
-    lines: Streaming<LogsResponse>,
+    lines: WholeLines,
     next: Option<LogLine>,
 }
 
 impl Head {
     async fn advance(&mut self) -> Result<(), Error> {
-        self.next = self.lines.message().await?.map(|response| response.line.unwrap_or_default());
+        self.next = self.lines.next().await?;
         Ok(())
     }
 }
@@ -33,7 +32,7 @@ pub(super) async fn run(
     let mut heads = Vec::new();
     for log in logs {
         let opened = async {
-            let lines = client.logs(log.request).await?.into_inner();
+            let lines = WholeLines::new(client.logs(log.request).await?.into_inner());
             let mut head = Head { task: log.task.clone(), lines, next: None };
             head.advance().await.map(|()| head)
         };
