@@ -76,6 +76,8 @@ enum Suite {
     Fleet,
     /// Services, compared with Docker Swarm on the same daemon.
     Tasks,
+    /// Time to start 100 tasks on the `oci` runtime, compared with `--baseline`.
+    ScaleUp,
     /// AWS and gRPC API calls, with 100 000 tasks in the state.
     Api,
 }
@@ -98,6 +100,7 @@ impl Suite {
             Self::Footprint => footprint::measure(options),
             Self::Fleet => instances::measure(options),
             Self::Tasks => tasks::measure(options),
+            Self::ScaleUp => tasks::scale_up::measure(options),
             Self::Api => api::measure(options),
         }
     }

@@ -31,6 +31,9 @@ pub(crate) struct BenchOptions {
     /// The `barque` binary to measure; defaults to the one next to this binary.
     #[arg(long = "barque", value_name = "PROGRAM")]
     pub(crate) program: Option<PathBuf>,
+    /// Another `barque` binary, built with the same profile, that `scale-up` compares with.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) baseline: Option<PathBuf>,
 }
 
 impl BenchOptions {

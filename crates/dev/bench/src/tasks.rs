@@ -7,6 +7,7 @@
 mod barque;
 mod lost;
 mod plain;
+pub(crate) mod scale_up;
 mod swarm;
 
 use crate::control::until;

@@ -12,10 +12,11 @@ use barque_proto::control::v1::CreateServiceRequest;
 use barque_proto::types::v1::{ContainerDefinition, DeploymentConfiguration, LinuxParameters};
 use nix::sys::signal::Signal;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use tokio::time::Instant;
 use tonic::Status;
 
-const FAMILY: &str = "bench";
+pub(super) const FAMILY: &str = "bench";
 
 pub(super) struct Installation {
     pub(super) masters: Masters,
@@ -30,8 +31,16 @@ impl Installation {
         runtime: &'static str,
         agents: u32,
     ) -> anyhow::Result<Self> {
+        Self::start_binary(options.program.clone(), runtime, agents).await
+    }
+
+    pub(super) async fn start_binary(
+        program: Option<PathBuf>,
+        runtime: &'static str,
+        agents: u32,
+    ) -> anyhow::Result<Self> {
         let arguments = ["--agents", &agents.to_string(), "--runtime", runtime];
-        let masters = Masters::start_with(options.program.clone(), &arguments).await?;
+        let masters = Masters::start_with(program, &arguments).await?;
         if runtime == "oci" {
             prepare(masters.directory())?;
         }
