@@ -70,7 +70,8 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
         .into_iter()
         .filter(|case| parts.iter().all(|part| case.name().contains(part.as_str())))
         .collect();
-    let options = Options { masters: 1, agents: 1, secrets: SECRETS, ..Options::new(runtime) };
+    let options =
+        Options { masters: 1, agents: 1, secrets: SECRETS, ..Options::new(runtime) }.with_long_data_dir();
     let installation = Installation::start(options).await;
     let dir = installation.scratch_dir();
     for (object, text) in ENVIRONMENT_FILES {

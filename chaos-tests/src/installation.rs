@@ -261,7 +261,7 @@ impl Installation {
     /// Returns the data directory.
     #[must_use]
     pub fn data_dir(&self) -> PathBuf {
-        self.dir.path().join("data")
+        self.dir.path().join("data".repeat(if self.options.long_data_dir { 50 } else { 1 }))
     }
 
     /// Returns a directory for the test's own files.

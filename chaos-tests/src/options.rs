@@ -60,6 +60,8 @@ pub struct Options {
     pub secrets: &'static str,
     /// Whether tasks may mount the host's Python, which may be installed in a home directory.
     pub mounts_python: bool,
+    /// Whether the path of the data directory is too long for a Unix socket address.
+    pub long_data_dir: bool,
 }
 
 impl Options {
@@ -78,6 +80,7 @@ impl Options {
             custom_scope: false,
             secrets: "",
             mounts_python: false,
+            long_data_dir: false,
         }
     }
 
@@ -109,6 +112,12 @@ impl Options {
     #[must_use]
     pub fn with_switch(self) -> Self {
         Self { switched: true, ..self }
+    }
+
+    /// Uses a data directory whose path is too long for a Unix socket address.
+    #[must_use]
+    pub fn with_long_data_dir(self) -> Self {
+        Self { long_data_dir: true, ..self }
     }
 
     /// Disables restarting of exited processes.

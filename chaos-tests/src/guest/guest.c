@@ -152,6 +152,19 @@ static int print_response(const char *location, const char *method, const char *
     return 0;
 }
 
+/* For each pair of a URL and a body, sends PUT, or GET if the body is empty. Prints each whole response and a NUL. */
+static int exchange(int count, char **pairs) {
+    struct target target;
+    char response[65536];
+    for (; count >= 2; count -= 2, pairs += 2) {
+        int peer = parse_target(pairs[0], &target) ? request(&target, *pairs[1] ? "PUT" : "GET", pairs[1]) : -1;
+        if (peer < 0) return 1;
+        receive(peer, response, sizeof response);
+        fwrite(response, 1, strlen(response) + 1, stdout);
+    }
+    return 0;
+}
+
 /* Sends bursts of concurrent requests until one is throttled with HTTP 429. */
 int flood(const char *location) {
     struct target target;
@@ -215,6 +228,12 @@ int main(int argc, char **argv) {
     if (!strcmp(command, "ask")) {
         for (int i = 2; i < argc; i++)
             if (http_get(argv[i])) return 1;
+        return 0;
+    }
+    if (!strcmp(command, "exchange")) return exchange(argc - 2, argv + 2);
+    if (!strcmp(command, "environment")) {
+        extern char **environ;
+        for (char **variable = environ; *variable; variable++) puts(*variable);
         return 0;
     }
     if (!strcmp(command, "put") && argc > 3) return print_response(argv[2], "PUT", argv[3]);

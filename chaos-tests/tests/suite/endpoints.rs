@@ -1,29 +1,31 @@
-//! Compares the endpoints at 169.254.170.2 and the container metadata file with the fields that ECS documents
-//! (`endpoints.json`).
+//! Compares the endpoints at 169.254.170.2, the container metadata file and the introspection API with those of
+//! Amazon's agent (`endpoints.json`), in every network mode and on FARGATE.
 
-use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest};
+mod table;
+
+use barque_proto::control::v1::tags_client::TagsClient;
+use barque_proto::control::v1::{ChangeTagsRequest, RegisterTaskDefinitionRequest, RunTaskRequest};
 use barque_proto::types::v1::{
-    ContainerDefinition, HealthCheck, LogConfiguration, MountPoint, TaskDefinitionSpec, Volume,
+    ContainerDefinition, FirelensConfiguration, HealthCheck, LogConfiguration, MountPoint, Tag,
+    TaskDefinitionSpec, Volume, VolumeFrom,
 };
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, image, need, python, workload};
-use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use table::Table;
 
 const ROLE: &str = "arn:aws:iam::000000000000:role/web";
-
-/// An endpoint, with the expected value kind at each JSON pointer of its response.
-#[derive(Deserialize)]
-struct Endpoint {
-    ask: String,
-    fields: BTreeMap<String, String>,
-}
+/// The conditions that hold for each tested task. The first is its network mode.
+const TASKS: [&[&str]; 5] =
+    [&["awsvpc", "fargate"], &["bridge", "service"], &["host"], &["awsvpc"], &["none"]];
 
 fn guest(installation: &Installation, task: &str, args: &[&str]) -> String {
-    let arguments = [&["exec", task, "--", image::PROGRAM], args].concat();
+    let arguments = [&["exec", task, "--container", "main", "--", image::PROGRAM], args].concat();
     command_line::text(installation, &arguments).trim().to_owned()
 }
 
@@ -31,44 +33,16 @@ fn document(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
-/// Returns the value at a JSON pointer. A leading `/*` matches the first member.
-fn at<'a>(response: &'a Value, pointer: &str) -> Option<&'a Value> {
-    match pointer.strip_prefix("/*") {
-        Some(rest) => response.as_object()?.values().next()?.pointer(rest),
-        None => response.pointer(pointer),
-    }
-}
-
-fn has_kind(kind: &str, value: &Value) -> bool {
-    let text = value.as_str().unwrap_or_default();
-    match kind {
-        "text" => value.is_string(),
-        "arn" => text.starts_with("arn:aws:"),
-        "digest" => text.starts_with("sha256:"),
-        "time" => text.len() >= 20 && text.ends_with('Z') && text.as_bytes()[10] == b'T',
-        "number" => value.is_number(),
-        "switch" => value.is_boolean(),
-        "list" => value.is_array(),
-        "object" => value.is_object(),
-        "nothing" => value.is_null(),
-        _ => panic!("unknown kind: {kind}"),
-    }
-}
-
-/// Returns a task definition that populates every metadata field.
-fn full_definition(installation: &Installation) -> TaskDefinitionSpec {
-    let mut spec = workload::definition(&installation.image(), "full", &["serve", "80"]);
+/// Returns a definition of two containers that populate every metadata field.
+fn full_definition(installation: &Installation, facts: &[&str]) -> TaskDefinitionSpec {
+    let mut spec = workload::definition(&installation.image(), &facts.join("-"), &["count"]);
     ROLE.clone_into(&mut spec.task_role_arn);
-    (spec.cpu_units, spec.memory_mib) = (Some(128), Some(64));
+    facts[0].clone_into(&mut spec.network_mode);
+    (spec.cpu_units, spec.memory_mib) = (Some(256), Some(512));
     spec.volumes.push(Volume { name: "scratch".into(), source: None });
     let main = &mut spec.containers[0];
-    main.mount_points.push(MountPoint {
-        source_volume: "scratch".into(),
-        container_path: "/scratch".into(),
-        read_only: None,
-    });
     main.health_check = Some(HealthCheck {
-        command: ["CMD", image::PROGRAM, "say", "well"].map(str::to_owned).to_vec(),
+        command: ["CMD", image::PROGRAM, "say", "healthy"].map(str::to_owned).to_vec(),
         interval_s: 5,
         timeout_s: 5,
         retries: 3,
@@ -79,13 +53,26 @@ fn full_definition(installation: &Installation) -> TaskDefinitionSpec {
         options: BTreeMap::from([("max-file".into(), "2".into())]),
         ..LogConfiguration::default()
     });
-    let neighbour = ContainerDefinition {
-        name: "neighbour".into(),
-        image: main.image.clone(),
-        command: main.command.clone(),
-        ..ContainerDefinition::default()
-    };
+    if facts.contains(&"fargate") {
+        // FARGATE does not support this driver.
+        main.log_configuration = None;
+    }
+    let volumes_from = vec![VolumeFrom { source_container: "main".into(), read_only: None }];
+    let neighbour = ContainerDefinition { name: "neighbour".into(), volumes_from, ..main.clone() };
+    main.mount_points.push(MountPoint {
+        source_volume: "scratch".into(),
+        container_path: "/scratch".into(),
+        read_only: None,
+    });
     spec.containers.push(neighbour);
+    // The containers may share the host's ports, so each maps a different free one.
+    let listeners = [(); 2].map(|()| TcpListener::bind("0.0.0.0:0").unwrap());
+    for (container, listener) in spec.containers.iter_mut().zip(&listeners) {
+        container.port_mappings[0].container_port = listener.local_addr().unwrap().port().into();
+        if facts[0] == "none" {
+            container.port_mappings.clear();
+        }
+    }
     spec
 }
 
@@ -94,48 +81,120 @@ async fn register(api: &Api, spec: TaskDefinitionSpec) {
     api.task_definitions().register_task_definition(register).await.unwrap();
 }
 
+async fn run_task(api: &Api, family: &str, is_fargate: bool) -> String {
+    let launch_type = if is_fargate { "FARGATE".to_owned() } else { String::new() };
+    let request = RunTaskRequest { task_definition: family.into(), launch_type, ..RunTaskRequest::default() };
+    let launched = api.tasks().run_task(request).await.unwrap().into_inner();
+    workload::id(launched.tasks.first().unwrap_or_else(|| panic!("{launched:?}")))
+}
+
 async fn assert_documented_fields(runtime: Runtime) {
-    let installation = Installation::start(Options::new(runtime)).await;
+    let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
-    register(&api, full_definition(&installation)).await;
-    workload::create_service(&api, "full", "full", 1).await;
-    let task = workload::id(&workload::steady(&api, "full", 1).await[0]);
-    let v4 = "ECS_CONTAINER_METADATA_URI_V4";
-    wait::until("the container is HEALTHY", TIMEOUT, async || {
-        let response = document(&guest(&installation, &task, &["ask", v4]));
-        if response["Health"]["status"] == "HEALTHY" { Ok(()) } else { Err(response.to_string()) }
-    })
-    .await;
-
-    let table: Vec<Endpoint> = serde_json::from_str(include_str!("../../endpoints.json")).unwrap();
+    let mut tasks = Vec::new();
+    for facts in TASKS {
+        let family = facts.join("-");
+        register(&api, full_definition(&installation, facts)).await;
+        tasks.push(if facts.contains(&"service") {
+            workload::create_service(&api, &family, &family, 1).await;
+            let listed = async || {
+                let tasks = api.tasks_of(&family, "RUNNING").await.map_err(|status| status.to_string())?;
+                tasks.first().map(workload::id).ok_or_else(|| "no task".to_owned())
+            };
+            wait::until("the service has a task", TIMEOUT, listed).await
+        } else {
+            run_task(&api, &family, facts.contains(&"fargate")).await
+        });
+    }
     let mut mismatches = Vec::new();
-    for Endpoint { ask, fields } in table {
-        let response = document(&guest(&installation, &task, &["ask", &ask]));
-        for (pointer, kind) in fields {
-            if !at(&response, &pointer).is_some_and(|value| has_kind(&kind, value)) {
-                mismatches.push(format!("{ask} {pointer} is not a {kind}: {response}"));
-            }
-        }
+    for (task, facts) in tasks.iter().zip(TASKS) {
+        mismatches.extend(check_task(&installation, &api, task, facts).await);
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
-    check_v2_neighbour(&installation, &task);
-    check_task_protection(&installation, &api, &task).await;
-    check_metadata_file(&installation, &task);
-    check_host_network_metadata(&installation, &api, &task).await;
+    let (service_task, host_task) = (&tasks[1], &tasks[2]);
+    check_task_protection(&installation, &api, service_task).await;
+    check_host_network_isolation(&installation, host_task, service_task);
 }
 
-/// Checks version 2, which addresses containers by runtime ID.
-fn check_v2_neighbour(installation: &Installation, task: &str) {
-    let fetch = |path: &str| document(&guest(installation, task, &["ask", path]));
-    let metadata = fetch("http://169.254.170.2/v2/metadata");
-    let containers = metadata["Containers"].as_array().unwrap();
-    let other = containers.iter().find(|container| container["Name"] == "neighbour").unwrap();
-    assert!(other["Networks"][0]["IPv4Addresses"][0].is_string(), "{other}");
-    let id = other["DockerId"].as_str().unwrap();
-    assert_eq!(fetch(&format!("http://169.254.170.2/v2/metadata/{id}"))["Name"], "neighbour");
-    assert_eq!(fetch(&format!("http://169.254.170.2/v2/stats/{id}"))["id"], *id);
+/// Returns how the responses that a task receives differ from the table.
+async fn check_task(installation: &Installation, api: &Api, task: &str, facts: &[&str]) -> Vec<String> {
+    let instance = workload::wait_for_status(api, task, "RUNNING").await.instance_name;
+    let metadata = wait::until("the containers are HEALTHY", TIMEOUT, async || {
+        let response = guest(installation, task, &["ask", "ECS_CONTAINER_METADATA_URI_V4/task"]);
+        if response.matches("\"HEALTHY\"").count() == 2 { Ok(document(&response)) } else { Err(response) }
+    })
+    .await;
+    let environment = guest(installation, task, &["environment"]);
+    let environment: BTreeMap<_, _> = environment.lines().filter_map(|line| line.split_once('=')).collect();
+    let (base, id) = environment["ECS_CONTAINER_METADATA_URI_V4"].split_once("/v4/").unwrap();
+    check_environment(&environment, (base, id), facts.contains(&"fargate"));
+    let (arn, neighbour) = (metadata["TaskARN"].as_str().unwrap(), &metadata["Containers"][1]);
+    let table = Table::read(&[
+        ("{id}", id),
+        ("{arn}", arn),
+        ("{neighbour}", neighbour["DockerId"].as_str().unwrap()),
+    ]);
+
+    let path = environment["ECS_CONTAINER_METADATA_FILE"];
+    let file = document(&guest(installation, task, &["read", path]));
+    let mut mismatches = table.compare("metadata file", "file", &file, facts);
+    let written = ["exec", task, "--container", "main", "--", image::PROGRAM, "write", path, "mine"];
+    let written = command_line::run(installation, &written);
+    assert!(String::from_utf8_lossy(&written.stdout).contains("Read-only"), "{written:?}");
+
+    // The endpoint must report tags that were set after the task started.
+    for arn in [arn, file["ContainerInstanceARN"].as_str().unwrap()] {
+        let set = vec![Tag { key: "set".into(), value: "later".into() }];
+        let request = ChangeTagsRequest { arn: arn.into(), set, removed: Vec::new() };
+        TagsClient::new(api.channel()).change_tags(request).await.unwrap();
+    }
+    let routes: Vec<_> = table.routes.iter().filter(|route| route.applies(facts)).collect();
+    let urls: Vec<_> = routes.iter().map(|route| format!("{base}{}", route.get)).collect();
+    let requests =
+        routes.iter().zip(&urls).flat_map(|(route, url)| [url, route.put.as_deref().unwrap_or_default()]);
+    let responses = guest(installation, task, &["exchange"].into_iter().chain(requests).collect::<Vec<_>>());
+    let responses: Vec<_> = responses.split('\0').collect();
+    assert_eq!(responses.len(), routes.len() + 1, "{responses:?}");
+    mismatches.extend(
+        routes.iter().zip(responses).flat_map(|(route, response)| table.check(route, response, facts)),
+    );
+
+    if facts.contains(&"fargate") {
+        assert!(metadata["Cluster"].as_str().unwrap().starts_with("arn:aws:ecs:"), "{metadata}");
+    } else {
+        let address = installation.agent(&instance).introspection;
+        let check = |route: &table::Route| table.check(route, &http_get(&address, &route.get), facts);
+        mismatches.extend(table.introspection.iter().flat_map(check));
+    }
+    if facts.contains(&"service") && need::python() {
+        let described = python::aws_ecs(&installation.file(), &["describe-tasks", "--tasks", task]);
+        assert_eq!(neighbour["ContainerARN"], described["tasks"][0]["containers"][1]["containerArn"]);
+    }
+    mismatches
+}
+
+fn check_environment(environment: &BTreeMap<&str, &str>, (base, id): (&str, &str), is_fargate: bool) {
+    assert_eq!(environment["ECS_CONTAINER_METADATA_URI"], format!("{base}/v3/{id}"));
+    assert_eq!(environment["ECS_AGENT_URI"], format!("{base}/api/{id}"));
+    assert_eq!(environment["AWS_EXECUTION_ENV"], if is_fargate { "AWS_ECS_FARGATE" } else { "AWS_ECS_EC2" });
+    assert_eq!([environment["AWS_REGION"], environment["AWS_DEFAULT_REGION"]], ["us-east-1"; 2]);
+    // Only one agent on a host can serve port 80 of the host network.
+    if base == "http://169.254.170.2" {
+        assert_eq!(environment["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"], format!("/v2/credentials/{id}"));
+    } else {
+        assert_eq!(environment["AWS_CONTAINER_CREDENTIALS_FULL_URI"], format!("{base}/v2/credentials/{id}"));
+    }
+}
+
+/// Returns the complete response to a request.
+fn http_get(url: &str, path: &str) -> String {
+    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 async fn check_task_protection(installation: &Installation, api: &Api, task: &str) {
@@ -149,63 +208,60 @@ async fn check_task_protection(installation: &Installation, api: &Api, task: &st
     assert_eq!(put(r#"{"ProtectionEnabled":false}"#)["protection"]["ProtectionEnabled"], false);
 }
 
-fn check_metadata_file(installation: &Installation, task: &str) {
-    let path = guest(installation, task, &["variable", "ECS_CONTAINER_METADATA_FILE"]);
-    let file = document(&guest(installation, task, &["read", &path]));
-    assert_eq!(file["MetadataFileStatus"], "READY", "{file}");
-    assert!(file["TaskARN"].as_str().unwrap().ends_with(task), "{file}");
-    for (pointer, kind) in [
-        ("/Cluster", "text"),
-        ("/ContainerInstanceARN", "arn"),
-        ("/TaskDefinitionFamily", "text"),
-        ("/TaskDefinitionRevision", "text"),
-        ("/ContainerID", "text"),
-        ("/ContainerName", "text"),
-        ("/DockerContainerName", "text"),
-        ("/ImageID", "digest"),
-        ("/ImageName", "text"),
-        ("/PortMappings/0/ContainerPort", "number"),
-        ("/PortMappings/0/HostPort", "number"),
-        ("/PortMappings/0/BindIp", "text"),
-        ("/PortMappings/0/Protocol", "text"),
-        ("/Networks/0/NetworkMode", "text"),
-        ("/Networks/0/IPv4Addresses/0", "text"),
-        ("/AvailabilityZone", "text"),
-    ] {
-        assert!(
-            file.pointer(pointer).is_some_and(|value| has_kind(kind, value)),
-            "{pointer} is not a {kind}: {file}"
-        );
-    }
-    let write_args = [&["exec", task, "--", image::PROGRAM, "write"][..], &[&path, "mine"]].concat();
-    let result = command_line::run(installation, &write_args);
-    assert!(String::from_utf8_lossy(&result.stdout).contains("Read-only"), "{result:?}");
+/// Checks that containers in `host` network mode get metadata through an unguessable path.
+fn check_host_network_isolation(installation: &Installation, task: &str, other: &str) {
+    let url = guest(installation, task, &["variable", "ECS_CONTAINER_METADATA_URI_V4"]);
+    let guessed = format!("{}0000000000", url.split_at(url.len() - 10).0);
+    assert!(guest(installation, task, &["ask", &guessed]).contains("unable to get docker ID"));
+    // A container with its own network namespace uses a different metadata listener.
+    let elsewhere = format!("http://169.254.170.2{}", &url[url.find("/v4/").unwrap()..]);
+    assert!(guest(installation, other, &["ask", &elsewhere]).contains("unable to get docker ID"));
 }
 
-/// Checks that containers in `host` network mode get metadata through an unguessable path.
-async fn check_host_network_metadata(installation: &Installation, api: &Api, other: &str) {
-    let mut spec = workload::definition(&installation.image(), "host", &["count"]);
-    ROLE.clone_into(&mut spec.task_role_arn);
-    spec.network_mode = "host".into();
-    spec.containers[0].port_mappings.clear();
-    register(api, spec).await;
-    let request = RunTaskRequest { task_definition: "host".into(), count: 1, ..RunTaskRequest::default() };
-    let launched = api.tasks().run_task(request).await.unwrap().into_inner();
-    let task = workload::id(&launched.tasks[0]);
-    workload::wait_for_status(api, &task, "RUNNING").await;
-    let url = guest(installation, &task, &["variable", "ECS_CONTAINER_METADATA_URI_V4"]);
-    assert!(url.starts_with("http://169.254.170.2"), "{url}");
-    let response = document(&guest(installation, &task, &["ask", &url]));
-    assert_eq!(
-        (&response["Name"], &response["Networks"][0]["NetworkMode"]),
-        (&"main".into(), &"host".into())
-    );
-    let guessed = format!("{}0000000000", url.split_at(url.len() - 10).0);
-    assert!(guest(installation, &task, &["ask", &guessed]).contains("no container with this ID"));
-    // A container with its own network namespace uses a different metadata listener.
-    let path = &url[url.find("/v4/").unwrap()..];
-    let elsewhere = format!("http://169.254.170.2{path}");
-    assert!(guest(installation, other, &["ask", &elsewhere]).contains("no container with this ID"));
+/// Checks that a router receives logs through a socket whose path does not fit in a socket address.
+async fn assert_fargate_routes_logs(runtime: Runtime) {
+    let options = Options { masters: 1, agents: 1, ..Options::new(runtime) };
+    let installation = Installation::start(options.with_long_data_dir()).await;
+    let api = Api::first(&installation);
+    workload::load_image(&installation);
+    let mut spec = workload::definition(&installation.image(), "routed", &["count"]);
+    "awsvpc".clone_into(&mut spec.network_mode);
+    (spec.cpu_units, spec.memory_mib) = (Some(256), Some(512));
+    let main = &mut spec.containers[0];
+    main.port_mappings.clear();
+    let firelens = FirelensConfiguration { r#type: "fluentbit".into(), ..FirelensConfiguration::default() };
+    let router = ContainerDefinition {
+        name: "router".into(),
+        command: vec!["route".into()],
+        firelens_configuration: Some(firelens),
+        ..main.clone()
+    };
+    main.log_configuration =
+        Some(LogConfiguration { driver: "awsfirelens".into(), ..LogConfiguration::default() });
+    spec.containers.push(router);
+    register(&api, spec).await;
+    let task = run_task(&api, "routed", true).await;
+    workload::wait_for_status(&api, &task, "RUNNING").await;
+    wait::until("the router receives a line", TIMEOUT, async || {
+        let logs = command_line::text(&installation, &["logs", &task, "--container", "router"]);
+        if logs.contains("main-firelens-") { Ok(()) } else { Err(logs) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_router_works_below_long_data_directory() {
+    if need::oci() && need::root() {
+        assert_fargate_routes_logs(Runtime::Oci).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
+async fn docker_log_router_works_below_long_data_directory() {
+    if need::docker() && need::root() {
+        assert_fargate_routes_logs(Runtime::Docker).await;
+    }
 }
 
 /// Waits for the agent's introspection API, as scripts do. An agent that started while another held the port

@@ -71,7 +71,7 @@ async fn assert_task_environment(runtime: Runtime) {
     let credentials = document(credentials);
     assert_eq!(credentials["RoleArn"], ROLE);
     assert_eq!(credentials["AccessKeyId"], json!(installation.file().access_key_id));
-    assert!(rejected.contains("no container with this ID"), "{rejected}");
+    assert!(rejected.contains("unable to get docker ID"), "{rejected}");
 
     // A task without a role has no credentials URI.
     let plain = run(&installation, &api, "plain", "").await;
@@ -110,12 +110,12 @@ async fn assert_task_environment(runtime: Runtime) {
 
 /// Checks that a task cannot read another task's metadata or credentials, even with that task's paths.
 fn check_task_isolation(installation: &Installation, task: &str, other: &str) {
-    for name in [METADATA, CREDENTIALS] {
+    for (name, error) in [(METADATA, "unable to get docker ID"), (CREDENTIALS, "Credentials not found")] {
         let variable = [&["exec", other, "--", image::PROGRAM, "variable"][..], &[name]].concat();
         let uri = command_line::text(installation, &variable);
         let path = uri.trim().trim_start_matches("http://169.254.170.2");
         let rejected = fetch(installation, task, &[&format!("http://169.254.170.2{path}")]);
-        assert!(rejected.concat().contains("no container with this ID"), "{name}: {rejected:?}");
+        assert!(rejected.concat().contains(error), "{name}: {rejected:?}");
     }
 }
 

@@ -7,7 +7,9 @@ use crate::secret;
 use crate::server::{OfMaster, encryption};
 use clap::Args;
 use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -64,12 +66,13 @@ pub(crate) fn run(options: &UnlockOptions) -> Result<(), Error> {
         |error| format!("{} is not waiting for a passphrase ({}: {error})", config.name, socket.display());
     // Check that the master is waiting before prompting. It times out idle connections, so reconnect after
     // the prompts.
-    drop(UnixStream::connect(&socket).map_err(not_waiting)?);
+    let connect = || with_socket_address(&config.data_dir, |address| UnixStream::connect(address));
+    drop(connect().map_err(not_waiting)?);
     let is_first = encryption::needs_initial_passphrase(&config.encryption, &config.data_dir)?;
     let passphrase =
         if is_first { secret::read_new("Initial passphrase") } else { secret::read("Passphrase") }?;
     let next = options.change.then(|| secret::read_new("New passphrase")).transpose()?;
-    let mut master = UnixStream::connect(&socket).map_err(not_waiting)?;
+    let mut master = connect().map_err(not_waiting)?;
     writeln!(master, "{}", serde_json::to_string(&UnlockRequest { passphrase, next })?)?;
     let mut rejection = String::new();
     if BufReader::new(master).read_line(&mut rejection)? == 0 {
@@ -79,6 +82,12 @@ pub(crate) fn run(options: &UnlockOptions) -> Result<(), Error> {
         "" => Ok(()),
         rejection => Err(rejection.into()),
     }
+}
+
+/// Calls `open` with an address of the socket that is short enough however long the path of `data_dir` is.
+fn with_socket_address<T>(data_dir: &Path, open: impl FnOnce(&str) -> io::Result<T>) -> io::Result<T> {
+    let dir = File::open(data_dir)?;
+    open(&format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd()))
 }
 
 /// Listens for passphrases in `data_dir` until `open` accepts one.
@@ -93,7 +102,7 @@ pub(crate) async fn listen<T>(
     let socket = data_dir.join(SOCKET);
     // A master that was killed while waiting leaves a stale socket.
     let _ = std::fs::remove_file(&socket);
-    let listener = UnixListener::bind(&socket)?;
+    let listener = with_socket_address(data_dir, |address| UnixListener::bind(address))?;
     std::fs::set_permissions(&socket, std::fs::Permissions::from_mode(0o600))?;
     loop {
         let (mut client, _) = listener.accept().await?;
@@ -112,5 +121,25 @@ pub(crate) async fn listen<T>(
             let _ = std::fs::remove_file(&socket);
             return Ok(opened);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn receives_passphrase_below_long_data_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = dir.path().join("d".repeat(200));
+        std::fs::create_dir(&data_dir).unwrap();
+        let send = async {
+            let mut master = with_socket_address(&data_dir, |address| UnixStream::connect(address)).unwrap();
+            writeln!(master, r#"{{"passphrase":"open"}}"#).unwrap();
+        };
+        let receive = listen(&data_dir, async |request| Ok(request.passphrase));
+        // The listener is bound when `receive` is first polled.
+        let (received, ()) = tokio::join!(biased; receive, send);
+        assert_eq!(received.unwrap(), "open");
     }
 }

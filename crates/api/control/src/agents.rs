@@ -2,11 +2,13 @@
 
 use barque_identity::{Caller as TlsCaller, Peer};
 use barque_model::{InstanceId, Invalid, Task, TaskId};
+use barque_model_codec::ToProto;
 use barque_operations::task_protection::protected_until;
 use barque_operations::{Caller, Consistency, Described, ErrorKind, OperationError};
 use barque_proto::agent::v1::task_service_server::TaskService;
 use barque_proto::agent::v1::{
-    GetRoleCredentialsRequest, GetRoleCredentialsResponse, ProtectTaskRequest, ProtectTaskResponse,
+    GetRoleCredentialsRequest, GetRoleCredentialsResponse, GetTaskTagsRequest, GetTaskTagsResponse,
+    ProtectTaskRequest, ProtectTaskResponse,
 };
 use std::sync::Arc;
 use tonic::{Extensions, Request, Response, Status};
@@ -59,6 +61,26 @@ impl TaskService for Api {
                 secret_access_key: credentials.secret_access_key,
                 session_token: credentials.session_token,
                 expires_at_ms: credentials.expires_at.0,
+            })
+        })
+        .await
+    }
+
+    async fn get_task_tags(
+        &self,
+        request: Request<GetTaskTagsRequest>,
+    ) -> Result<Response<GetTaskTagsResponse>, Status> {
+        check_agent_identity(request.extensions(), &request.get_ref().instance)?;
+        let GetTaskTagsRequest { instance, task } = request.into_inner();
+        // `task_on` performs the linearizable read.
+        self.read(true, async {
+            let task = self.task_on(&instance, &task).await?;
+            let replica = self.operations.replica();
+            let instance_tags =
+                replica.with_state(|state| Some(state.instance(task.instance?)?.tags.to_proto()));
+            Ok(GetTaskTagsResponse {
+                task_tags: task.tags.to_proto(),
+                instance_tags: instance_tags.unwrap_or_default(),
             })
         })
         .await

@@ -67,11 +67,17 @@ impl Scope {
         self.arn(format_args!("container-instance/{cluster}/{id}"))
     }
 
-    /// Returns the ARN ending in `container/CLUSTER/TASK/ID`. The container ID is derived from its position
-    /// in the task.
+    /// Returns the ARN ending in `container/CLUSTER/TASK/UUID`. Containers have no ID of their own, so the
+    /// UUID is derived from the task ID and the container's `index` in the task definition.
     #[must_use]
-    pub fn container(&self, cluster: &ClusterName, task: TaskId, container: &str) -> String {
-        self.arn(format_args!("container/{cluster}/{task}/{container}"))
+    pub fn container(&self, cluster: &ClusterName, task: TaskId, index: usize) -> String {
+        // The odd multiplier keeps the IDs within a task distinct.
+        let number = task.0 ^ (index as u128 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+        let mut uuid = format!("{number:032x}");
+        for at in [20, 16, 12, 8] {
+            uuid.insert(at, '-');
+        }
+        self.arn(format_args!("container/{cluster}/{task}/{uuid}"))
     }
 
     /// Returns the ARN ending in `task-definition/FAMILY:REVISION`.

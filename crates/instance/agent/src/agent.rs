@@ -5,7 +5,7 @@ use crate::checkpoint::{Checkpoint, Identity, RestoredState};
 use crate::cleanup::GarbageCollector;
 use crate::clock::{LastContact, Lease};
 use crate::config::AgentConfig;
-use crate::endpoint::{self, ActiveListeners, Endpoint, EndpointLocator, MetadataFiles};
+use crate::endpoint::{self, Endpoint, EndpointLocator, MetadataFiles};
 use crate::engine::{Shared, Supervisor};
 use crate::error::AgentError;
 use crate::introspection::{self, Introspection};
@@ -18,7 +18,7 @@ use crate::security_groups;
 use crate::session::{self, MasterList, Session};
 use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
-use crate::task_network::{self, source_address};
+use crate::task_network;
 use crate::usage;
 use barque_host::metadata_listener::HostMetadataListener;
 use barque_model::ClusterName;
@@ -169,7 +169,7 @@ fn metadata_files(config: &AgentConfig, session: &Arc<Mutex<SessionView>>) -> Op
         root: dir.join("metadata"),
         session: Arc::clone(session),
         zone: config.zone.clone(),
-        address: config.address.or_else(|| source_address(&config.masters)),
+        address: task_network::host_address(config),
     })
 }
 
@@ -236,14 +236,12 @@ impl Components {
         let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
         self.start("service name watcher", watch.run(shared.stop.clone()));
         let endpoint = Endpoint {
-            listeners: ActiveListeners::default(),
             names,
             tags: config.tags.clone(),
             runtime: Arc::clone(&shared.runtime),
             views: shared.views.clone(),
             session: Arc::clone(session),
             zone: config.zone.clone(),
-            address: config.address.or_else(|| source_address(&config.masters)),
             roles: config.roles.clone(),
             credential_cache: endpoint::CredentialCache::default(),
             rate: config.metadata_rate,

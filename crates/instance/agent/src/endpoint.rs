@@ -7,16 +7,8 @@
 //! and in mode `host` all containers share the host's listener. In those modes the caller is identified by
 //! the ID in the path, which only that container knows.
 //!
-//! | path | response |
-//! |---|---|
-//! | `/v4/ID`, `/v3/ID` | container metadata |
-//! | `/v4/ID/task`, `/v3/ID/task`, `/v2/metadata` | task metadata; `/v4/ID/taskWithTags`, `/v3/ID/taskWithTags` add tags |
-//! | `/v4/ID/stats`, `/v3/ID/stats` | container stats in Docker's format |
-//! | `/v4/ID/task/stats`, `/v3/ID/task/stats`, `/v2/stats` | stats of all containers in the task |
-//! | `/v2/metadata/RUNTIME-ID`, `/v2/stats/RUNTIME-ID` | a container of the same task, selected by runtime ID |
-//! | `/v2/credentials/ID` | task role credentials |
-//! | `/api/ID/task-protection/v1/state` | the task's scale-in protection; PUT updates it |
-//! | any other path with an AWS signature | the response of a master |
+//! `deploy/docs/reference/task-metadata.md` lists the routes and the differences from Amazon's agent. A request
+//! with any other path and an AWS signature is forwarded to a master.
 //!
 //! Modules: `locator` provides the environment variables that point a container at the endpoint, `listeners`
 //! opens and closes listeners, `caller` identifies the calling container, `path_id` derives the IDs used in
@@ -24,6 +16,7 @@
 //! a file. The remaining modules handle requests.
 
 mod caller;
+mod container;
 mod credentials;
 mod document;
 mod listeners;
@@ -36,12 +29,14 @@ mod relay;
 mod routes;
 mod state;
 mod stats;
+mod tags;
 
 pub(crate) use listeners::serve;
 pub(crate) use locator::EndpointLocator;
 pub(crate) use metadata_file::MetadataFiles;
 pub use offline::OfflineRouters;
 pub(crate) use relay::connect_for_calls;
-pub(crate) use state::{ActiveListeners, CredentialCache, Endpoint};
+pub(crate) use state::{CredentialCache, Endpoint};
 
-pub(crate) use document::{Network, Volume, volumes};
+pub(crate) use container::{Network, Port, Volume, ports, volumes};
+pub(crate) use routes::{query_value, redirect_to_clean_path};

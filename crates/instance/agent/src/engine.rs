@@ -37,6 +37,7 @@ use crate::registry::RegistryAuth;
 use crate::role::RoleCredentials;
 use crate::secret::Secrets;
 use barque_log_driver::DRIVERS;
+use barque_model::container_definition::LogDriver;
 use barque_model::{ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
 use barque_runtime::{PullBehavior, Runtime, SecurityGroups, TaskNetwork};
@@ -115,7 +116,7 @@ impl Shared {
             policy.denied_paths.push(state_dir.clone());
         }
         let capabilities = runtime.capabilities();
-        let agent_log_drivers =
+        let agent_log_drivers: Vec<_> =
             DRIVERS.into_iter().filter(|driver| is_agent_driver(driver, &capabilities)).collect();
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self {
@@ -149,7 +150,7 @@ impl Shared {
             registry_auth: config.registry_auth.clone(),
             aws_logs: config.aws_logs.clone(),
             log_deliveries: Arc::new(log_deliveries),
-            log_routers: LogRouters::new(config),
+            log_routers: LogRouters::new(config, agent_log_drivers.contains(&LogDriver::Fluentd.as_str())),
             agent_log_drivers,
             full_disk: watch::Sender::new(None),
             usage: watch::Sender::default(),

@@ -14,7 +14,7 @@ mod definition;
 pub(crate) use definition::apply_router_settings;
 mod configuration;
 
-use crate::checkpoint::{StateLocation, TaskState};
+use crate::checkpoint::TaskState;
 use crate::config::AgentConfig;
 use barque_model::{ContainerDefinition, Scope, TaskId};
 use barque_runtime::{ContainerSpec, Mount, MountSource, RuntimeError, RuntimeErrorKind, TaskKey};
@@ -22,34 +22,37 @@ use definition::TAG_INFIX;
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tokio::fs;
 
 /// The default number of lines buffered for a router, as in ECS.
 const BUFFER_LIMIT_DEFAULT: &str = "1048576";
+/// Name of the socket in a router's directory.
+const SOCKET: &str = "fluent.sock";
 /// Maximum length of a Unix socket path on Linux, in bytes.
 const SOCKET_PATH_MAX: usize = 107;
 
 /// The host files of log routers: a socket directory and a configuration file for each.
 pub(crate) struct LogRouters {
     root: PathBuf,
+    /// A directory of short links to the socket directories, if the runtime connects to the sockets and their
+    /// paths do not fit in a socket address. The agent's own driver connects through a descriptor instead.
+    links: Option<PathBuf>,
 }
 
 impl LogRouters {
-    /// Returns `None` if the agent has no data directory, or if its path is too long for a socket path.
-    pub(crate) fn new(config: &AgentConfig) -> Option<Self> {
-        let routers = Self { root: config.state.mountable_dir()?.join("firelens") };
-        (routers.socket(TaskId(0)).as_os_str().len() <= SOCKET_PATH_MAX).then_some(routers)
+    /// Returns `None` if the agent has no data directory. `is_agent_driver` is whether the agent, rather than
+    /// the runtime, sends the logs to the routers.
+    pub(crate) fn new(config: &AgentConfig, is_agent_driver: bool) -> Option<Self> {
+        let routers = Self { root: config.state.mountable_dir()?.join("firelens"), links: None };
+        let needs_links = !is_agent_driver && routers.socket(TaskId(0)).as_os_str().len() > SOCKET_PATH_MAX;
+        Some(Self { links: needs_links.then(links_directory), ..routers })
     }
 
     /// Returns the capability attributes for log routers, if this host supports them.
     pub(crate) fn capabilities(config: &AgentConfig) -> Vec<String> {
-        if Self::new(config).is_none() {
-            if let StateLocation::Directory(dir) = &config.state {
-                let reason = "the path of the agent's data directory is too long for Unix sockets";
-                tracing::warn!(dir = %dir.display(), reason, "tasks with a log router (FireLens) will not be placed on this host");
-            }
+        if config.state.mountable_dir().is_none() {
             return Vec::new();
         }
         let names = [
@@ -111,6 +114,7 @@ impl LogRouters {
             // keeps other host users out.
             fs::set_permissions(&self.root, Permissions::from_mode(0o700)).await?;
             fs::set_permissions(&sockets, Permissions::from_mode(0o777)).await?;
+            self.link(task.id).await?;
             fs::write(&file, text).await
         };
         let written: io::Result<()> = write.await;
@@ -128,12 +132,29 @@ impl LogRouters {
 
     /// Removes the files of a task's log router.
     pub(crate) async fn remove(&self, task: &TaskKey) -> io::Result<()> {
-        let ignore_not_found = |result: io::Result<()>| match result {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            result => result,
-        };
+        if let Some(links) = &self.links {
+            ignore_not_found(fs::remove_file(links.join(&task.0)).await)?;
+        }
         ignore_not_found(fs::remove_dir_all(self.root.join(&task.0)).await)?;
         ignore_not_found(fs::remove_file(self.root.join(format!("{}.conf", task.0))).await)
+    }
+
+    /// Creates the short link to a task's socket directory, if one is needed.
+    async fn link(&self, task: TaskId) -> io::Result<()> {
+        let Some(links) = &self.links else { return Ok(()) };
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(links).await?;
+        // Another user who controlled this directory could redirect the logs.
+        let metadata = fs::symlink_metadata(links).await?;
+        if !metadata.is_dir()
+            || metadata.uid() != rustix::process::geteuid().as_raw()
+            || metadata.mode() & 0o022 != 0
+        {
+            let message = format!("{} is not a private directory of this user", links.display());
+            return Err(io::Error::new(ErrorKind::PermissionDenied, message));
+        }
+        let link = links.join(task.to_string());
+        ignore_not_found(fs::remove_file(&link).await)?;
+        fs::symlink(self.directory(task), link).await
     }
 
     fn directory(&self, task: TaskId) -> PathBuf {
@@ -145,13 +166,47 @@ impl LogRouters {
     }
 
     fn socket(&self, task: TaskId) -> PathBuf {
-        self.directory(task).join("fluent.sock")
+        self.links.as_ref().unwrap_or(&self.root).join(task.to_string()).join(SOCKET)
+    }
+}
+
+/// Returns a directory with a short path that both this user and the Docker daemon can reach.
+fn links_directory() -> PathBuf {
+    match rustix::process::geteuid().as_raw() {
+        0 => PathBuf::from("/run/barque-firelens"),
+        user => PathBuf::from(format!("/tmp/barque-firelens-{user}")),
+    }
+}
+
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checkpoint::StateLocation;
+    use std::os::fd::AsRawFd;
+    use std::os::unix::net::{UnixListener, UnixStream};
+
+    #[tokio::test]
+    async fn runtime_reaches_socket_below_long_data_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = StateLocation::Directory(dir.path().join("d".repeat(200)));
+        let config = AgentConfig::new("default", "vm", "a", Vec::new(), state);
+        assert!(!LogRouters::capabilities(&config).is_empty());
+        let (routers, task) = (LogRouters::new(&config, false).unwrap(), TaskId(rand::random()));
+        std::fs::create_dir_all(routers.directory(task)).unwrap();
+        let sockets = std::fs::File::open(routers.directory(task)).unwrap();
+        let _router = UnixListener::bind(format!("/proc/self/fd/{}/{SOCKET}", sockets.as_raw_fd())).unwrap();
+        routers.link(task).await.unwrap();
+        UnixStream::connect(routers.socket(task)).unwrap();
+        routers.remove(&TaskKey(task.to_string())).await.unwrap();
+        assert!(!routers.socket(task).parent().unwrap().is_symlink());
+    }
 
     /// Mount sources must not contain symlinks.
     #[test]
@@ -162,7 +217,7 @@ mod tests {
         std::os::unix::fs::symlink(&real, dir.path().join("link")).unwrap();
         let state = StateLocation::Directory(dir.path().join("link"));
         let config = AgentConfig::new("default", "vm", "a", Vec::new(), state);
-        let routers = LogRouters::new(&config).unwrap();
+        let routers = LogRouters::new(&config, true).unwrap();
         assert!(routers.socket(TaskId(1)).starts_with(real));
     }
 }

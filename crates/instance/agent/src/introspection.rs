@@ -5,23 +5,25 @@
 //! | `/v1/metadata` | cluster, container instance ARN, version |
 //! | `/v1/tasks` | all tasks |
 //! | `/v1/tasks?taskarn=ARN`, `/v1/tasks?dockerid=ID` | one task; 404 if not found, 400 if both parameters are given |
+//! | `/license` | the license text |
 //! | any other | the available commands |
 
 use crate::config::AgentConfig;
-use crate::endpoint::{Network, Volume, volumes};
-use crate::engine::{ContainerView, TaskView, Views, each_port};
+use crate::endpoint::{Network, Port, Volume, ports, query_value, redirect_to_clean_path, volumes};
+use crate::engine::{ContainerView, TaskView, Views};
 use crate::error::AgentError;
 use crate::naming::{docker_name, format_rfc3339, scope};
 use crate::session_view::{Connections, SessionView};
 use axum::Json;
 use axum::Router;
-use axum::extract::{Query, State};
-use axum::http::StatusCode;
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::middleware;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
-use barque_model::{ClusterName, Scope};
+use axum::routing::any;
+use barque_model::{ClusterName, Scope, TaskStatus};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -72,12 +74,13 @@ pub(crate) async fn serve(
 
 pub(crate) fn router(state: Introspection) -> Router {
     Router::new()
-        .route("/v1/metadata", get(metadata))
-        .route("/v1/tasks", get(tasks))
+        .route("/v1/metadata", any(metadata))
+        .route("/v1/tasks", any(tasks))
         .fallback(|| async {
             Json(Commands { available_commands: ["/v1/metadata", "/v1/tasks", "/license"] })
         })
-        .route("/license", get(|| async { "Apache License, Version 2.0\n" }))
+        .route("/license", any(|| async { include_str!("../../../../LICENSE") }))
+        .layer(middleware::from_fn(redirect_to_clean_path))
         .with_state(state)
 }
 
@@ -122,31 +125,17 @@ struct Container {
     #[serde(rename = "ImageID")]
     image_id: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ports: Vec<ContainerPort>,
+    ports: Vec<Port>,
     #[serde(skip_serializing_if = "Option::is_none")]
     created_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     started_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     restart_count: Option<u32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     networks: Vec<Network>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     volumes: Vec<Volume>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ContainerPort {
-    container_port: u16,
-    host_port: u16,
-    protocol: &'static str,
-    host_ip: String,
-}
-
-#[derive(Deserialize)]
-struct TaskQuery {
-    taskarn: Option<String>,
-    dockerid: Option<String>,
 }
 
 async fn metadata(State(state): State<Introspection>) -> Json<Metadata> {
@@ -163,12 +152,12 @@ async fn metadata(State(state): State<Introspection>) -> Json<Metadata> {
     })
 }
 
-async fn tasks(State(state): State<Introspection>, Query(query): Query<TaskQuery>) -> Response {
+async fn tasks(State(state): State<Introspection>, uri: Uri) -> Response {
     let scope = scope(&state.session.lock().identity);
     let all = state.views.all();
-    let found = match (query.taskarn, query.dockerid) {
+    let found = match (query_value(&uri, "taskarn"), query_value(&uri, "dockerid")) {
         (None, None) => {
-            let tasks = all.iter().map(|view| task(&scope, view)).collect();
+            let tasks = all.iter().map(|view| task(&scope, &state.views, view)).collect();
             return Json(Tasks { tasks }).into_response();
         }
         (Some(_), Some(_)) => return empty(StatusCode::BAD_REQUEST),
@@ -184,7 +173,10 @@ async fn tasks(State(state): State<Introspection>, Query(query): Query<TaskQuery
             }
         }
     };
-    found.map_or_else(|| empty(StatusCode::NOT_FOUND), |view| Json(task(&scope, view)).into_response())
+    found.map_or_else(
+        || empty(StatusCode::NOT_FOUND),
+        |view| Json(task(&scope, &state.views, view)).into_response(),
+    )
 }
 
 fn matches_id(container: &ContainerView, id: &str) -> bool {
@@ -192,55 +184,52 @@ fn matches_id(container: &ContainerView, id: &str) -> bool {
         || (!id.is_empty() && id.len() <= SHORT_ID_LENGTH && container.runtime_id.starts_with(id))
 }
 
+/// Returns an error. Its body is a task without values, as with Amazon's agent.
 fn empty(status: StatusCode) -> Response {
-    (status, Json(serde_json::json!({}))).into_response()
+    let task =
+        serde_json::json!({ "Arn": "", "KnownStatus": "", "Family": "", "Version": "", "Containers": null });
+    (status, Json(task)).into_response()
 }
 
 /// Returns all tasks in the introspection JSON format.
 pub(crate) fn tasks_json(scope: &Scope, views: &Views) -> serde_json::Value {
-    serde_json::json!(views.all().iter().map(|view| task(scope, view)).collect::<Vec<Task>>())
+    serde_json::json!(views.all().iter().map(|view| task(scope, views, view)).collect::<Vec<Task>>())
 }
 
-fn task(scope: &Scope, view: &TaskView) -> Task {
+fn task(scope: &Scope, views: &Views, view: &TaskView) -> Task {
     Task {
         arn: scope.task(&view.cluster, view.id),
         desired_status: view.desired_status.as_str(),
-        known_status: view.last_status.as_str(),
+        known_status: match view.last_status {
+            TaskStatus::Provisioning | TaskStatus::Pending => "PENDING",
+            TaskStatus::Activating
+            | TaskStatus::Running
+            | TaskStatus::Deactivating
+            | TaskStatus::Stopping => "RUNNING",
+            TaskStatus::Deprovisioning | TaskStatus::Stopped => "STOPPED",
+        },
         family: view.definition.family.to_string(),
         version: view.definition.revision.to_string(),
-        containers: view.containers.iter().map(|container| container_response(view, container)).collect(),
+        containers: view
+            .containers
+            .iter()
+            .map(|container| container_response(views, view, container))
+            .collect(),
     }
 }
 
-fn container_response(view: &TaskView, container: &ContainerView) -> Container {
-    let definition = &view.state.definition;
-    let spec = &definition.spec;
-    // Only the address of a task's own interface is known here. Bridge addresses are available only to the
-    // containers themselves.
-    let addresses = view.state.task.interface.iter().map(|interface| interface.address);
+fn container_response(views: &Views, view: &TaskView, container: &ContainerView) -> Container {
     Container {
         docker_id: container.runtime_id.clone(),
         docker_name: docker_name(view.id, &view.definition, &container.name),
         name: container.name.clone(),
         image: container.image.clone(),
         image_id: container.image_digest.clone(),
-        ports: container
-            .ports
-            .iter()
-            .flat_map(each_port)
-            .map(|port| ContainerPort {
-                container_port: port.container_port,
-                host_port: port.host_port,
-                protocol: port.protocol.as_str(),
-                host_ip: port.bind_ip.clone(),
-            })
-            .collect(),
+        ports: ports(view, container, false),
         created_at: container.created_at.and_then(format_rfc3339),
         started_at: container.started_at.and_then(format_rfc3339),
         restart_count: container.restarts,
-        networks: vec![Network::plain(spec.network_mode, addresses.collect())],
-        volumes: spec
-            .container(&container.name)
-            .map_or_else(Vec::new, |container_definition| volumes(definition, container_definition)),
+        networks: Network::of(views, view, container).into_iter().collect(),
+        volumes: volumes(&view.state.definition, &container.name),
     }
 }

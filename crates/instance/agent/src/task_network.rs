@@ -1,5 +1,6 @@
 //! Passes task network membership from the masters to the runtime, which connects this host to the others.
 
+use crate::config::AgentConfig;
 use crate::engine::Shared;
 use crate::error::AgentError;
 use barque_model::network::AddressRange;
@@ -37,6 +38,15 @@ pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentErro
             () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
         }
     }
+}
+
+/// Returns the address at which clients reach this host's published ports. If the masters run on this host, it
+/// is the source address of the default route, or loopback if there is no such route.
+pub(crate) fn host_address(config: &AgentConfig) -> Ipv4Addr {
+    // An address reserved for documentation (RFC 5737) matches only the default route.
+    let default_route = || source_address(&["203.0.113.1:9".to_owned()]);
+    let address = config.address.or_else(|| source_address(&config.masters)).or_else(default_route);
+    address.unwrap_or(Ipv4Addr::LOCALHOST)
 }
 
 /// Returns the source address that this host uses to reach the masters, or `None` if they run on this host.

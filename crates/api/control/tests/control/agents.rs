@@ -3,7 +3,7 @@
 use barque_identity::Role;
 use barque_model::InstanceId;
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
-use barque_proto::agent::v1::{GetRoleCredentialsRequest, ProtectTaskRequest};
+use barque_proto::agent::v1::{GetRoleCredentialsRequest, GetTaskTagsRequest, ProtectTaskRequest};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -13,13 +13,15 @@ use crate::world::World;
 
 const OTHER: InstanceId = InstanceId(0xb0b);
 
-/// Requests a task's role credentials and protection status as `instance`.
-async fn call_task_service(agent: &Channel, instance: InstanceId, task: &str) -> [Result<(), Status>; 2] {
+/// Requests a task's role credentials, tags and protection status as `instance`.
+async fn call_task_service(agent: &Channel, instance: InstanceId, task: &str) -> [Result<(), Status>; 3] {
     let (mut client, instance) = (TaskServiceClient::new(agent.clone()), instance.to_string());
     let credentials = GetRoleCredentialsRequest { instance: instance.clone(), task: task.to_owned() };
+    let tags = GetTaskTagsRequest { instance: instance.clone(), task: task.to_owned() };
     let protection = ProtectTaskRequest { instance, task: task.to_owned(), desired: None };
     let credentials = client.get_role_credentials(credentials).await.map(drop);
-    [credentials, client.protect_task(protection).await.map(drop)]
+    let tags = client.get_task_tags(tags).await.map(drop);
+    [credentials, tags, client.protect_task(protection).await.map(drop)]
 }
 
 #[tokio::test]
@@ -31,8 +33,9 @@ async fn agent_cannot_access_tasks_of_other_instance() {
     let own = listener.connect_as(Role::Agent, &INSTANCE.to_string()).await;
     let other = listener.connect_as(Role::Agent, &OTHER.to_string()).await;
 
-    let [credentials, protection] = call_task_service(&own, INSTANCE, &task).await;
+    let [credentials, tags, protection] = call_task_service(&own, INSTANCE, &task).await;
     assert_eq!(credentials.unwrap_err().message(), "The task has no role.");
+    tags.unwrap();
     protection.unwrap();
     for result in call_task_service(&other, INSTANCE, &task).await {
         assert_eq!(result.unwrap_err().code(), Code::PermissionDenied);

@@ -119,7 +119,7 @@ fn arns_use_long_format() {
         scope.service(&key),
         scope.task(&cluster, TaskId(1)),
         scope.instance(&cluster, InstanceId(2)),
-        scope.container(&cluster, TaskId(1), "c"),
+        scope.container(&cluster, TaskId(1), 0),
         scope.task_definition(&definition),
         scope.service_deployment(&key, deployment),
         scope.service_revision(&key, deployment),
@@ -129,11 +129,18 @@ fn arns_use_long_format() {
         arn:aws:ecs:us-east-1:000000000000:service/blue/web
         arn:aws:ecs:us-east-1:000000000000:task/blue/00000000000000000000000000000001
         arn:aws:ecs:us-east-1:000000000000:container-instance/blue/00000000000000000000000000000002
-        arn:aws:ecs:us-east-1:000000000000:container/blue/00000000000000000000000000000001/c
+        arn:aws:ecs:us-east-1:000000000000:container/blue/00000000000000000000000000000001/9e3779b9-7f4a-7c15-f39c-c0605cedc834
         arn:aws:ecs:us-east-1:000000000000:task-definition/web:3
         arn:aws:ecs:us-east-1:000000000000:service-deployment/blue/web/1000000000000000005
         arn:aws:ecs:us-east-1:000000000000:service-revision/blue/web/1000000000000000005"#]]
     .assert_eq(&arns.join("\n"));
+}
+
+#[test]
+fn container_ids_are_unique_across_tasks() {
+    let arns = (0..1000_usize).map(|n| scope().container(&cluster(), TaskId((n as u128 / 10) << 64), n % 10));
+    let ids: std::collections::BTreeSet<_> = arns.map(|arn| arn[arn.len() - 36..].to_owned()).collect();
+    assert_eq!(ids.len(), 1000);
 }
 
 #[test]

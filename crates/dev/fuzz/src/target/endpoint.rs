@@ -99,18 +99,21 @@ impl Agent {
         agent
     }
 
+    fn expand(&self, text: &str) -> String {
+        self.placeholders
+            .iter()
+            .fold(text.to_owned(), |text, (placeholder, id)| text.replace(placeholder, id))
+    }
+
     /// Sends a request after replacing the ID placeholders.
     fn request(&self, router: &Router, head: &str, body: &[u8]) -> Option<(u16, String)> {
-        let head = self
-            .placeholders
-            .iter()
-            .fold(head.to_owned(), |head, (placeholder, id)| head.replace(placeholder, id));
+        let head = self.expand(head);
         send(&self.runtime, router, &head, body)
     }
 }
 
 /// Checks that responses never reveal another task, and that the only server errors are those caused by the
-/// absent master.
+/// absent master and the failed lookups that Amazon's agent also reports with status 500.
 pub fn endpoint(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
@@ -121,9 +124,10 @@ pub fn endpoint(data: &[u8]) {
         (&agent.introspection_router, None),
     ] {
         let Some((status, response_body)) = agent.request(router, head, body.as_bytes()) else { return };
-        assert!(status < 500 || [503, 504].contains(&status), "{status} {response_body}");
+        let is_failed_lookup = status == 500 && response_body.contains("nable to get");
+        assert!(status < 500 || is_failed_lookup || [503, 504].contains(&status), "{status} {response_body}");
         // A response may echo an ID from the request.
-        let reveals = |id: String| response_body.contains(&id) && !text.contains(&id);
+        let reveals = |id: String| response_body.contains(&id) && !agent.expand(&text).contains(&id);
         let is_leaked = others.is_some_and(|other| reveals(other.to_string()));
         assert!(!is_leaked, "the response reveals another task: {response_body}");
     }

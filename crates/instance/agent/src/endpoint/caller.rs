@@ -2,13 +2,13 @@
 
 use crate::endpoint::state::{ActiveListener, view};
 use crate::engine::TaskView;
-use axum::RequestPartsExt;
-use axum::extract::{FromRequestParts, Path};
-use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use barque_runtime::ContainerId;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum time that a request waits for the agent to record the caller's start.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The container that sent a request, with the current view of its task.
 pub(super) struct Caller {
@@ -17,47 +17,35 @@ pub(super) struct Caller {
     pub(super) view: Arc<TaskView>,
 }
 
-impl FromRequestParts<Arc<ActiveListener>> for Caller {
-    type Rejection = Response;
-
-    async fn from_request_parts(parts: &mut Parts, listener: &Arc<ActiveListener>) -> Result<Self, Response> {
-        let path = parts.extract::<Option<Path<String>>>().await.map_err(IntoResponse::into_response)?;
-        Self::admit(
-            listener,
-            path.map_or_else(|| listener.default_caller(), |Path(id)| listener.resolve_path_id(&id)),
-        )
-    }
-}
-
 impl Caller {
-    fn admit(listener: &Arc<ActiveListener>, container: Option<ContainerId>) -> Result<Self, Response> {
-        let container =
-            container.ok_or_else(|| not_found("no container with this ID uses this endpoint\n"))?;
+    /// Counts a request against the container's rate limit. Returns `None` if the container is unknown.
+    ///
+    /// # Errors
+    ///
+    /// Returns a 429 response if the limit is exceeded.
+    pub(super) fn admit(
+        listener: &Arc<ActiveListener>,
+        container: Option<ContainerId>,
+    ) -> Result<Option<Self>, Response> {
+        let Some(container) = container else { return Ok(None) };
         listener.rate_limiter.admit(Some(&container), listener.endpoint.rate)?;
-        let view = view(&listener.endpoint.views, &container.task)
-            .ok_or_else(|| not_found("the task is not yet known to the agent\n"))?;
-        Ok(Self { listener: Arc::clone(listener), container, view })
+        let view = view(&listener.endpoint.views, &container.task);
+        Ok(view.map(|view| Self { listener: Arc::clone(listener), container, view }))
     }
-}
 
-/// A request that selects a container of the caller's task by runtime ID. The inner `container` is the
-/// selected one, which may be the caller itself.
-pub(super) struct ByRuntimeId(pub(super) Caller);
-
-impl FromRequestParts<Arc<ActiveListener>> for ByRuntimeId {
-    type Rejection = Response;
-
-    async fn from_request_parts(parts: &mut Parts, listener: &Arc<ActiveListener>) -> Result<Self, Response> {
-        let Path(id) = parts.extract::<Path<String>>().await.map_err(IntoResponse::into_response)?;
-        let mut caller = Caller::admit(listener, listener.default_caller())?;
-        let mut containers = caller.view.containers.iter();
-        let selected = containers.find(|container| !id.is_empty() && container.runtime_id == id);
-        caller.container.name =
-            selected.ok_or_else(|| not_found("the task has no container with this ID\n"))?.name.clone();
-        Ok(Self(caller))
+    /// Waits until the view includes the caller's start. An entry point can send a request before the runtime
+    /// has reported the container's ID and ports.
+    pub(super) async fn started(self) -> Self {
+        let views = &self.listener.endpoint.views;
+        let _ = tokio::time::timeout(START_TIMEOUT, views.wait_for_start(self.view.id, &self.container.name))
+            .await;
+        let view = views.get(self.view.id).unwrap_or(self.view);
+        Self { view, ..self }
     }
-}
 
-fn not_found(message: &'static str) -> Response {
-    (StatusCode::NOT_FOUND, message).into_response()
+    /// Returns the ID of this agent's instance for a request to a master.
+    pub(super) fn instance(&self) -> String {
+        let instance = self.listener.endpoint.session.lock().identity.instance;
+        instance.map(|id| id.to_string()).unwrap_or_default()
+    }
 }

@@ -1,15 +1,18 @@
 //! Task role credentials: static ones from the agent's configuration, or else temporary ones from a master.
 
 use super::caller::Caller;
+use super::state::ActiveListener;
 use crate::clock::wall_ms;
 use crate::naming::format_rfc3339;
 use crate::role::static_credentials;
 use axum::Json;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use barque_model::Timestamp;
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
 use barque_proto::agent::v1::{GetRoleCredentialsRequest, GetRoleCredentialsResponse};
 use serde::Serialize;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The credentials of a task role could not be fetched from a master.
@@ -34,7 +37,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Document {
+struct Document {
     role_arn: String,
     access_key_id: String,
     secret_access_key: String,
@@ -43,24 +46,28 @@ pub(super) struct Document {
 }
 
 #[derive(Serialize)]
-pub(super) struct ErrorBody {
+struct ErrorBody {
     code: &'static str,
     message: String,
     #[serde(rename = "HTTPErrorCode")]
     status: u16,
 }
 
-pub(super) async fn task_credentials(
-    caller: Caller,
-) -> Result<Json<Document>, (StatusCode, Json<ErrorBody>)> {
-    let error = |status: StatusCode, code, message| {
-        (status, Json(ErrorBody { code, message, status: status.as_u16() }))
+/// Serves the credentials of the container with the path ID `id`. `version` appears only in errors.
+pub(super) async fn get(listener: &Arc<ActiveListener>, version: u8, id: &str) -> Result<Response, Response> {
+    let error = |status: StatusCode, code, message: &str| {
+        let message = format!("CredentialsV{version}Request: {message}");
+        (status, Json(ErrorBody { code, message, status: status.as_u16() })).into_response()
     };
-    let (memory, roles) = (&caller.view.state, &caller.listener.endpoint.roles);
-    let role = memory.task.overrides.task_role(&memory.definition.spec);
+    if id.is_empty() {
+        return Err(error(StatusCode::BAD_REQUEST, "NoIdInRequest", "No Credential ID in the request"));
+    }
+    let not_found = || error(StatusCode::BAD_REQUEST, "InvalidIdInRequest", "Credentials not found");
+    let caller = Caller::admit(listener, listener.resolve_path_id(id))?.ok_or_else(not_found)?;
+    let (state, roles) = (&caller.view.state, &listener.endpoint.roles);
+    let role = state.task.overrides.task_role(&state.definition.spec);
     if role.is_empty() {
-        let message = "The task has no role.".to_owned();
-        return Err(error(StatusCode::BAD_REQUEST, "NoCredentialsAssociated", message));
+        return Err(not_found());
     }
     let given = match static_credentials(roles, role) {
         Some(configured) => GetRoleCredentialsResponse {
@@ -71,7 +78,8 @@ pub(super) async fn task_credentials(
             expires_at_ms: wall_ms() + STATIC_LIFETIME_MS,
         },
         None => temporary(&caller).await.map_err(|reason| {
-            error(StatusCode::INTERNAL_SERVER_ERROR, "CredentialsUninitialized", reason.to_string())
+            let message = format!("Credentials uninitialized for ID: {reason}");
+            error(StatusCode::SERVICE_UNAVAILABLE, "CredentialsUninitialized", &message)
         })?,
     };
     Ok(Json(Document {
@@ -80,7 +88,8 @@ pub(super) async fn task_credentials(
         secret_access_key: given.secret_access_key,
         token: given.session_token,
         expiration: format_rfc3339(Timestamp(given.expires_at_ms)),
-    }))
+    })
+    .into_response())
 }
 
 /// Returns the task's temporary credentials. Cached ones are used while they have enough time left, or if
@@ -109,11 +118,7 @@ async fn temporary(caller: &Caller) -> Result<GetRoleCredentialsResponse, FetchE
 async fn fetch(caller: &Caller) -> Result<GetRoleCredentialsResponse, FetchError> {
     let endpoint = &caller.listener.endpoint;
     let master = endpoint.master.borrow().clone().ok_or(FetchError::Disconnected)?;
-    let instance = endpoint.session.lock().identity.instance;
-    let request = GetRoleCredentialsRequest {
-        instance: instance.map(|id| id.to_string()).unwrap_or_default(),
-        task: caller.view.id.to_string(),
-    };
+    let request = GetRoleCredentialsRequest { instance: caller.instance(), task: caller.view.id.to_string() };
     let mut client = TaskServiceClient::new(master.session);
     let result = tokio::time::timeout(CALL_TIMEOUT, client.get_role_credentials(request)).await;
     let response = result.map_err(|_| FetchError::Timeout)?;

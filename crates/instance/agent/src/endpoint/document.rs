@@ -1,21 +1,31 @@
 //! Task and container documents in the format of Amazon's task metadata endpoint, versions 2 to 4.
 
 use super::caller::Caller;
-use super::state::Owner;
+use super::container::{Network, Port, Volume, ports, volumes};
 use crate::clock::{ClockState, wall_ms};
-use crate::engine::{ContainerView, TaskView, each_port, uses_dns_port};
+use crate::engine::{ContainerView, TaskView, uses_dns_port};
 use crate::naming::{docker_name, format_rfc3339, scope};
-use barque_model::container_definition::{LogDriver, MountPoint};
-use barque_model::task::NetworkBinding;
-use barque_model::task_definition::NetworkMode;
-use barque_model::volume::VolumeSource;
-use barque_model::{ContainerDefinition, ContainerReport, Scope, Tag, TaskDefinition, Timestamp};
-use barque_runtime::{ContainerId, Disk, resolv_conf};
+use barque_model::container_definition::{LogConfiguration, LogDriver};
+use barque_model::{ContainerDefinition, ContainerReport, LaunchType, Scope, TaskStatus, Timestamp};
+use barque_proto::agent::v1::GetTaskTagsResponse;
+use barque_proto::types::v1::Tag;
+use barque_runtime::{Disk, resolv_conf};
+use barque_task_engine::Phase;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::time::Duration;
+
+/// The CPU units reported for a container that reserves fewer. This is the kernel's minimum CPU share.
+const CPU_UNITS_MIN: u32 = 2;
+
+/// A version of the endpoint. Versions 2 and 3 have the same documents, and version 4 adds fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    V2,
+    V3,
+    V4,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -25,9 +35,6 @@ pub(super) struct Task {
     task_arn: String,
     family: String,
     revision: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    service_name: String,
-    group: String,
     desired_status: &'static str,
     known_status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,19 +45,30 @@ pub(super) struct Task {
     pull_stopped_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     execution_stopped_at: Option<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
     availability_zone: String,
-    launch_type: &'static str,
     containers: Vec<Container>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    task_tags: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    container_instance_tags: BTreeMap<String, String>,
+    #[serde(flatten)]
+    version_4: Option<TaskVersion4>,
+}
+
+/// The task fields that version 4 adds.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct TaskVersion4 {
+    launch_type: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service_name: Option<String>,
+    group: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     clock_drift: Option<ClockDrift>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ephemeral_storage_metrics: Option<Storage>,
     fault_injection_enabled: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    task_tags: Option<BTreeMap<String, String>>,
-    /// The tags that the agent was started with. The instance may have been tagged further since.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    container_instance_tags: Option<BTreeMap<String, String>>,
 }
 
 /// The accuracy of the host's clock.
@@ -127,18 +145,30 @@ pub(super) struct Container {
     started_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     finished_at: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    restart_count: Option<u32>,
     r#type: &'static str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    networks: Vec<Network>,
+    networks: Vec<NetworkWithInterface>,
     #[serde(skip_serializing_if = "Option::is_none")]
     health: Option<Health>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     volumes: Vec<Volume>,
+    #[serde(flatten)]
+    version_4: Option<ContainerVersion4>,
+}
+
+/// The container fields that version 4 adds.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ContainerVersion4 {
     #[serde(rename = "ContainerARN")]
     container_arn: String,
-    log_driver: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restart_count: Option<u32>,
+    /// How a `FARGATE` container's root file system is assembled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshotter: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log_driver: Option<&'static str>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     log_options: BTreeMap<String, String>,
     /// Number of lines that the log driver dropped. Amazon's agent does not report this.
@@ -151,34 +181,16 @@ pub(super) struct Container {
 struct ContainerLimits {
     #[serde(rename = "CPU")]
     cpu_units: u32,
-    #[serde(rename = "Memory")]
-    memory_mib: u32,
+    #[serde(rename = "Memory", skip_serializing_if = "Option::is_none")]
+    memory_mib: Option<u32>,
 }
 
 #[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Port {
-    container_port: u16,
-    protocol: &'static str,
-    host_port: u16,
-    host_ip: String,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Network {
-    network_mode: &'static str,
-    #[serde(rename = "IPv4Addresses")]
-    ipv4_addresses: Vec<Ipv4Addr>,
+struct NetworkWithInterface {
+    #[serde(flatten)]
+    network: Network,
     #[serde(flatten)]
     interface: Option<Interface>,
-}
-
-impl Network {
-    /// Creates a network entry without interface details.
-    pub(crate) fn plain(mode: NetworkMode, ipv4_addresses: Vec<Ipv4Addr>) -> Self {
-        Self { network_mode: mode.as_str(), ipv4_addresses, interface: None }
-    }
 }
 
 /// Details of an `awsvpc` interface.
@@ -212,46 +224,39 @@ struct Health {
     output: Option<String>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Volume {
-    /// The name of a named volume. Host path mounts have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    docker_name: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    source: Option<String>,
-    destination: String,
-}
-
 /// Builds the metadata documents for a caller's task.
 pub(super) struct DocumentBuilder<'a> {
     caller: &'a Caller,
     view: &'a TaskView,
     scope: Scope,
+    version: Version,
 }
 
 impl<'a> DocumentBuilder<'a> {
-    pub(super) fn new(caller: &'a Caller) -> Self {
+    pub(super) fn new(caller: &'a Caller, version: Version) -> Self {
         let scope = scope(&caller.listener.endpoint.session.lock().identity);
-        Self { caller, view: &caller.view, scope }
+        Self { caller, view: &caller.view, scope, version }
     }
 
     /// Builds the task document. `disk` is the task's dedicated disk, if it has one.
-    pub(super) fn task(&self, with_tags: bool, disk: Option<&Disk>) -> Task {
+    pub(super) fn task(&self, tags: Option<GetTaskTagsResponse>, disk: Option<&Disk>) -> Task {
         let (task, spec) = (&self.view.state.task, &self.view.state.definition.spec);
         let report = &self.view.report;
         let cpu_units = task.overrides.cpu_units.or(spec.cpu_units);
         let memory_mib = task.overrides.memory_mib.or(spec.memory_mib);
         let time = |at: Option<Timestamp>| at.and_then(format_rfc3339);
+        let tags = tags.unwrap_or_default();
+        // Versions 2 and 3 omit containers that have no ID yet.
+        let containers = self.view.containers.iter();
+        let containers =
+            containers.filter(|container| self.is_version_4() || !container.runtime_id.is_empty());
         Task {
-            cluster: task.cluster.to_string(),
+            cluster: self.cluster(),
             task_arn: self.scope.task(&task.cluster, task.id),
             family: task.definition.family.to_string(),
             revision: task.definition.revision.to_string(),
-            service_name: task.service.as_ref().map(|(name, _)| name.to_string()).unwrap_or_default(),
-            group: task.group.clone(),
             desired_status: self.view.desired_status.as_str(),
-            known_status: report.last_status.as_str(),
+            known_status: self.task_status(),
             limits: (cpu_units.is_some() || memory_mib.is_some()).then(|| TaskLimits {
                 cpu_cores: cpu_units.map(|units| f64::from(units) / 1024.0),
                 memory_mib,
@@ -260,65 +265,118 @@ impl<'a> DocumentBuilder<'a> {
             pull_stopped_at: time(report.pull_stopped_at),
             execution_stopped_at: time(report.execution_stopped_at),
             availability_zone: self.caller.listener.endpoint.zone.clone(),
-            launch_type: task.launch_type.as_str(),
-            containers: spec
-                .containers
-                .iter()
-                .filter_map(|container| self.container(&container.name))
-                .collect(),
-            clock_drift: ClockDrift::read(),
-            ephemeral_storage_metrics: disk.map(Storage::from),
-            fault_injection_enabled: spec.enable_fault_injection == Some(true),
-            task_tags: with_tags.then(|| by_key(&task.tags)),
-            container_instance_tags: with_tags.then(|| by_key(&self.caller.listener.endpoint.tags)),
+            containers: containers.filter_map(|container| self.container(&container.name)).collect(),
+            task_tags: by_key(tags.task_tags),
+            container_instance_tags: by_key(tags.instance_tags),
+            version_4: self.is_version_4().then(|| TaskVersion4 {
+                launch_type: task.launch_type.as_str(),
+                service_name: task.service.as_ref().map(|(name, _)| name.to_string()),
+                group: task.group.clone(),
+                clock_drift: ClockDrift::read(),
+                ephemeral_storage_metrics: disk.map(Storage::from),
+                fault_injection_enabled: spec.enable_fault_injection == Some(true),
+            }),
         }
     }
 
     pub(super) fn container(&self, name: &str) -> Option<Container> {
-        let definition = self.view.state.definition.spec.container(name)?;
+        let (task, spec) = (&self.view.state.task, &self.view.state.definition.spec);
+        let (index, definition) =
+            spec.containers.iter().enumerate().find(|(_, container)| container.name == name)?;
         let report = self.view.report.containers.iter().find(|report| report.name == name)?;
-        let progress = self.view.containers.iter().find(|container| container.name == name)?;
-        let task = &self.view.state.task;
+        let progress = self.view.containers.get(index)?;
         let overrides = task.overrides.containers.iter().find(|overrides| overrides.name == name);
+        let cpu_units = overrides.and_then(|overrides| overrides.cpu_units).unwrap_or(definition.cpu_units);
+        let memory_mib = overrides.and_then(|overrides| overrides.memory_mib).or(definition.memory_mib);
         let log = definition.log_configuration.as_ref();
-        let delivery = self.caller.listener.endpoint.log_deliveries.progress(task.id, name);
+        let endpoint = &self.caller.listener.endpoint;
+        let network = Network::of(&endpoint.views, self.view, progress);
+        let network = network.map(|network| NetworkWithInterface { network, interface: self.interface() });
         Some(Container {
             docker_id: report.runtime_id.clone(),
             name: name.to_owned(),
-            docker_name: docker_name(task.id, &task.definition, name),
+            docker_name: if self.is_fargate() {
+                name.to_owned()
+            } else {
+                docker_name(task.id, &task.definition, name)
+            },
             image: definition.image.clone(),
             image_id: report.image_digest.clone(),
-            ports: ports(report),
+            ports: ports(self.view, progress, self.is_version_4()),
             labels: self.labels(definition),
             desired_status: self.view.desired_status.as_str(),
-            known_status: report.last_status.as_str(),
+            known_status: match progress.phase {
+                Phase::Waiting => "NONE",
+                Phase::Pulled => "PULLED",
+                Phase::Created => "CREATED",
+                Phase::Restarting | Phase::Running => "RUNNING",
+                Phase::Ended => "STOPPED",
+            },
             exit_code: report.exit_code,
             limits: ContainerLimits {
-                cpu_units: overrides
-                    .and_then(|overrides| overrides.cpu_units)
-                    .unwrap_or(definition.cpu_units),
-                memory_mib: overrides
-                    .and_then(|overrides| overrides.memory_mib)
-                    .or(definition.memory_mib)
-                    .unwrap_or_default(),
+                cpu_units: cpu_units.max(CPU_UNITS_MIN),
+                memory_mib: if self.is_fargate() { memory_mib } else { memory_mib.or(Some(0)) },
             },
             created_at: progress.created_at.and_then(format_rfc3339),
             started_at: progress.started_at.and_then(format_rfc3339),
             finished_at: progress.finished_at.and_then(format_rfc3339),
-            restart_count: progress.restarts,
             r#type: "NORMAL",
-            networks: self.networks(name),
+            networks: network.into_iter().collect(),
             health: definition.health_check.is_some().then(|| self.health(report, progress)),
-            volumes: volumes(&self.view.state.definition, definition),
-            container_arn: format!("{}/{name}", self.scope.task(&task.cluster, task.id)).replacen(
-                ":task/",
-                ":container/",
-                1,
-            ),
-            log_driver: log.map_or(LogDriver::JsonFile, |log| log.driver).as_str(),
-            log_options: log.map(|log| log.options.clone()).unwrap_or_default(),
-            dropped_log_lines: delivery.map(|progress| progress.dropped_lines),
+            volumes: volumes(&self.view.state.definition, name),
+            version_4: self.is_version_4().then(|| ContainerVersion4 {
+                container_arn: self.scope.container(&task.cluster, task.id, index),
+                restart_count: progress.restarts,
+                snapshotter: self.is_fargate().then_some("overlayfs"),
+                log_driver: log.map(|log| log.driver.as_str()),
+                log_options: log.map(|log| self.log_options(log, name)).unwrap_or_default(),
+                dropped_log_lines: endpoint
+                    .log_deliveries
+                    .progress(task.id, name)
+                    .map(|log| log.dropped_lines),
+            }),
         })
+    }
+
+    fn is_version_4(&self) -> bool {
+        self.version == Version::V4
+    }
+
+    fn is_fargate(&self) -> bool {
+        self.view.state.task.launch_type == LaunchType::Fargate
+    }
+
+    /// Returns the cluster's ARN for a `FARGATE` task, and otherwise its name.
+    fn cluster(&self) -> String {
+        if self.is_fargate() { self.scope.cluster(&self.view.cluster) } else { self.view.cluster.to_string() }
+    }
+
+    /// Returns the task's status in the terms of Amazon's agent, which has fewer states than the ECS API.
+    fn task_status(&self) -> &'static str {
+        match self.view.last_status {
+            TaskStatus::Provisioning | TaskStatus::Pending => {
+                let is_created =
+                    self.view.containers.iter().all(|container| container.phase >= Phase::Created);
+                if is_created { "CREATED" } else { "NONE" }
+            }
+            TaskStatus::Activating
+            | TaskStatus::Running
+            | TaskStatus::Deactivating
+            | TaskStatus::Stopping => "RUNNING",
+            TaskStatus::Deprovisioning | TaskStatus::Stopped => "STOPPED",
+        }
+    }
+
+    /// Returns the options as the log driver receives them. ECS replaces the `awslogs` stream prefix with the
+    /// stream's name, which OpenTelemetry's resource detectors read.
+    fn log_options(&self, log: &LogConfiguration, container: &str) -> BTreeMap<String, String> {
+        let mut options = log.options.clone();
+        if log.driver == LogDriver::Awslogs
+            && let Some(prefix) = options.remove("awslogs-stream-prefix")
+        {
+            options.insert("awslogs-stream".to_owned(), format!("{prefix}/{container}/{}", self.view.id));
+        }
+        options
     }
 
     fn health(&self, report: &ContainerReport, progress: &ContainerView) -> Health {
@@ -336,7 +394,7 @@ impl<'a> DocumentBuilder<'a> {
         let task = &self.view.state.task;
         let mut labels = definition.docker_labels.clone();
         let standard = [
-            ("cluster", task.cluster.to_string()),
+            ("cluster", self.cluster()),
             ("container-name", definition.name.clone()),
             ("task-arn", self.scope.task(&task.cluster, task.id)),
             ("task-definition-family", task.definition.family.to_string()),
@@ -346,62 +404,28 @@ impl<'a> DocumentBuilder<'a> {
         labels
     }
 
-    /// Returns a container's networks. The result is empty for a sibling container without a listener, which
-    /// has exited or never started.
-    fn networks(&self, name: &str) -> Vec<Network> {
-        let caller_listener = &self.caller.listener;
-        let listener = match &caller_listener.owner {
-            Owner::Container(caller_id) if caller_id.name != name => {
-                let other = ContainerId { task: caller_id.task.clone(), name: name.to_owned() };
-                caller_listener.endpoint.listeners.find(&other)
-            }
-            Owner::Container(_) | Owner::TaskOf(_) | Owner::Host => Some(Arc::clone(caller_listener)),
+    /// Returns the details of an `awsvpc` task's interface, which only version 4 reports.
+    fn interface(&self) -> Option<Interface> {
+        let interface = self.view.state.task.interface.filter(|_| self.is_version_4())?;
+        let resolv = resolv_conf::for_containers();
+        let resolv = if uses_dns_port(&self.view.state.definition) {
+            resolv
+        } else {
+            resolv_conf::prepend_agent(&resolv)
         };
-        let Some(listener) = listener else { return Vec::new() };
-        let definition = &self.view.state.definition;
-        let network_mode = definition.spec.network_mode.as_str();
-        let interface = self.view.state.task.interface.map(|interface| {
-            let resolv = resolv_conf::for_containers();
-            let resolv = if uses_dns_port(definition) { resolv } else { resolv_conf::prepend_agent(&resolv) };
-            let domains = resolv_conf::search_domains(&resolv).into_iter().map(str::to_owned);
-            Interface {
-                attachment_index: 0,
-                mac_address: interface.mac_string(),
-                subnet: interface.network.to_string(),
-                domain_name_servers: resolv_conf::servers(&resolv),
-                domain_name_search_list: domains.collect(),
-                private_dns_name: interface.private_dns_name(&self.scope.region),
-                gateway: format!("{}/{}", interface.network.gateway(), interface.network.prefix()),
-            }
-        });
-        vec![Network { network_mode, ipv4_addresses: listener.addresses.clone(), interface }]
+        let domains = resolv_conf::search_domains(&resolv).into_iter().map(str::to_owned);
+        Some(Interface {
+            attachment_index: 0,
+            mac_address: interface.mac_string(),
+            subnet: interface.network.to_string(),
+            domain_name_servers: resolv_conf::servers(&resolv),
+            domain_name_search_list: domains.collect(),
+            private_dns_name: interface.private_dns_name(&self.scope.region),
+            gateway: format!("{}/{}", interface.network.gateway(), interface.network.prefix()),
+        })
     }
 }
 
-fn by_key(tags: &[Tag]) -> BTreeMap<String, String> {
-    tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect()
-}
-
-/// Returns the volumes mounted in a container.
-pub(crate) fn volumes(task: &TaskDefinition, container: &ContainerDefinition) -> Vec<Volume> {
-    let mounted = |mount: &MountPoint| {
-        let volume = task.spec.volumes.iter().find(|volume| volume.name == mount.source_volume)?;
-        let source = if let VolumeSource::Host(path) = &volume.source { Some(path.clone()) } else { None };
-        Some(Volume {
-            docker_name: source.is_none().then(|| volume.name.clone()),
-            source,
-            destination: mount.container_path.clone(),
-        })
-    };
-    container.mount_points.iter().filter_map(mounted).collect()
-}
-
-fn ports(report: &ContainerReport) -> Vec<Port> {
-    let port = |binding: NetworkBinding| Port {
-        container_port: binding.container_port,
-        protocol: binding.protocol.as_str(),
-        host_port: binding.host_port,
-        host_ip: binding.bind_ip,
-    };
-    report.network_bindings.iter().flat_map(each_port).map(port).collect()
+fn by_key(tags: Vec<Tag>) -> BTreeMap<String, String> {
+    tags.into_iter().map(|tag| (tag.key, tag.value)).collect()
 }

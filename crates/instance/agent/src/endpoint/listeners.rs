@@ -13,7 +13,7 @@ use barque_runtime::{ContainerId, MetadataListener, RuntimeEvent};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -42,8 +42,7 @@ pub(crate) async fn serve(
     let mut servers = JoinSet::new();
     // The rest of `host_listener`, with its firewall monitor, lives until this function returns.
     if let Some(host_listener) = &mut host_listener {
-        let addresses = endpoint.address.into_iter().collect();
-        let open = open(&endpoint, Owner::Host, std::mem::take(&mut host_listener.listeners), addresses);
+        let open = open(&endpoint, Owner::Host, std::mem::take(&mut host_listener.listeners));
         servers.spawn(open.map_err(|error| {
             AgentError::Internal(format!("failed to serve the host metadata listener: {error}"))
         })?);
@@ -107,12 +106,15 @@ fn open_with_dns(
     listener: MetadataListener,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
     let dns = listener.dns.map(|sockets| names::open(&endpoint.names, sockets)).transpose()?;
+    if let Ok(task) = listener.container.task.0.parse() {
+        endpoint.views.put_addresses(task, &listener.container.name, listener.addresses);
+    }
     let owner = if listener.is_shared {
         Owner::TaskOf(listener.container)
     } else {
         Owner::Container(listener.container)
     };
-    let open = open(endpoint, owner, listener.listeners, listener.addresses)?;
+    let open = open(endpoint, owner, listener.listeners)?;
     Ok(async move {
         // The DNS server ends only on a socket error, which affects only this container.
         let dns = async {
@@ -124,29 +126,20 @@ fn open_with_dns(
     })
 }
 
-/// Registers a listener so that other containers of the task can find its addresses, and returns its router.
-pub(super) fn register_router(endpoint: &Arc<Endpoint>, owner: Owner, addresses: Vec<Ipv4Addr>) -> Router {
-    let (rates, earlier) = Default::default();
-    let listener = Arc::new(ActiveListener {
-        endpoint: Arc::clone(endpoint),
-        owner,
-        addresses,
-        rate_limiter: rates,
-        previous_samples: earlier,
-    });
-    endpoint.listeners.register(&listener);
-    router(listener)
+/// Returns the router for a new listener.
+pub(super) fn listener_router(endpoint: &Arc<Endpoint>, owner: Owner) -> Router {
+    let (rate_limiter, previous_samples) = Default::default();
+    router(Arc::new(ActiveListener { endpoint: Arc::clone(endpoint), owner, rate_limiter, previous_samples }))
 }
 
 fn open(
     endpoint: &Arc<Endpoint>,
     owner: Owner,
     listeners: Vec<TcpListener>,
-    addresses: Vec<Ipv4Addr>,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
     let listeners = listeners.into_iter().map(tokio::net::TcpListener::from_std);
     let listeners = listeners.collect::<io::Result<Vec<_>>>()?;
-    let router = register_router(endpoint, owner, addresses);
+    let router = listener_router(endpoint, owner);
     Ok(async move {
         join_all(listeners.into_iter().map(|listener| axum::serve(listener, router.clone()).into_future()))
             .await;

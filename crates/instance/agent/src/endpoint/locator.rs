@@ -99,7 +99,8 @@ impl EndpointLocator {
         let Some(address) = address else { return };
         let (url, id) = (address.url(), self.secret.id_of(&container_id(state.task.id, container)));
         let execution = match state.task.launch_type {
-            LaunchType::Ec2 | LaunchType::External => "AWS_ECS_EC2",
+            LaunchType::Ec2 => "AWS_ECS_EC2",
+            LaunchType::External => "AWS_ECS_EXTERNAL",
             LaunchType::Fargate => "AWS_ECS_FARGATE",
         };
         let mut set = |name: &str, value: String| drop(environment.insert(name.to_owned(), value));

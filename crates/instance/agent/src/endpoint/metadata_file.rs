@@ -4,7 +4,7 @@
 //! The file is in a directory that the container mounts read-only, and is replaced atomically. It first
 //! contains what is known before the start (INITIAL) and later everything (READY).
 
-use super::document::Network;
+use super::container::Network;
 use crate::checkpoint::TaskState;
 use crate::engine::each_port;
 use crate::naming::{docker_name, scope};
@@ -34,7 +34,7 @@ pub(crate) struct MetadataFiles {
     pub(crate) session: Arc<Mutex<SessionView>>,
     pub(crate) zone: String,
     /// The address at which other hosts reach this one.
-    pub(crate) address: Option<Ipv4Addr>,
+    pub(crate) address: Ipv4Addr,
 }
 
 #[derive(Serialize)]
@@ -51,9 +51,10 @@ struct Document<'a> {
     #[serde(flatten)]
     running: Option<Running<'a>>,
     metadata_file_status: &'static str,
+    #[serde(skip_serializing_if = "str::is_empty")]
     availability_zone: &'a str,
-    #[serde(rename = "HostPrivateIPv4Address", skip_serializing_if = "Option::is_none")]
-    host_address: Option<Ipv4Addr>,
+    #[serde(rename = "HostPrivateIPv4Address")]
+    host_address: Ipv4Addr,
 }
 
 /// The fields that are known only after the container has started.
@@ -66,6 +67,7 @@ struct Running<'a> {
     #[serde(rename = "ImageID")]
     image_id: &'a str,
     image_name: &'a str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     port_mappings: Vec<PortMapping>,
     networks: Vec<Network>,
 }
@@ -116,8 +118,8 @@ impl MetadataFiles {
         }
         let (spec, definition) = (&state.definition.spec, &state.definition.id);
         let addresses = match spec.network_mode {
-            NetworkMode::Host => self.address.into_iter().collect(),
-            NetworkMode::Bridge | NetworkMode::None | NetworkMode::Awsvpc => addresses_of(pid).await,
+            NetworkMode::Host | NetworkMode::None => Vec::new(),
+            NetworkMode::Bridge | NetworkMode::Awsvpc => addresses_of(pid).await,
         };
         let running = Running {
             container_id: &started.runtime_id,
@@ -125,7 +127,7 @@ impl MetadataFiles {
             image_id: &started.image_digest,
             image_name: spec.container(container).map_or("", |container| &container.image),
             port_mappings: started.bindings.iter().flat_map(each_port).map(PortMapping::from).collect(),
-            networks: vec![Network::plain(spec.network_mode, addresses)],
+            networks: vec![Network::new(spec.network_mode, &addresses)],
         };
         self.write(state, container, Some(running)).await
     }

@@ -1,9 +1,9 @@
 //! The agent's HTTP routers without any listeners, for calling them in process.
 
-use super::listeners::register_router;
+use super::listeners::listener_router;
 use super::locator::EndpointLocator;
 use super::path_id::PathSecret;
-use super::state::{ActiveListeners, CredentialCache, Endpoint, Owner};
+use super::state::{CredentialCache, Endpoint, Owner};
 use crate::checkpoint::{StateLocation, TaskState};
 use crate::config::{AgentConfig, RequestRate};
 use crate::engine::{TaskView, Views, container_id};
@@ -54,14 +54,12 @@ impl OfflineRouters {
             session,
             zone: config.zone,
             tags: Vec::new(),
-            address: None,
             roles: BTreeMap::from([("*".to_owned(), credentials)]),
             credential_cache: CredentialCache::default(),
             rate: UNLIMITED,
             names: Arc::default(),
             log_deliveries: Arc::new(crate::log_delivery::LogDeliveries::new(BTreeMap::new())),
             locator: Arc::new(EndpointLocator::well_known(PathSecret::generate())),
-            listeners: ActiveListeners::default(),
             master: watch::channel(None).1,
         };
         Self { endpoint: Arc::new(endpoint), introspection_router: introspection::router(pages) }
@@ -75,12 +73,12 @@ impl OfflineRouters {
 
     /// Returns the router for a container's own metadata listener.
     pub fn container_router(&self, task: TaskId, container: &str) -> Router {
-        register_router(&self.endpoint, Owner::Container(container_id(task, container)), Vec::new())
+        listener_router(&self.endpoint, Owner::Container(container_id(task, container)))
     }
 
     /// Returns the router for the metadata listener on the host network.
     pub fn host_router(&self) -> Router {
-        register_router(&self.endpoint, Owner::Host, Vec::new())
+        listener_router(&self.endpoint, Owner::Host)
     }
 
     /// Returns the introspection router.

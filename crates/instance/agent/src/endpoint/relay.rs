@@ -8,12 +8,11 @@
 use super::state::ActiveListener;
 use crate::session_view::MasterConnector;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::uri::PathAndQuery;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use barque_identity::authorization::AWS_PATH;
-use std::sync::Arc;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
@@ -38,9 +37,9 @@ pub(crate) fn connect_for_calls(master: &MasterConnector) -> Channel {
 }
 
 /// Forwards a signed request that matches no other route.
-pub(super) async fn call(State(listener): State<Arc<ActiveListener>>, request: Request) -> Response {
+pub(super) async fn call(listener: &ActiveListener, request: Request) -> Response {
     if !request.headers().contains_key(header::AUTHORIZATION) {
-        return (StatusCode::NOT_FOUND, "not found\n").into_response();
+        return (StatusCode::NOT_FOUND, "404 page not found\n").into_response();
     }
     if let Err(rejection) = listener.rate_limiter.admit(None, listener.endpoint.rate) {
         return rejection;

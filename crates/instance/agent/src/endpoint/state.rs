@@ -15,8 +15,7 @@ use barque_proto::agent::v1::GetRoleCredentialsResponse;
 use barque_runtime::{ContainerId, ContainerStats, Runtime, TaskKey};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -26,7 +25,16 @@ pub(crate) struct CredentialCache(pub(super) Mutex<BTreeMap<TaskId, GetRoleCrede
 
 /// The previous sample of each container. Clients compute rates from it and the current sample.
 #[derive(Default)]
-pub(super) struct PreviousSamples(pub(super) Mutex<BTreeMap<ContainerId, (String, ContainerStats)>>);
+pub(super) struct PreviousSamples(pub(super) Mutex<BTreeMap<ContainerId, Sample>>);
+
+/// A container's resource usage at one point in time.
+#[derive(Clone)]
+pub(super) struct Sample {
+    pub(super) at: jiff::Timestamp,
+    /// The same point on the monotonic clock.
+    pub(super) taken: Instant,
+    pub(super) stats: ContainerStats,
+}
 
 /// The containers that can reach a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,8 +51,6 @@ pub(super) enum Owner {
 pub(super) struct ActiveListener {
     pub(super) endpoint: Arc<Endpoint>,
     pub(super) owner: Owner,
-    /// The non-loopback addresses of the listener's network namespace.
-    pub(super) addresses: Vec<Ipv4Addr>,
     pub(super) rate_limiter: RateLimiter,
     pub(super) previous_samples: PreviousSamples,
 }
@@ -96,10 +102,12 @@ impl RateLimiter {
         if self.try_acquire(caller, rate, Instant::now()) {
             return Ok(());
         }
-        let RequestRate { steady, burst } = rate;
-        let message =
-            format!("too many requests: the limit is {steady} per second with a burst of {burst}\n");
-        Err((StatusCode::TOO_MANY_REQUESTS, message).into_response())
+        let headers = [
+            ("x-rate-limit-limit", format!("{}.00", rate.steady)),
+            ("x-rate-limit-duration", "1".to_owned()),
+        ];
+        Err((StatusCode::TOO_MANY_REQUESTS, headers, "You have reached maximum request limit.")
+            .into_response())
     }
 
     pub(super) fn try_acquire(&self, caller: Option<&ContainerId>, rate: RequestRate, now: Instant) -> bool {
@@ -120,34 +128,14 @@ pub(super) fn view(views: &Views, task: &TaskKey) -> Option<Arc<TaskView>> {
     views.get(task.0.parse().ok()?)
 }
 
-/// The listeners of individual containers, used to report their addresses to other containers of the task.
-#[derive(Default)]
-pub(crate) struct ActiveListeners(pub(super) Mutex<BTreeMap<ContainerId, Weak<ActiveListener>>>);
-
-impl ActiveListeners {
-    /// Returns a container's listener while it is being served.
-    pub(super) fn find(&self, container: &ContainerId) -> Option<Arc<ActiveListener>> {
-        self.0.lock().get(container)?.upgrade()
-    }
-
-    pub(super) fn register(&self, listener: &Arc<ActiveListener>) {
-        let Owner::Container(container) = &listener.owner else { return };
-        let mut active = self.0.lock();
-        active.retain(|_, listener| listener.strong_count() > 0);
-        active.insert(container.clone(), Arc::downgrade(listener));
-    }
-}
-
 /// State shared by all metadata listeners.
 pub(crate) struct Endpoint {
     pub(crate) runtime: Arc<dyn Runtime>,
     pub(crate) views: Views,
     pub(crate) session: Arc<Mutex<SessionView>>,
     pub(crate) zone: String,
-    /// Default tags for an instance that has none.
+    /// The instance's tags in the agent's configuration.
     pub(crate) tags: Vec<Tag>,
-    /// The address at which other hosts reach this one.
-    pub(crate) address: Option<Ipv4Addr>,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
     pub(crate) credential_cache: CredentialCache,
@@ -156,7 +144,6 @@ pub(crate) struct Endpoint {
     pub(crate) names: Arc<Names>,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     pub(crate) locator: Arc<EndpointLocator>,
-    pub(crate) listeners: ActiveListeners,
     /// Connections to the master that holds the session.
     pub(crate) master: watch::Receiver<Option<Connections>>,
 }

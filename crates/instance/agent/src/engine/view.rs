@@ -8,15 +8,21 @@ use barque_task_engine::{Phase, TaskRun};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// Values by task and container name.
+type ByContainer<T> = Arc<Mutex<BTreeMap<(TaskId, String), T>>>;
 
 /// Snapshots of all tasks on an agent. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Views {
     tasks: Arc<Mutex<BTreeMap<TaskId, Arc<TaskView>>>>,
     /// The latest health check result of each container.
-    checks: Arc<Mutex<BTreeMap<(TaskId, String), HealthCheck>>>,
+    checks: ByContainer<HealthCheck>,
+    /// The addresses in the network namespace of each container that has its own.
+    addresses: ByContainer<Vec<Ipv4Addr>>,
     /// Signals that a task snapshot has changed.
     changes: watch::Sender<()>,
 }
@@ -54,6 +60,7 @@ pub(crate) struct ContainerView {
     pub(crate) image_digest: String,
     pub(crate) runtime_id: String,
     pub(crate) essential: bool,
+    pub(crate) phase: Phase,
     pub(crate) is_running: bool,
     pub(crate) has_ended: bool,
     pub(crate) health_since: Option<Timestamp>,
@@ -91,6 +98,7 @@ impl TaskView {
                     image_digest: progress.image_digest.clone(),
                     runtime_id: progress.runtime_id.clone(),
                     essential: definition.essential,
+                    phase: progress.phase,
                     is_running: progress.phase == Phase::Running,
                     has_ended: progress.phase == Phase::Ended,
                     health_since: progress.health_since,
@@ -123,9 +131,18 @@ impl Views {
         self.checks.lock().get(&(id, container.to_owned())).cloned()
     }
 
+    pub(crate) fn put_addresses(&self, id: TaskId, container: &str, addresses: Vec<Ipv4Addr>) {
+        self.addresses.lock().insert((id, container.to_owned()), addresses);
+    }
+
+    pub(crate) fn addresses(&self, id: TaskId, container: &str) -> Vec<Ipv4Addr> {
+        self.addresses.lock().get(&(id, container.to_owned())).cloned().unwrap_or_default()
+    }
+
     pub(crate) fn remove(&self, id: TaskId) {
         self.tasks.lock().remove(&id);
         self.checks.lock().retain(|(task, _), _| *task != id);
+        self.addresses.lock().retain(|(task, _), _| *task != id);
         self.changes.send_replace(());
     }
 
@@ -171,16 +188,19 @@ impl Views {
         tasks.get(&id)?.containers.iter().find(|container| container.name == name).map(project)
     }
 
+    /// Waits until the start of a container has been recorded.
+    pub(crate) async fn wait_for_start(&self, id: TaskId, container: &str) {
+        self.wait_while(id, container, |container| container.phase <= Phase::Created).await;
+    }
+
     /// Waits until a container is no longer running.
     pub(crate) async fn wait_for_exit(&self, id: TaskId, container: &str) {
+        self.wait_while(id, container, |container| container.is_running).await;
+    }
+
+    async fn wait_while(&self, id: TaskId, container: &str, condition: fn(&ContainerView) -> bool) {
         let mut changes = self.changes.subscribe();
-        loop {
-            let is_running = self.tasks.lock().get(&id).is_some_and(|task| {
-                task.containers.iter().any(|known| known.name == container && known.is_running)
-            });
-            if !is_running || changes.changed().await.is_err() {
-                return;
-            }
+        while self.with_container(id, container, condition) == Some(true) && changes.changed().await.is_ok() {
         }
     }
 

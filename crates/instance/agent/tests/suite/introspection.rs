@@ -54,7 +54,7 @@ async fn metadata_and_tasks_match_ecs_format() {
         (&json!("RUNNING"), &json!("web"), &json!("3"))
     );
     let container = &task["Containers"][0];
-    assert_eq!(container["Networks"], json!([{ "NetworkMode": "bridge", "IPv4Addresses": [] }]));
+    assert_eq!(container["Networks"], json!([{ "NetworkMode": "bridge", "IPv4Addresses": [""] }]));
     assert!(container["CreatedAt"].is_string(), "{container}");
     let (arn, docker_id) = (
         task["Arn"].as_str().expect("task ARN is a string"),

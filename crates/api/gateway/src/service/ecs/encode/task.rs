@@ -16,7 +16,6 @@ use barque_operations::task::TaskView;
 use super::container_definition::{environment, environment_file, non_empty_list, requirement};
 use super::network;
 use super::scalar::{count, tags, text, texts, time, version};
-use crate::request_id::uuid;
 use crate::service::ecs::shapes;
 
 /// Encodes tasks for `DescribeTasks` and similar responses, adding details from their definitions and
@@ -156,7 +155,7 @@ fn set_times(shape: &mut shapes::Task, task: &Task) {
 
 /// Returns the ARN of the container at `index` in a task.
 pub(in crate::service::ecs) fn container_arn(scope: &Scope, task: &Task, index: usize) -> String {
-    scope.container(&task.cluster, task.id, &uuid(container_number(task.id.0, index)))
+    scope.container(&task.cluster, task.id, index)
 }
 
 /// Encodes the `ExecuteCommandAgent` managed agent. Barque's own agent fills this role, so its status follows
@@ -173,13 +172,6 @@ fn exec_agent(task: &Task, container: &ContainerState) -> shapes::ManagedAgent {
         last_started_at: task.times.started_at.map(time),
         reason: None,
     }
-}
-
-/// Derives a stable ID for a container's ARN, because containers have no ID of their own. The odd multiplier
-/// keeps the IDs within a task distinct.
-fn container_number(task: u128, index: usize) -> u128 {
-    let ordinal = index as u128 + 1;
-    task ^ ordinal.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
 }
 
 fn architecture(value: &str) -> shapes::Attribute {

@@ -135,10 +135,3 @@ fn task_has_every_documented_member() {
         version: 4
     "#]].assert_eq(&lines(&encoded));
 }
-
-#[test]
-fn container_ids_are_unique_across_tasks() {
-    let numbers: std::collections::BTreeSet<u128> =
-        (0..100).flat_map(|task| (0..10).map(move |index| container_number(task << 64, index))).collect();
-    assert_eq!(numbers.len(), 1000);
-}
