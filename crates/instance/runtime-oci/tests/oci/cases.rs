@@ -218,7 +218,7 @@ async fn applies_user_directory_hostname_and_environment() {
     spec.environment = BTreeMap::from([("OWN".into(), "a=b c".into()), ("FROM".into(), "task".into())]);
     world.start_spec(&spec).await;
     let lines = world.text(&spec.id).await;
-    let groups = if is_rootless() { "" } else { "29," };
+    let groups = if is_rootless() { "" } else { "29,1001," };
     let identity = format!("uid=1000 gid=1001 groups={groups} cwd=/made/up host=guesthost pid=1");
     assert_eq!(lines[0], identity);
 
@@ -227,7 +227,8 @@ async fn applies_user_directory_hostname_and_environment() {
     }
     let id = world.start(&["show"]).await;
     let lines = world.text(&id).await;
-    assert!(lines[0].starts_with("uid=0 gid=0 groups= cwd=/ host="), "{}", lines[0]);
+    let groups = if is_rootless() { "" } else { "0," };
+    assert!(lines[0].starts_with(&format!("uid=0 gid=0 groups={groups} cwd=/ host=")), "{}", lines[0]);
     assert!(lines.iter().any(|line| line == "env FROM=image"));
     assert!(lines.iter().any(|line| line.starts_with("env PATH=/usr/local/sbin")));
 }
