@@ -3,7 +3,8 @@
 
 It needs Docker Engine, iproute2, nginx, wrk, iperf3 and curl, and builds its image from the host's binaries. The client
 is in a network namespace that the script creates. The runtimes alternate in short rounds, and the result is the median
-of the rounds' ratios, so that other load on the host affects both alike.
+of the rounds' ratios, so that other load on the host affects both alike. The ratio of work per CPU second of the client
+and the server, which includes the kernel's packet processing, depends much less on that load.
 """
 
 import argparse
@@ -11,6 +12,7 @@ import contextlib
 import json
 import os
 import re
+import resource
 import shutil
 import signal
 import statistics
@@ -27,6 +29,7 @@ IN_CLIENT = ["ip", "netns", "exec", NAME]
 # The host ports of nginx and iperf3.
 PORTS = {"oci": (18180, 18181), "docker": (18190, 18191)}
 TARGET_RATIO = 0.95
+ROOT_CPU_CGROUP = Path("/sys/fs/cgroup/cpu/tasks")
 NGINX_CONF = """user root; daemon off; pid /tmp/nginx.pid; error_log stderr; events { worker_connections 1024; }
 http {
     access_log off; keepalive_requests 1000000;
@@ -64,6 +67,7 @@ def build_image(directory, cleanup):
             shutil.copy(library, root / library[1:])
     (root / "etc/passwd").write_text("root:x:0:0::/:/bin/sh\n")
     (root / "etc/group").write_text("root:x:0:\n")
+    (root / NAME).touch()
     (root / "etc/nginx.conf").write_text(NGINX_CONF)
     run("tar", "-C", root, "-cf", directory / "root.tar", ".")
     command = json.dumps(["/bin/sh", "-c", "iperf3 -s >/dev/null & exec nginx -c /etc/nginx.conf"])
@@ -90,7 +94,9 @@ def start_servers(options, directory, cleanup):
         return ["-p", f"{address}{nginx}:80", "-p", f"{address}{iperf3}:5201"]
 
     both_families = publish("docker", "0.0.0.0:") + publish("docker", "[::]:")
-    run("docker", "run", "-d", "--name", NAME, "--memory", "128m", *both_families, f"{NAME}:1")
+    # These are the limits of a task that reserves no CPU.
+    limits = ["--memory", "128m", "--cpu-shares", "2"]
+    run("docker", "run", "-d", "--name", NAME, *limits, *both_families, f"{NAME}:1")
     cleanup.callback(run, "docker", "rm", "-f", NAME)
     barque = options.barque
     flags = f"--masters 1 --agents 1 --runtime oci --ports-from {options.ports_from}".split()
@@ -99,7 +105,7 @@ def start_servers(options, directory, cleanup):
     cleanup.callback(dev.send_signal, signal.SIGINT)
     os.environ["BARQUE_ENDPOINT"] = f"http://127.0.0.1:{options.ports_from}"
     retry(barque, "image", "load", directory / "image.tar")
-    started = run(barque, "run", "--image", f"{NAME}:1", *publish("oci"), "--wait")
+    started = run(barque, "run", "--image", f"{NAME}:1", *publish("oci"), "--wait", "-o", "json")
     task = re.search(r"\b[0-9a-f]{32}\b", started).group()
     return {"oci": [barque, "exec", task, "--"], "docker": ["docker", "exec", NAME]}
 
@@ -129,7 +135,8 @@ def compare_client_addresses(in_container):
 def throughput(prefix, host, *flags):
     def measure(runtime):
         report = retry(*prefix, "iperf3", "-c", host, "-p", PORTS[runtime][1], "-t", 1, "-J", *flags)
-        return json.loads(report)["end"]["sum_received"]["bits_per_second"] / 1e6
+        received = json.loads(report)["end"]["sum_received"]
+        return received["bits_per_second"] / 1e6, received["bytes"]
 
     return measure
 
@@ -137,9 +144,33 @@ def throughput(prefix, host, *flags):
 def request_rate(prefix, host, *flags):
     def measure(runtime):
         report = run(*prefix, "wrk", "-t1", "-c32", "-d1s", *flags, f"http://{host}:{PORTS[runtime][0]}")
-        return float(re.search(r"Requests/sec:\s+(\S+)", report).group(1))
+        return float(re.search(r"Requests/sec:\s+(\S+)", report)[1]), int(re.search(r"(\d+) requests in", report)[1])
 
     return measure
+
+
+def server_processes():
+    """Returns the /proc directories of both containers' processes and of Docker's proxies for them."""
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            words = (process / "cmdline").read_text(errors="replace").split("\0")
+            is_proxy = words[0].endswith("docker-proxy") and any(str(port) in words for port in PORTS["docker"])
+            if is_proxy or (process / "root" / NAME).exists():
+                found.append(process)
+    return found
+
+
+def cpu_seconds(servers):
+    """Returns the CPU time of the servers and of all clients that have exited."""
+    clients = resource.getrusage(resource.RUSAGE_CHILDREN)
+    threads = [thread for server in servers for thread in server.glob("task/*/schedstat")]
+    return clients.ru_utime + clients.ru_stime + sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
+
+
+def ratios(results):
+    low, median, high = statistics.quantiles([a / b for a, b in zip(results["oci"], results["docker"])])
+    return f"{median:.2f} ({low:.2f} to {high:.2f})"
 
 
 def compare_speed(rounds):
@@ -150,16 +181,26 @@ def compare_speed(rounds):
         ("127.0.0.1, download, Mbit/s", throughput([], "127.0.0.1", "-R")),
         ("127.0.0.1, keep-alive, requests/s", request_rate([], "127.0.0.1")),
     ]
-    print(f"\n{f'median of {rounds} rounds':<44}{'oci':>8}{'docker':>8}{'ratio':>7}  quartiles")
+    servers = server_processes()
+    # Where the scheduler places a client and a server changes the result more than the runtime does.
+    cpu = {max(os.sched_getaffinity(0))}
+    for thread in [0, *(int(task.name) for server in servers for task in server.glob("task/*"))]:
+        os.sched_setaffinity(thread, cpu)
+        # With cgroup v1, one CPU cgroup for all keeps the weights of other containers out of the result.
+        if ROOT_CPU_CGROUP.exists():
+            ROOT_CPU_CGROUP.write_text(str(thread))
+    print(f"\nMedians of {rounds} rounds on one CPU, with quartiles. The target ratio is {TARGET_RATIO}.")
+    print(f"{'':<44}{'oci':>8}{'docker':>8}  {'ratio':<21}ratio per CPU second")
     for name, measure in measures:
-        results = {runtime: [] for runtime in PORTS}
+        rates, efficiencies = ({runtime: [] for runtime in PORTS} for _ in range(2))
         for number in range(rounds):
             for runtime in sorted(PORTS, reverse=number % 2 == 1):
-                results[runtime].append(measure(runtime))
-        low, ratio, high = statistics.quantiles([a / b for a, b in zip(results["oci"], results["docker"])])
-        oci, docker = (statistics.median(results[runtime]) for runtime in PORTS)
-        note = "" if ratio >= TARGET_RATIO else f"  below the target of {TARGET_RATIO}"
-        print(f"{name:<44}{oci:>8.0f}{docker:>8.0f}{ratio:>7.2f}  {low:.2f} to {high:.2f}{note}", flush=True)
+                before = cpu_seconds(servers)
+                rate, work = measure(runtime)
+                rates[runtime].append(rate)
+                efficiencies[runtime].append(work / (cpu_seconds(servers) - before))
+        oci, docker = (statistics.median(rates[runtime]) for runtime in PORTS)
+        print(f"{name:<44}{oci:>8.0f}{docker:>8.0f}  {ratios(rates)}  {ratios(efficiencies)}", flush=True)
 
 
 def main():

@@ -226,6 +226,12 @@ async fn loopback_services_stay_private(client: Netns) {
     let server = Server::start(&mut world, 0, 1).await;
     assert_eq!(server.observed_peer("127.0.0.1"), GATEWAY);
     let service = UdpSocket::bind("0.0.0.0:7000").unwrap();
+    service.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let receive = || {
+        let mut bytes = [0; 8];
+        let length = service.recv(&mut bytes).unwrap();
+        String::from_utf8_lossy(&bytes[..length]).into_owned()
+    };
     let container = Netns::of_process(server.pid);
     let attackers = [(&client, HOST, "wire"), (&container, GATEWAY, "eth0")];
     let sockets = attackers.map(|(netns, gateway, interface)| {
@@ -234,14 +240,18 @@ async fn loopback_services_stay_private(client: Netns) {
             (UdpSocket::bind("0.0.0.0:0").unwrap(), gateway)
         })
     });
-    for change in ["true", "nft flush ruleset"] {
+    // The last change shows that the attack would succeed with `route_localnet`.
+    let exposure = "echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet";
+    for (change, first) in [("true", "public"), ("nft flush ruleset", "public"), (exposure, "private")] {
         shell(change);
         for (socket, gateway) in &sockets {
             socket.send_to(b"private", "127.0.0.1:7000").unwrap();
             socket.send_to(b"public", (*gateway, 7000)).unwrap();
-            let mut received = [0; 8];
-            let length = service.recv(&mut received).unwrap();
-            assert_eq!(&received[..length], b"public", "through {gateway} after `{change}`");
+            let received = receive();
+            assert_eq!(received, first, "through {gateway} after `{change}`");
+            if received == "private" {
+                receive();
+            }
         }
     }
 }

@@ -24,7 +24,7 @@ pub(super) const DOCKER_FIREWALL: &str = "iptables -P FORWARD DROP; iptables -N 
     iptables -A DOCKER-USER -j RETURN; iptables -I FORWARD -j DOCKER-USER";
 
 const SERVER_IMAGE: &str = "ports:test";
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A network namespace.
 pub(super) struct Netns(File);
