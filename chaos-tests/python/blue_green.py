@@ -1,6 +1,6 @@
 """Rolls back a paused blue/green deployment, then repeats the deployment and lets it continue."""
 
-from stories import ecs, register, service, tasks, until, wait
+from common import ecs, register, service, tasks, until, wait
 
 
 def latest():

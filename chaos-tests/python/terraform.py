@@ -4,7 +4,7 @@ import datetime
 import re
 
 import boto3
-from stories import ecs, register, until
+from common import ecs, register, until
 
 CLUSTER = "default"
 

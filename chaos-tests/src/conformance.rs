@@ -30,7 +30,7 @@ const ENVIRONMENT_FILES: [(&str, &str); 2] =
 
 /// Results of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Tally {
+pub struct Totals {
     /// Number of cases that passed.
     pub passed: usize,
     /// Failed cases, each with the observed result.
@@ -39,7 +39,7 @@ pub struct Tally {
     pub unsupported: usize,
 }
 
-impl Tally {
+impl Totals {
     fn add(&mut self, case: &Case, outcome: Outcome) {
         let (count, label) = match outcome {
             Outcome::Passed => (&mut self.passed, "ok"),
@@ -65,7 +65,7 @@ impl Tally {
 /// # Panics
 ///
 /// Panics if the installation cannot be started.
-pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
+pub async fn run(runtime: Runtime, parts: &[String]) -> Totals {
     let cases: Vec<Case> = case::all()
         .into_iter()
         .filter(|case| parts.iter().all(|part| case.name().contains(part.as_str())))
@@ -84,20 +84,20 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Tally {
     }
     let harness = Arc::new(Harness::new(&installation));
     let started = Instant::now();
-    let tally = run_all(&harness, cases).await;
-    for failure in &tally.failures {
+    let totals = run_all(&harness, cases).await;
+    for failure in &totals.failures {
         println!("\n{failure}");
     }
     println!("\nconformance of {} in {:.1} s", runtime.name(), started.elapsed().as_secs_f64());
-    if tally.unsupported > 0 {
-        println!("{} cases were rejected because this host lacks a required feature", tally.unsupported);
+    if totals.unsupported > 0 {
+        println!("{} cases were rejected because this host lacks a required feature", totals.unsupported);
     }
-    println!("{} passed, {} failed", tally.passed, tally.failures.len());
-    tally
+    println!("{} passed, {} failed", totals.passed, totals.failures.len());
+    totals
 }
 
 /// Runs each case once, concurrently.
-async fn run_all(harness: &Arc<Harness>, cases: Vec<Case>) -> Tally {
+async fn run_all(harness: &Arc<Harness>, cases: Vec<Case>) -> Totals {
     let permits = Arc::new(Semaphore::new(CASE_CONCURRENCY));
     let mut runs = JoinSet::new();
     for case in cases {
@@ -108,18 +108,18 @@ async fn run_all(harness: &Arc<Harness>, cases: Vec<Case>) -> Tally {
             (case, outcome)
         });
     }
-    let mut tally = Tally::default();
+    let mut totals = Totals::default();
     while let Some(trial) = runs.join_next().await {
         let (case, outcome) = trial.expect("a case should return an error, not panic");
         match outcome {
-            Ok(outcome) => tally.add(&case, outcome),
+            Ok(outcome) => totals.add(&case, outcome),
             Err(reason) => {
                 println!("FAILED  {}", case.name());
-                tally.failures.push(format!("{}\n{}", case.name(), indented(&format!("{reason:#}"))));
+                totals.failures.push(format!("{}\n{}", case.name(), indented(&format!("{reason:#}"))));
             }
         }
     }
-    tally
+    totals
 }
 
 async fn run_case(harness: &Harness, case: &Case) -> anyhow::Result<Outcome> {

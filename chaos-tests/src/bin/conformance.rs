@@ -16,6 +16,6 @@ fn main() -> ExitCode {
     };
     let parts: Vec<String> = arguments.collect();
     let Ok(tokio) = tokio::runtime::Runtime::new() else { return ExitCode::FAILURE };
-    let tally = tokio.block_on(conformance::run(runtime, &parts));
-    if tally.failures.is_empty() && tally.passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let totals = tokio.block_on(conformance::run(runtime, &parts));
+    if totals.failures.is_empty() && totals.passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -13,7 +13,7 @@ async fn boto3_scenario(runtime: Runtime) {
     workload::load_image(&installation);
     script(
         &installation.file(),
-        "story.py",
+        "smoke.py",
         &[&installation.image(), if runtime.is_real() { "real" } else { "simulated" }],
     );
 }

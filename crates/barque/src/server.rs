@@ -195,8 +195,8 @@ async fn serve(
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
     let aws = tokio::spawn(barque_gateway::serve(gateway, ports.aws, acceptor, listeners_stop.clone()));
     let incoming = security.incoming(ports.grpc, Clients::Any)?;
-    let gate = background::gate(operations.clone());
-    let grpc = tokio::spawn(ports::serve_grpc(gate, grpc, incoming, listeners_stop.clone()));
+    let authorization = background::authorization(operations.clone());
+    let grpc = tokio::spawn(ports::serve_grpc(authorization, grpc, incoming, listeners_stop.clone()));
     let exit = tokio::select! {
         () = stop.cancelled() => Ok(Exit::Stopped),
         reason = replica.halted() => Err(reason),

@@ -131,13 +131,13 @@ fn doctor_reports_findings_and_exit_code() {
     };
     let output = doctor(&["-o", "json"]);
     let findings: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).unwrap();
-    let about = |about: &str| findings.iter().find(|finding| finding["about"] == about).unwrap();
-    assert!(about("disk")["found"].as_str().unwrap().contains("MiB free"), "{findings:?}");
+    let about = |about: &str| findings.iter().find(|finding| finding["check"] == about).unwrap();
+    assert!(about("disk")["message"].as_str().unwrap().contains("MiB free"), "{findings:?}");
     for finding in &findings {
         // Every warning and failure has advice.
-        assert_eq!(finding["advice"] == "", finding["verdict"] == "ok", "{finding}");
+        assert_eq!(finding["advice"] == "", finding["severity"] == "ok", "{finding}");
     }
-    let has_failure = findings.iter().any(|finding| finding["verdict"] == "failure");
+    let has_failure = findings.iter().any(|finding| finding["severity"] == "failure");
     assert_eq!(output.status.code(), Some(i32::from(has_failure)), "{findings:?}");
 
     let dir = tempfile::tempdir().unwrap();

@@ -78,7 +78,7 @@ fn plan_request(request: PlanTasksRequest) -> Result<PlanRequest, Status> {
 fn responses(plan: PlacementPlan) -> Vec<PlanTasksResponse> {
     let mut findings = plan.evaluations.into_iter().map(finding);
     let mut responses = vec![PlanTasksResponse {
-        places: plan.placements.iter().map(|instance| instance.id.to_string()).collect(),
+        instances: plan.placements.iter().map(|instance| instance.id.to_string()).collect(),
         unplaced: plan.unplaced,
         summary: plan.summary,
         findings: findings.by_ref().take(FINDINGS_MAX).collect(),
@@ -91,18 +91,19 @@ fn responses(plan: PlacementPlan) -> Vec<PlanTasksResponse> {
 }
 
 fn finding(finding: InstanceEvaluation) -> PlacementFinding {
-    let verdict = finding.ineligibility.as_ref();
-    let (free, wanted) = verdict.and_then(|verdict| verdict.amounts()).unwrap_or_default();
+    let ineligibility = finding.ineligibility.as_ref();
+    let (free, required) =
+        ineligibility.and_then(|ineligibility| ineligibility.amounts()).unwrap_or_default();
     PlacementFinding {
         instance: finding.instance.id.to_string(),
         arn: finding.arn,
         name: finding.instance.name.clone(),
         zone: finding.instance.zone().into(),
         tasks: finding.tasks,
-        reason: verdict.map(|verdict| verdict.reason().into()).unwrap_or_default(),
-        detail: verdict.map(ToString::to_string).unwrap_or_default(),
+        reason: ineligibility.map(|ineligibility| ineligibility.reason().into()).unwrap_or_default(),
+        detail: ineligibility.map(ToString::to_string).unwrap_or_default(),
         free,
-        wanted,
+        required,
     }
 }
 
@@ -128,7 +129,7 @@ mod tests {
         };
         let shape = |count: usize| -> Vec<(usize, usize)> {
             let responses = responses(plan(count));
-            responses.iter().map(|response| (response.places.len(), response.findings.len())).collect()
+            responses.iter().map(|response| (response.instances.len(), response.findings.len())).collect()
         };
         assert_eq!(shape(0), [(1, 0)]);
         assert_eq!(shape(1000), [(1, 1000)]);

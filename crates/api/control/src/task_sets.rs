@@ -102,8 +102,8 @@ fn view(view: &TaskSetView) -> wire::TaskSetView {
     wire::TaskSetView {
         deployment: Some(view.deployment.to_proto()),
         arn: view.arn.clone(),
-        running_count: view.tally.running,
-        pending_count: view.tally.pending,
+        running_count: view.task_counts.running,
+        pending_count: view.task_counts.pending,
         stability_status: view.stability.to_string(),
     }
 }

@@ -31,7 +31,7 @@ mod tests {
     fn reports_largest_skew() {
         let check = |ahead_s: &[i64]| {
             let masters: Vec<(String, i64)> = ahead_s.iter().map(|s| (format!("m{s}"), *s)).collect();
-            check_skew(&masters).map(|finding| (finding.verdict, finding.found))
+            check_skew(&masters).map(|finding| (finding.severity, finding.message))
         };
         assert_eq!(check(&[]), None);
         assert_eq!(check(&[1, -3]), Some((Severity::Ok, "in sync with the masters".into())));

@@ -22,13 +22,13 @@ fn existing_ancestor(dir: &Path) -> &Path {
 
 /// Checks free space. `free_bytes_min` maps the disk size to the required free space, in bytes.
 pub(super) fn check_free_space(dir: &Path, free_bytes_min: impl Fn(u64) -> u64) -> Finding {
-    let about = "disk";
+    let check_name = "disk";
     let name = dir.display();
     let disk = match statvfs(existing_ancestor(dir)) {
         Ok(disk) => disk,
         Err(error) => {
             let advice = "set data_dir to a directory on a local disk".into();
-            return Finding::failure(about, format!("failed to inspect {name}: {error}"), advice);
+            return Finding::failure(check_name, format!("failed to inspect {name}: {error}"), advice);
         }
     };
     let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
@@ -36,10 +36,10 @@ pub(super) fn check_free_space(dir: &Path, free_bytes_min: impl Fn(u64) -> u64) 
     let required = free_bytes_min(total);
     let found = format!("{name} has {} MiB free of {} MiB", free / MIB, total / MIB);
     if free >= required {
-        return Finding::ok(about, found);
+        return Finding::ok(check_name, found);
     }
     let advice = format!("free {} MiB, or set data_dir to a larger disk", (required - free).div_ceil(MIB));
-    Finding::failure(about, format!("{found}: too little to accept new work"), advice)
+    Finding::failure(check_name, format!("{found}: too little to accept new work"), advice)
 }
 
 /// Returns a failure if the file system cannot hold container layers.
@@ -56,21 +56,21 @@ pub(super) fn check_file_system(dir: &Path) -> Option<Finding> {
 
 /// Checks the latency of a small synced write. `latency_max` is the maximum that Raft tolerates.
 pub(super) fn check_sync_latency(dir: &Path, latency_max: Duration) -> Finding {
-    let about = "disk speed";
+    let check_name = "disk speed";
     match sync_time(existing_ancestor(dir)) {
         Ok(time) => {
             let found = format!("a synced write takes {:.1} ms", time.as_secs_f64() * 1000.0);
             let advice = "put data_dir on a dedicated SSD".into();
             match time {
-                _ if time > latency_max => Finding::failure(about, found, advice),
-                _ if time > SYNC_TIME_MAX => Finding::warning(about, found, advice),
-                _ => Finding::ok(about, found),
+                _ if time > latency_max => Finding::failure(check_name, found, advice),
+                _ if time > SYNC_TIME_MAX => Finding::warning(check_name, found, advice),
+                _ => Finding::ok(check_name, found),
             }
         }
         Err(error) => {
             let advice = format!("grant this user write access, or run as the owner of {}", dir.display());
             Finding::warning(
-                about,
+                check_name,
                 format!("failed to write a test file in {}: {error}", dir.display()),
                 advice,
             )
@@ -102,18 +102,18 @@ mod tests {
     fn checks_free_space_of_missing_directory() {
         let dir = tempfile::tempdir().unwrap();
         let missing_dir = dir.path().join("not/yet");
-        assert_eq!(check_free_space(&missing_dir, |_| 0).verdict, Severity::Ok);
+        assert_eq!(check_free_space(&missing_dir, |_| 0).severity, Severity::Ok);
         let full = check_free_space(&missing_dir, |total| total + 5 * MIB);
-        assert_eq!(full.verdict, Severity::Failure);
+        assert_eq!(full.severity, Severity::Failure);
         assert!(
-            full.advice.starts_with("free ") && full.found.starts_with(&missing_dir.display().to_string())
+            full.advice.starts_with("free ") && full.message.starts_with(&missing_dir.display().to_string())
         );
     }
 
     #[test]
     fn fails_when_disk_is_too_slow_for_raft() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(check_sync_latency(dir.path(), Duration::ZERO).verdict, Severity::Failure);
-        assert_ne!(check_sync_latency(dir.path(), Duration::from_secs(60)).verdict, Severity::Failure);
+        assert_eq!(check_sync_latency(dir.path(), Duration::ZERO).severity, Severity::Failure);
+        assert_ne!(check_sync_latency(dir.path(), Duration::from_secs(60)).severity, Severity::Failure);
     }
 }

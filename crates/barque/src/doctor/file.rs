@@ -9,32 +9,32 @@ use std::time::{Duration, SystemTime};
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Returns a warning if a secret file is world-readable.
-pub(super) fn check_permissions(about: &'static str, file: &Path) -> Option<Finding> {
+pub(super) fn check_permissions(check_name: &'static str, file: &Path) -> Option<Finding> {
     let mode = fs::metadata(file).ok()?.permissions().mode();
     let name = file.display();
     (mode & 0o004 != 0).then(|| {
         let found = format!("{name} contains secrets and is world-readable");
-        Finding::warning(about, found, format!("chmod o-rwx {name}"))
+        Finding::warning(check_name, found, format!("chmod o-rwx {name}"))
     })
 }
 
 /// Checks an expiry time. Warns if less than `warn_within` remains.
 pub(super) fn check_expiry(
-    about: &'static str,
+    check_name: &'static str,
     subject: &str,
     expires_at: SystemTime,
     warn_within: Duration,
     advice: &str,
 ) -> Finding {
     match expires_at.duration_since(SystemTime::now()) {
-        Err(_) => Finding::failure(about, format!("{subject} has expired"), advice.into()),
+        Err(_) => Finding::failure(check_name, format!("{subject} has expired"), advice.into()),
         Ok(remaining) => {
             let days = remaining.as_secs() / DAY.as_secs();
             let found = format!("{subject} expires in {days} days");
             if remaining < warn_within {
-                Finding::warning(about, found, advice.into())
+                Finding::warning(check_name, found, advice.into())
             } else {
-                Finding::ok(about, found)
+                Finding::ok(check_name, found)
             }
         }
     }
@@ -58,10 +58,10 @@ mod tests {
 
     #[test]
     fn warns_before_expiry() {
-        let verdict = |at| check_expiry("certificate", "it", at, 10 * DAY, "renew").verdict;
+        let severity = |at| check_expiry("certificate", "it", at, 10 * DAY, "renew").severity;
         let now = SystemTime::now();
-        assert_eq!(verdict(now + 30 * DAY), Severity::Ok);
-        assert_eq!(verdict(now + 3 * DAY), Severity::Warning);
-        assert_eq!(verdict(now - DAY), Severity::Failure);
+        assert_eq!(severity(now + 30 * DAY), Severity::Ok);
+        assert_eq!(severity(now + 3 * DAY), Severity::Warning);
+        assert_eq!(severity(now - DAY), Severity::Failure);
     }
 }

@@ -17,44 +17,45 @@ pub(super) enum Severity {
 /// Result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
-    pub(super) verdict: Severity,
+    pub(super) severity: Severity,
     /// Short name of the check.
-    pub(super) about: &'static str,
-    pub(super) found: String,
+    #[serde(rename = "check")]
+    pub(super) check_name: &'static str,
+    pub(super) message: String,
     /// Suggested remedy, or empty if none is needed.
     pub(super) advice: String,
 }
 
 impl Finding {
-    pub(super) fn ok(about: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: Severity::Ok, about, found: found.into(), advice: String::new() }
+    pub(super) fn ok(check_name: &'static str, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Ok, check_name, message: message.into(), advice: String::new() }
     }
 
-    pub(super) fn warning(about: &'static str, found: impl Into<String>, advice: String) -> Self {
-        Self { verdict: Severity::Warning, about, found: found.into(), advice }
+    pub(super) fn warning(check_name: &'static str, message: impl Into<String>, advice: String) -> Self {
+        Self { severity: Severity::Warning, check_name, message: message.into(), advice }
     }
 
-    pub(super) fn failure(about: &'static str, found: impl Into<String>, advice: String) -> Self {
-        Self { verdict: Severity::Failure, about, found: found.into(), advice }
+    pub(super) fn failure(check_name: &'static str, message: impl Into<String>, advice: String) -> Self {
+        Self { severity: Severity::Failure, check_name, message: message.into(), advice }
     }
 }
 
 /// Returns whether any check failed.
 pub(super) fn has_failure(findings: &[Finding]) -> bool {
-    findings.iter().any(|finding| finding.verdict == Severity::Failure)
+    findings.iter().any(|finding| finding.severity == Severity::Failure)
 }
 
 /// Formats one line per finding, followed by a line with its advice, if any.
 pub(super) fn to_text(findings: &[Finding]) -> String {
-    let width = findings.iter().map(|finding| finding.about.len()).max().unwrap_or_default();
+    let width = findings.iter().map(|finding| finding.check_name.len()).max().unwrap_or_default();
     let mut text = String::new();
-    for Finding { verdict, about, found, advice } in findings {
-        let verdict = match verdict {
+    for Finding { severity, check_name, message, advice } in findings {
+        let severity = match severity {
             Severity::Ok => "ok",
             Severity::Warning => "warning",
             Severity::Failure => "failure",
         };
-        text += &format!("{verdict:7}  {about:width$}  {found}\n");
+        text += &format!("{severity:7}  {check_name:width$}  {message}\n");
         if !advice.is_empty() {
             text += &format!("{:7}  {:width$}  -> {advice}\n", "", "");
         }
@@ -62,7 +63,7 @@ pub(super) fn to_text(findings: &[Finding]) -> String {
     text
 }
 
-/// Formats a JSON array of objects with the keys `verdict`, `about`, `found` and `advice`.
+/// Formats a JSON array of objects with the keys `severity`, `check`, `message` and `advice`.
 pub(super) fn to_json(findings: &[Finding]) -> String {
     serde_json::to_string_pretty(findings).expect("findings should serialize to JSON")
 }
@@ -81,7 +82,7 @@ mod tests {
         assert_eq!(to_text(&findings), text);
         assert!(!has_failure(&findings));
         let value: serde_json::Value = serde_json::from_str(&to_json(&findings)).unwrap();
-        assert_eq!(value[1]["verdict"], "warning");
+        assert_eq!(value[1]["severity"], "warning");
         assert_eq!(value[1]["advice"], "install it");
     }
 }

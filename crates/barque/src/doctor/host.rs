@@ -49,13 +49,13 @@ impl Host {
 
     /// Checks that the cgroup controllers for CPU, memory and process limits are available.
     pub(super) fn cgroups(&self) -> Finding {
-        let about = "control groups";
+        let check_name = "cgroups";
         let Some(CgroupSupport { layout, missing }) = CgroupSupport::inspect(&self.root) else {
             let advice = "mount cgroups: mount -t cgroup2 none /sys/fs/cgroup".into();
-            return Finding::failure(about, "not mounted at /sys/fs/cgroup", advice);
+            return Finding::failure(check_name, "not mounted at /sys/fs/cgroup", advice);
         };
         if missing.is_empty() {
-            return Finding::ok(about, layout);
+            return Finding::ok(check_name, layout);
         }
         let found = format!(
             "{layout}, without {}: the corresponding container limits are not enforced",
@@ -66,7 +66,7 @@ impl Host {
             "add `{}` to GRUB_CMDLINE_LINUX in /etc/default/grub, then `update-grub` and reboot",
             enabled.join(" ")
         );
-        Finding::warning(about, found, advice)
+        Finding::warning(check_name, found, advice)
     }
 
     /// Checks that a time synchronization daemon is running.
@@ -159,14 +159,14 @@ mod tests {
 
     #[test]
     fn fails_on_old_kernel() {
-        for (release, verdict) in [
+        for (release, severity) in [
             ("6.1.0-18-amd64\n", Severity::Ok),
             ("5.6.0\n", Severity::Ok),
             ("5.4.0-150-generic\n", Severity::Failure),
             ("", Severity::Failure),
         ] {
             let (_dir, host) = host(&[("proc/sys/kernel/osrelease", release)]);
-            assert_eq!(host.kernel().verdict, verdict, "{release}");
+            assert_eq!(host.kernel().severity, severity, "{release}");
         }
     }
 
@@ -179,17 +179,17 @@ mod tests {
         let unified = "cgroup2 /sys/fs/cgroup/unified cgroup2 rw 0 0\n";
         let v2 = "cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n";
         let check = |files: &[(&str, &str)]| host(files).1.cgroups();
-        let found = |mounted: &str| check(&[(mounts, mounted)]).found;
+        let found = |mounted: &str| check(&[(mounts, mounted)]).message;
         assert_eq!(found(&[v1, memory].concat()), "version 1");
         assert_eq!(found(&[v1, memory, unified].concat()), "version 1 beside version 2");
         let complete =
             check(&[(mounts, v2), ("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io memory pids\n")]);
-        assert_eq!((complete.verdict, complete.found.as_str()), (Severity::Ok, "version 2"));
+        assert_eq!((complete.severity, complete.message.as_str()), (Severity::Ok, "version 2"));
 
         let partial = check(&[(mounts, v2), ("sys/fs/cgroup/cgroup.controllers", "cpu pids\n")]);
-        assert_eq!(partial.verdict, Severity::Warning);
+        assert_eq!(partial.severity, Severity::Warning);
         assert!(partial.advice.contains("`cgroup_enable=memory`"), "{}", partial.advice);
-        assert_eq!(check(&[(mounts, "proc /proc proc rw 0 0\n")]).verdict, Severity::Failure);
+        assert_eq!(check(&[(mounts, "proc /proc proc rw 0 0\n")]).severity, Severity::Failure);
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
         let (_dir, synced) = host(&[("proc/1/comm", "systemd\n"), ("proc/77/comm", "chronyd\n")]);
         assert_eq!(synced.time_sync(), Finding::ok("time", "synchronized by chronyd"));
         let (_dir, unsynced) = host(&[("proc/1/comm", "systemd\n")]);
-        assert_eq!(unsynced.time_sync().verdict, Severity::Warning);
+        assert_eq!(unsynced.time_sync().severity, Severity::Warning);
     }
 
     #[test]

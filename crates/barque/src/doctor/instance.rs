@@ -44,19 +44,21 @@ pub(super) async fn check(host: &Host, configured: Option<(&Path, &AgentFile)>) 
 }
 
 fn configuration(configured: Option<(&Path, &AgentFile)>) -> Finding {
-    let about = "configuration";
+    let check_name = "configuration";
     let Some((path, config)) = configured else {
         let advice = "create /etc/barque/agent.toml from deploy/agent.toml and run the check again".into();
-        return Finding::warning(about, "not found: masters and certificates are not checked", advice);
+        return Finding::warning(check_name, "not found: masters and certificates are not checked", advice);
     };
     let name = path.display();
     match config.agent_config() {
         Ok(_) if config.masters.is_empty() => {
             let advice = "set `masters` to the control_addr of each master".into();
-            Finding::failure(about, format!("{name} lists no masters"), advice)
+            Finding::failure(check_name, format!("{name} lists no masters"), advice)
         }
-        Ok(_) => Finding::ok(about, format!("{name}: an agent of cluster {}", config.cluster)),
-        Err(reason) => Finding::failure(about, format!("{name}: {reason}"), format!("correct it in {name}")),
+        Ok(_) => Finding::ok(check_name, format!("{name}: an agent of cluster {}", config.cluster)),
+        Err(reason) => {
+            Finding::failure(check_name, format!("{name}: {reason}"), format!("correct it in {name}"))
+        }
     }
 }
 
@@ -71,7 +73,7 @@ async fn check_host(host: &Host, config: &AgentFile) -> Vec<Finding> {
             findings.extend([runtime::nftables(), runtime::security_groups(), port::task_network()]);
         }
     }
-    let is_explained = findings.iter().any(|finding| finding.verdict != Severity::Ok);
+    let is_explained = findings.iter().any(|finding| finding.severity != Severity::Ok);
     findings.extend(runtime::containers(&chosen, is_explained));
     if matches!(chosen, Selection::Oci(_)) {
         findings.extend(disk::check_file_system(&config.data_dir));
@@ -102,7 +104,7 @@ fn orphans(config: &AgentFile) -> Option<Finding> {
 
 /// Checks the agent's certificate or join token, and returns the transport security that the agent would use.
 fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
-    let about = "certificate";
+    let check_name = "certificate";
     let join_advice =
         "set join_token to the output of `barque authority token`, run on a host that has the CA file";
     let path = identity_file(config);
@@ -116,7 +118,7 @@ fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
                  certificate automatically";
                 let subject = format!("the renewal period of the certificate for {}", credentials.identity());
                 let finding = file::check_expiry(
-                    about,
+                    check_name,
                     &subject,
                     credentials.renewable_until(),
                     CERTIFICATE_EXPIRY_WARNING,
@@ -127,14 +129,14 @@ fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
             Err(reason) => {
                 let advice =
                     format!("run the check as root; if it still fails, remove the file and {join_advice}");
-                (Finding::failure(about, format!("{}: {reason}", path.display()), advice), None)
+                (Finding::failure(check_name, format!("{}: {reason}", path.display()), advice), None)
             }
         };
     }
     match config.join_token.as_deref().map(JoinToken::parse) {
         Some(Ok(token)) => {
             let finding = file::check_expiry(
-                about,
+                check_name,
                 "none yet; the join token",
                 token.expires_at(),
                 Duration::ZERO,
@@ -142,12 +144,16 @@ fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
             );
             (finding, Security::from_join_token(&token).ok())
         }
-        Some(Err(error)) => (Finding::failure(about, error.to_string(), join_advice.into()), None),
+        Some(Err(error)) => (Finding::failure(check_name, error.to_string(), join_advice.into()), None),
         None if config.masters.iter().all(|master| is_loopback(master)) => {
-            (Finding::ok(about, "not required: the masters are on this host"), Some(Security::plain()))
+            (Finding::ok(check_name, "not required: the masters are on this host"), Some(Security::plain()))
         }
         None => (
-            Finding::failure(about, "neither a certificate nor a join token is present", join_advice.into()),
+            Finding::failure(
+                check_name,
+                "neither a certificate nor a join token is present",
+                join_advice.into(),
+            ),
             None,
         ),
     }
@@ -165,18 +171,18 @@ mod tests {
     fn checks_unconfigured_host_as_instance() {
         let unconfigured: AgentFile = toml::from_str(UNCONFIGURED).unwrap();
         assert!(unconfigured.agent_config().is_ok());
-        assert_eq!(configuration(None).verdict, Severity::Warning);
+        assert_eq!(configuration(None).severity, Severity::Warning);
     }
 
     #[test]
     fn advises_join_token_when_certificate_is_missing() {
         let remote = "masters = [\"10.0.1.10:7010\"]\n";
         let (finding, security) = identity(&config(remote));
-        assert_eq!(finding.verdict, Severity::Failure);
+        assert_eq!(finding.severity, Severity::Failure);
         assert!(finding.advice.contains("barque authority token") && security.is_none());
         let (finding, _) = identity(&config(&format!("{remote}join_token = \"barque-join-cut\"\n")));
-        assert!(finding.found.contains("copy all of it"), "{finding:?}");
+        assert!(finding.message.contains("copy all of it"), "{finding:?}");
         let (finding, security) = identity(&config("masters = [\"127.0.0.1:7010\"]\n"));
-        assert!(finding.verdict == Severity::Ok && security.is_some_and(|security| !security.is_tls()));
+        assert!(finding.severity == Severity::Ok && security.is_some_and(|security| !security.is_tls()));
     }
 }

@@ -57,10 +57,11 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
 }
 
 fn configuration(path: &Path, config: &ServerConfig) -> Finding {
-    let about = "configuration";
+    let check_name = "configuration";
     let name = path.display();
-    let invalid =
-        |reason: String, advice: &str| Finding::failure(about, format!("{name}: {reason}"), advice.into());
+    let invalid = |reason: String, advice: &str| {
+        Finding::failure(check_name, format!("{name}: {reason}"), advice.into())
+    };
     let advice = "set access_key_id, and set secret_access_key to the output of `openssl rand -base64 30`; use the \
      same values on all masters";
     match (&config.access_key_id, &config.secret_access_key) {
@@ -77,7 +78,7 @@ fn configuration(path: &Path, config: &ServerConfig) -> Finding {
         return invalid(reason.to_string(), "correct [machines]");
     }
     if config.masters.is_empty() {
-        return Finding::ok(about, format!("{name}: master {}, which joins later", config.name));
+        return Finding::ok(check_name, format!("{name}: master {}, which joins later", config.name));
     }
     if !config.masters.contains(&config.master()) {
         let reason = format!("no [[masters]] entry matches the name and addresses of {}", config.name);
@@ -88,29 +89,33 @@ fn configuration(path: &Path, config: &ServerConfig) -> Finding {
             "{name}: {} masters tolerate no more failures than the odd number below",
             config.masters.len()
         );
-        return Finding::warning(about, found, "run 1, 3, 5 or 7 masters".into());
+        return Finding::warning(check_name, found, "run 1, 3, 5 or 7 masters".into());
     }
-    Finding::ok(about, format!("{name}: master {} of {}", config.name, config.masters.len()))
+    Finding::ok(check_name, format!("{name}: master {} of {}", config.name, config.masters.len()))
 }
 
 /// Checks the CA file's expiry and permissions.
 fn check_ca(path: &Path) -> Vec<Finding> {
-    let about = "authority";
+    let check_name = "authority";
     let advice = "rotate the root before it expires with `barque authority rotate`; if it has expired, create a \
      new CA with `barque authority create` and join all hosts again";
     let expires_at = authority::read(path).and_then(|authority| Ok(authority.expires_at()?));
     let expiry = match expires_at {
-        Ok(expiry_time) => {
-            file::check_expiry(about, &path.display().to_string(), expiry_time, CA_EXPIRY_WARNING, advice)
-        }
-        Err(error) => Finding::failure(about, error.to_string(), advice.into()),
+        Ok(expiry_time) => file::check_expiry(
+            check_name,
+            &path.display().to_string(),
+            expiry_time,
+            CA_EXPIRY_WARNING,
+            advice,
+        ),
+        Err(error) => Finding::failure(check_name, error.to_string(), advice.into()),
     };
-    std::iter::once(expiry).chain(file::check_permissions(about, path)).collect()
+    std::iter::once(expiry).chain(file::check_permissions(check_name, path)).collect()
 }
 
 /// Checks the expiry of the AWS endpoint's certificate and the permissions of its key.
 fn check_aws_certificate(path: &Path, config: &ServerConfig) -> Vec<Finding> {
-    let about = "certificate";
+    let check_name = "certificate";
     let advice = "renew it with its issuer; this master reloads the file automatically";
     let expires_at = aws_certificate(config).and_then(|certificate| {
         let certificate = certificate.ok_or("no certificate for AWS clients is configured")?;
@@ -118,16 +123,16 @@ fn check_aws_certificate(path: &Path, config: &ServerConfig) -> Vec<Finding> {
     });
     let expiry = match expires_at {
         Ok(expiry_time) => file::check_expiry(
-            about,
+            check_name,
             &path.display().to_string(),
             expiry_time,
             AWS_CERTIFICATE_EXPIRY_WARNING,
             advice,
         ),
-        Err(error) => Finding::failure(about, error.to_string(), "correct aws_certificate".into()),
+        Err(error) => Finding::failure(check_name, error.to_string(), "correct aws_certificate".into()),
     };
     let key = config.aws_certificate_key.as_deref().unwrap_or(path);
-    std::iter::once(expiry).chain(file::check_permissions(about, key)).collect()
+    std::iter::once(expiry).chain(file::check_permissions(check_name, key)).collect()
 }
 
 /// Returns a warning if the round trip between masters is too long for the configured timing profile.
@@ -162,7 +167,7 @@ mod tests {
         let mut config = ServerConfig { access_key_id, secret_access_key, ..example() };
         change(&mut config);
         let found = configuration(Path::new("f"), &config);
-        (found.verdict, found.found)
+        (found.severity, found.message)
     }
 
     #[test]
@@ -173,9 +178,9 @@ mod tests {
             Severity::Failure
         );
         assert_eq!(check_example(|config| drop(config.masters.pop())).0, Severity::Warning);
-        let (verdict, found) = check_example(|config| config.control_addr = "10.0.9.9:7010".into());
+        let (severity, found) = check_example(|config| config.control_addr = "10.0.9.9:7010".into());
         assert!(
-            verdict == Severity::Failure
+            severity == Severity::Failure
                 && found.contains("no [[masters]] entry matches the name and addresses of master-1"),
             "{found}"
         );

@@ -65,22 +65,23 @@ pub(super) async fn check(
 }
 
 fn to_finding(address: &str, result: &Result<Probe, ProbeError>, key: &str, has_enough: bool) -> Finding {
-    let about = "master";
+    let check_name = "master";
     match result {
-        Ok(Probe { has_leader: true, round_trip, .. }) => {
-            Finding::ok(about, format!("{address} responds in {:.1} ms", round_trip.as_secs_f64() * 1000.0))
-        }
+        Ok(Probe { has_leader: true, round_trip, .. }) => Finding::ok(
+            check_name,
+            format!("{address} responds in {:.1} ms", round_trip.as_secs_f64() * 1000.0),
+        ),
         Ok(Probe { has_leader: false, .. }) => {
             let advice =
                 "make sure that a quorum of masters is running and that they can reach each other".into();
-            Finding::warning(about, format!("{address} responds but has no leader"), advice)
+            Finding::warning(check_name, format!("{address} responds but has no leader"), advice)
         }
         Err(reason) => {
             let (found, advice) = (format!("{address}: {reason}"), advice(address, &reason.to_string(), key));
             if has_enough {
-                Finding::warning(about, found, advice)
+                Finding::warning(check_name, found, advice)
             } else {
-                Finding::failure(about, found, advice)
+                Finding::failure(check_name, found, advice)
             }
         }
     }

@@ -50,13 +50,13 @@ pub(super) async fn choose(config: &AgentFile) -> Selection {
 /// Reports the selected runtime and its limitations. `is_explained` is true if an earlier host check has
 /// already reported a problem.
 pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Finding> {
-    let about = "containers";
+    let check_name = "containers";
     match selection {
-        Selection::Sim => vec![Finding::ok(about, "simulated, as configured")],
-        Selection::Docker(reason) => vec![Finding::ok(about, reason)],
+        Selection::Sim => vec![Finding::ok(check_name, "simulated, as configured")],
+        Selection::Docker(reason) => vec![Finding::ok(check_name, reason)],
         Selection::None(reason) => {
             let advice = "run the agent as root, or install Docker Engine: apt-get install docker.io".into();
-            vec![Finding::failure(about, reason, advice)]
+            vec![Finding::failure(check_name, reason, advice)]
         }
         Selection::Oci(support) => {
             let is_root = nix::unistd::geteuid().is_root();
@@ -67,8 +67,10 @@ pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Findi
                 "run the agent as root if its tasks need this"
             };
             let warnings = support.warnings.iter().filter(|_| !(is_root && is_explained));
-            let warnings = warnings.map(|warning| Finding::warning(about, warning, advice.into()));
-            std::iter::once(Finding::ok(about, format!("oci: {}", support.summary))).chain(warnings).collect()
+            let warnings = warnings.map(|warning| Finding::warning(check_name, warning, advice.into()));
+            std::iter::once(Finding::ok(check_name, format!("oci: {}", support.summary)))
+                .chain(warnings)
+                .collect()
         }
     }
 }
@@ -76,33 +78,33 @@ pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Findi
 /// Checks that the kernel supports the nftables rules that containers need and that they are installed.
 /// Changes nothing.
 pub(super) fn nftables() -> Finding {
-    let about = "nftables";
+    let check_name = "nftables";
     match network::probe_masquerade() {
         Ok(()) => firewall(network::check_firewall(&network::BridgeConfig::default())),
         Err(reason) => {
             let found = format!("{reason}: containers cannot reach external networks");
             let advice = "load the missing modules: modprobe -a nf_tables nft_chain_nat nft_masq";
-            Finding::warning(about, found, advice.into())
+            Finding::warning(check_name, found, advice.into())
         }
     }
 }
 
 fn firewall(status: io::Result<FirewallStatus>) -> Finding {
-    let about = "nftables";
+    let check_name = "nftables";
     let list = |rules: BTreeSet<String>| Vec::from_iter(rules).join(", ");
     match status {
         Ok(status) if !status.missing.is_empty() => {
             let advice = "start the agent, which restores them within seconds; if it is running, its log has the cause";
             let found = format!("missing from the host's firewall: {}", list(status.missing));
-            Finding::warning(about, found, advice.into())
+            Finding::warning(check_name, found, advice.into())
         }
         Ok(status) if status.installed.is_empty() => {
-            Finding::ok(about, "the kernel supports masquerading; no rules are needed yet")
+            Finding::ok(check_name, "the kernel supports masquerading; no rules are needed yet")
         }
-        Ok(status) => Finding::ok(about, format!("installed: {}", list(status.installed))),
+        Ok(status) => Finding::ok(check_name, format!("installed: {}", list(status.installed))),
         Err(error) => {
             let found = format!("failed to read the host's firewall: {error}");
-            Finding::warning(about, found, "inspect it with: nft list ruleset".into())
+            Finding::warning(check_name, found, "inspect it with: nft list ruleset".into())
         }
     }
 }
@@ -110,13 +112,13 @@ fn firewall(status: io::Result<FirewallStatus>) -> Finding {
 /// Checks, in a separate network namespace, that security groups can be enforced. Otherwise no `awsvpc` task
 /// is placed on this host.
 pub(super) fn security_groups() -> Finding {
-    let about = "security groups";
+    let check_name = "security groups";
     match network::probe_security_groups() {
-        Ok(()) => Finding::ok(about, "supported by the kernel"),
+        Ok(()) => Finding::ok(check_name, "supported by the kernel"),
         Err(reason) => {
             let found = format!("{reason}: awsvpc tasks will not be placed on this host");
             let advice = "load the missing modules: modprobe -a br_netfilter nf_tables nft_ct nft_reject";
-            Finding::warning(about, found, advice.into())
+            Finding::warning(check_name, found, advice.into())
         }
     }
 }
@@ -132,10 +134,10 @@ mod tests {
             installed: ["rule a".to_owned()].into(),
             missing: missing.iter().map(|rule| (*rule).to_owned()).collect(),
         };
-        assert_eq!(firewall(Ok(status(&[]))).verdict, Severity::Ok);
+        assert_eq!(firewall(Ok(status(&[]))).severity, Severity::Ok);
         let finding = firewall(Ok(status(&["rule b"])));
-        assert_eq!(finding.verdict, Severity::Warning);
-        assert_eq!(finding.found, "missing from the host's firewall: rule b");
+        assert_eq!(finding.severity, Severity::Warning);
+        assert_eq!(finding.message, "missing from the host's firewall: rule b");
     }
 
     #[tokio::test]

@@ -85,7 +85,7 @@ pub(super) fn join_auditor(operations: Operations) -> AuditHook {
 
 /// Returns the authorization layer of the gRPC port. Mutating calls that it rejects are recorded in the
 /// audit trail.
-pub(super) fn gate(operations: Operations) -> AuthorizationLayer {
+pub(super) fn authorization(operations: Operations) -> AuthorizationLayer {
     AuthorizationLayer::with_denial_hook(Arc::new(move |peer, path, rejection| {
         let Some(action) = barque_control::mutating_action(path) else { return };
         let principal = match &peer.caller {

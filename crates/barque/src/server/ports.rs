@@ -45,13 +45,13 @@ async fn bind(protocol: &str, address: &str) -> Result<TcpListener, Error> {
 
 /// Serves gRPC until `stop` is cancelled. In-flight calls may complete; streams are closed by their handlers.
 pub(super) async fn serve_grpc(
-    gate: AuthorizationLayer,
+    authorization: AuthorizationLayer,
     routes: Routes,
     incoming: impl Stream<Item = io::Result<Connection>>,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     Server::builder()
-        .layer(gate)
+        .layer(authorization)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)

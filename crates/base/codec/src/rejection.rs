@@ -37,11 +37,11 @@ impl ToProto<Replicated> for Rejection {
             Self::InstanceNotActive(id) => Reason::InstanceNotActive(id.to_string()),
             Self::InstanceDisconnected(id) => Reason::InstanceDisconnected(id.to_string()),
             Self::InstanceHasTasks(id) => Reason::InstanceHasTasks(id.to_string()),
-            Self::InsufficientResources { instance, free, required: wanted } => {
+            Self::InsufficientResources { instance, free, required: requested } => {
                 Reason::InsufficientResources(wire::InsufficientResources {
                     instance: instance.to_string(),
                     free: Some(free.to_proto()),
-                    required: Some(wanted.to_proto()),
+                    required: Some(requested.to_proto()),
                 })
             }
             Self::PortInUse { instance, port } => Reason::PortInUse(wire::PortInUse {
@@ -105,11 +105,11 @@ impl FromProto<Replicated> for Rejection {
             Reason::InsufficientResources(wire::InsufficientResources {
                 instance,
                 free,
-                required: wanted,
+                required: requested,
             }) => Self::InsufficientResources {
                 instance: id(&instance, "instance")?,
                 free: required(free, "free")?,
-                required: required(wanted, "wanted")?,
+                required: required(requested, "required")?,
             },
             Reason::PortInUse(wire::PortInUse { instance, port }) => {
                 Self::PortInUse { instance: id(&instance, "instance")?, port: required(port, "port")? }

@@ -52,9 +52,9 @@ impl ToProto<Replicated> for (RequestId, RequestRecord) {
             RequestOutcome::TaskDefinition(id) => Outcome::TaskDefinition(id.to_proto()),
             RequestOutcome::Instance(id) => Outcome::Instance(id.to_string()),
             RequestOutcome::Service(key) => Outcome::Service(key.to_proto()),
-            RequestOutcome::Tasks { accepted, rejected: refused } => Outcome::Tasks(wire::RequestTasks {
+            RequestOutcome::Tasks { accepted, rejected } => Outcome::Tasks(wire::RequestTasks {
                 accepted: id::to_strings(accepted),
-                rejected: refused.to_proto(),
+                rejected: rejected.to_proto(),
             }),
             RequestOutcome::Rejected(rejection) => Outcome::Rejected(rejection.to_proto()),
         };
@@ -78,9 +78,9 @@ impl FromProto<Replicated> for (RequestId, RequestRecord) {
             Outcome::TaskDefinition(proto) => RequestOutcome::TaskDefinition(FromProto::from_proto(proto)?),
             Outcome::Instance(text) => RequestOutcome::Instance(id(&text, "instance")?),
             Outcome::Service(key) => RequestOutcome::Service(FromProto::from_proto(key)?),
-            Outcome::Tasks(wire::RequestTasks { accepted, rejected: refused }) => RequestOutcome::Tasks {
+            Outcome::Tasks(wire::RequestTasks { accepted, rejected }) => RequestOutcome::Tasks {
                 accepted: id::tasks(&accepted, "accepted")?,
-                rejected: Vec::from_proto(refused)?,
+                rejected: Vec::from_proto(rejected)?,
             },
             Outcome::Rejected(proto) => RequestOutcome::Rejected(FromProto::from_proto(proto)?),
         };

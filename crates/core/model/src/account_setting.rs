@@ -87,9 +87,9 @@ impl AccountSettingName {
                 Self::ServiceLongArnFormat | Self::TaskLongArnFormat | Self::ContainerInstanceLongArnFormat,
                 "disabled",
             ) => return Err(Invalid::parameter(LONG_ARNS)),
-            (Self::FargateFipsMode, "enabled") => "This server has no cryptography that keeps to FIPS 140.",
+            (Self::FargateFipsMode, "enabled") => "This server does not use FIPS 140 validated cryptography.",
             (Self::DefaultLogDriverMode, "blocking") => {
-                "Say `mode` in the log configurations of the containers that should block."
+                "Set `mode` in the log configuration of each container that should block."
             }
             (Self::ServiceLongArnFormat | Self::TaskLongArnFormat, "enabled")
             | (Self::ContainerInstanceLongArnFormat, "enabled")
@@ -99,7 +99,7 @@ impl AccountSettingName {
             | (Self::TagResourceAuthorization, "on" | "off")
             | (Self::FargateTaskRetirementWaitPeriod, "0" | "7" | "14")
             | (Self::DefaultLogDriverMode, "non-blocking") => return Ok(()),
-            _ => "It has no such value.",
+            _ => "The value is not valid for this setting.",
         };
         Err(Invalid::parameter(format!("Account setting {self} cannot be '{value}'. {reason}")))
     }

@@ -189,7 +189,7 @@ impl Rollout {
             ));
         }
         if self.bake_minutes.max(self.steps.bake_minutes) > BAKE_MINUTES_MAX {
-            return Err(Invalid::parameter("A deployment can bake for at most 1440 minutes at once."));
+            return Err(Invalid::parameter("A deployment can have a bake time of at most 1440 minutes."));
         }
         if self.hooks.iter().any(|hook| !(1..=HOOK_TIMEOUT_MINUTES_MAX).contains(&hook.timeout_minutes)) {
             return Err(Invalid::parameter("A PAUSE hook must time out after 1 to 20160 minutes."));

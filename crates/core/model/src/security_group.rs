@@ -53,7 +53,7 @@ impl SecurityGroup {
             return Err(Invalid::parameter(format!("Invalid security group name: '{name}'")));
         }
         if description.len() > limits::SECURITY_GROUP_NAME_LENGTH_MAX {
-            return Err(Invalid::parameter("Descriptions of security groups have at most 255 characters."));
+            return Err(Invalid::parameter("A security group description can have at most 255 characters."));
         }
         let rules = BTreeSet::from([SecurityGroupRule::allow_all(Direction::Egress)]);
         let (id, name) = (SecurityGroupId::of(name), name.into());

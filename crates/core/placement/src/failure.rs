@@ -136,34 +136,38 @@ impl fmt::Display for FilterFailure {
         match self {
             Self::NotActive(status) => write!(f, "status: {status}"),
             Self::Disconnected => f.write_str("its agent is not connected"),
-            Self::FullDisk => f.write_str("a disk of the machine is nearly full"),
+            Self::FullDisk => f.write_str("a disk on the instance is nearly full"),
             Self::Cpu { free_units, required_units } => {
-                write!(f, "CPU: {free_units} free of {required_units} wanted")
+                write!(f, "CPU: {free_units} free of {required_units} required")
             }
             Self::Memory { free_mib, required_mib } => {
-                write!(f, "memory: {free_mib} free of {required_mib} wanted")
+                write!(f, "memory: {free_mib} free of {required_mib} required")
             }
             Self::Device { kind, free_thousandths, required_thousandths } => {
                 let (free, required) = (Amount(*free_thousandths), Amount(*required_thousandths));
-                let parts = if free_thousandths < required_thousandths { "" } else { ", but in parts" };
-                write!(f, "{kind}: {free} free of {required} wanted{parts}")
+                let parts = if free_thousandths < required_thousandths {
+                    ""
+                } else {
+                    ", but fragmented across devices"
+                };
+                write!(f, "{kind}: {free} free of {required} required{parts}")
             }
             Self::PortInUse(port) => write!(f, "port {port} is taken"),
             Self::PortReserved(port) => write!(f, "port {port} is reserved"),
-            Self::NoInterface => f.write_str("no more tasks with an interface of their own can be here"),
+            Self::NoInterface => f.write_str("it has reached its network interface limit"),
             Self::OutsideSubnets => f.write_str("its zone has none of the subnets"),
-            Self::FargateOnly => f.write_str("it is for tasks of launch type FARGATE"),
+            Self::FargateOnly => f.write_str("it is reserved for launch type FARGATE"),
             Self::Attribute(Attribute { name, value: None }) if name.contains(".capability.") => {
                 write!(
                     f,
-                    "attribute {name} is missing: the task definition asks for something that this machine does not do"
+                    "attribute {name} is missing: the task definition requires a capability that this instance lacks"
                 )
             }
             Self::Attribute(Attribute { name, value: None }) => write!(f, "attribute {name} is missing"),
             Self::Attribute(Attribute { name, value: Some(value) }) => {
                 write!(f, "attribute {name} is not {value}")
             }
-            Self::NotDistinct { group } => write!(f, "a task of group {group} is here already"),
+            Self::NotDistinct { group } => write!(f, "a task of group {group} is already on this instance"),
             Self::NotMember { expression } => write!(f, "not a member of: {expression}"),
         }
     }

@@ -17,9 +17,9 @@ use alloc::vec::Vec;
 /// `None` if this method does not apply to the request or the view.
 pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBreaker) -> Option<Vec<usize>> {
     let workload = request.workload.as_ref().filter(|_| request.strategies.is_empty())?;
-    let mut places = Vec::new();
+    let mut positions = Vec::new();
     let mut charged: BTreeMap<usize, u32> = BTreeMap::new();
-    while places.len() < request.count as usize {
+    while positions.len() < request.count as usize {
         let (ranks, candidates) = view.ranks()?;
         let ranks = ranks.for_request(workload, request, candidates.len());
         let mut best: Option<((u32, u32, u64), usize)> = None;
@@ -43,7 +43,7 @@ pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBrea
         let Some((_, position)) = best else { break };
         view.charge(position, request);
         *charged.entry(position).or_default() += 1;
-        places.push(position);
+        positions.push(position);
     }
-    Some(places)
+    Some(positions)
 }

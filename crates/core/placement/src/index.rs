@@ -143,7 +143,7 @@ pub(crate) struct Partition {
     /// The bucket for each position in the view.
     bucket_of: Vec<usize>,
     /// Each group's tasks per bucket. Groups without tasks are removed.
-    groups: BTreeMap<String, Vec<Tally>>,
+    groups: BTreeMap<String, Vec<GroupCounts>>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -155,7 +155,7 @@ struct Bucket {
 
 /// A group's non-stopping tasks in one bucket.
 #[derive(Debug, Clone, Default)]
-struct Tally {
+struct GroupCounts {
     tasks: u64,
     /// Histogram: the number of open instances with one such task, with two, and so on.
     hosts: Vec<u32>,
@@ -183,8 +183,9 @@ impl Partition {
     /// Returns `(tasks, bucket)` with a group's task count for each bucket that has open instances.
     pub(crate) fn tasks(&self, group: &str) -> Vec<(u64, usize)> {
         let tallies = self.groups.get(group);
-        let tasks =
-            |bucket: usize| tallies.and_then(|tallies| tallies.get(bucket)).map_or(0, |tally| tally.tasks);
+        let tasks = |bucket: usize| {
+            tallies.and_then(|tallies| tallies.get(bucket)).map_or(0, |group_counts| group_counts.tasks)
+        };
         let open = self.buckets.iter().enumerate().filter(|(_, bucket)| bucket.open > 0);
         open.map(|(number, _)| (tasks(number), number)).collect()
     }
@@ -192,16 +193,20 @@ impl Partition {
     /// Returns a group's task count in the bucket of this position.
     pub(crate) fn tasks_in_bucket_of(&self, position: usize, group: &str) -> u64 {
         let tallies = self.groups.get(group);
-        tallies.and_then(|tallies| tallies.get(self.bucket_of(position))).map_or(0, |tally| tally.tasks)
+        tallies
+            .and_then(|tallies| tallies.get(self.bucket_of(position)))
+            .map_or(0, |group_counts| group_counts.tasks)
     }
 
     /// Returns the lowest number of a group's tasks on any open instance of the bucket.
     pub(crate) fn fewest(&self, bucket: usize, group: &str) -> u32 {
-        let Some(tally) = self.groups.get(group).and_then(|tallies| tallies.get(bucket)) else { return 0 };
-        if tally.hosts.iter().sum::<u32>() < self.buckets[bucket].open {
+        let Some(group_counts) = self.groups.get(group).and_then(|tallies| tallies.get(bucket)) else {
+            return 0;
+        };
+        if group_counts.hosts.iter().sum::<u32>() < self.buckets[bucket].open {
             return 0;
         }
-        let fewest = tally.hosts.iter().position(|hosts| *hosts > 0).unwrap_or_default();
+        let fewest = group_counts.hosts.iter().position(|hosts| *hosts > 0).unwrap_or_default();
         u32::try_from(fewest + 1).unwrap_or(u32::MAX)
     }
 
@@ -267,24 +272,25 @@ impl Partition {
         let Some(tallies) = self.groups.get_mut(group) else { return };
         let bucket = self.bucket_of[position];
         if tallies.len() <= bucket {
-            tallies.resize(bucket + 1, Tally::default());
+            tallies.resize(bucket + 1, GroupCounts::default());
         }
-        let tally = &mut tallies[bucket];
-        tally.tasks = (tally.tasks + u64::from(after_count)).saturating_sub(u64::from(before_count));
+        let group_counts = &mut tallies[bucket];
+        group_counts.tasks =
+            (group_counts.tasks + u64::from(after_count)).saturating_sub(u64::from(before_count));
         if is_open {
             if let Some(hosts) =
-                (before_count as usize).checked_sub(1).and_then(|slot| tally.hosts.get_mut(slot))
+                (before_count as usize).checked_sub(1).and_then(|slot| group_counts.hosts.get_mut(slot))
             {
                 *hosts = hosts.saturating_sub(1);
             }
             if let Some(slot) = (after_count as usize).checked_sub(1) {
-                if tally.hosts.len() <= slot {
-                    tally.hosts.resize(slot + 1, 0);
+                if group_counts.hosts.len() <= slot {
+                    group_counts.hosts.resize(slot + 1, 0);
                 }
-                tally.hosts[slot] += 1;
+                group_counts.hosts[slot] += 1;
             }
         }
-        if after_count == 0 && tallies.iter().all(|tally| tally.tasks == 0) {
+        if after_count == 0 && tallies.iter().all(|group_counts| group_counts.tasks == 0) {
             self.groups.remove(group);
         }
     }

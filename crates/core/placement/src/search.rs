@@ -41,9 +41,9 @@ pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBrea
     if request.count > TASKS_MAX || has_many_buckets {
         return None;
     }
-    let mut places = Vec::new();
+    let mut positions = Vec::new();
     let mut charged: BTreeMap<usize, u32> = BTreeMap::new();
-    while places.len() < request.count as usize {
+    while positions.len() < request.count as usize {
         let (partition, candidates, memberships) = view.partition(chain.attribute, &request.member_of)?;
         let members = memberships.lookup(&request.member_of);
         let search =
@@ -51,9 +51,9 @@ pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBrea
         let Some(position) = search.best() else { break };
         view.charge(position, request);
         *charged.entry(position).or_default() += 1;
-        places.push(position);
+        positions.push(position);
     }
-    Some(places)
+    Some(positions)
 }
 
 /// A chain of strategies, split into the parts that the search handles.

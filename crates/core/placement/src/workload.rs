@@ -90,13 +90,13 @@ impl Ranks {
         &mut self,
         workload: &Arc<Workload>,
         request: &Request,
-        places: usize,
+        instance_count: usize,
     ) -> &mut Vec<Option<u32>> {
         if !Arc::ptr_eq(&self.workload, workload) || self.by_shape.len() > SHAPES_MAX {
             *self = Self { workload: Arc::clone(workload), by_shape: BTreeMap::new() };
         }
         let ranks = self.by_shape.entry((request.resources, request.devices.clone())).or_default();
-        ranks.resize(places, None);
+        ranks.resize(instance_count, None);
         ranks
     }
 }

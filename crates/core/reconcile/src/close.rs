@@ -1,7 +1,7 @@
 //! Shuts down a deleted service: stops all its tasks, then sets it to INACTIVE.
 
-use crate::census::{blocks_retirement, is_stopping};
 use crate::plan::{Note, Plan};
+use crate::service_tasks::{blocks_retirement, is_stopping};
 use crate::stop;
 use alloc::vec::Vec;
 use barque_model::{Service, Task};

@@ -9,11 +9,11 @@ pub(crate) mod reserve;
 mod stops;
 mod vacancies;
 
-use crate::census::Census;
 use crate::deployment::rolling::Bounds;
 use crate::deployment::{breaker, fallback, settle};
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
+use crate::service_tasks::ServiceTasks;
 use crate::start::Start;
 use crate::throttle::Throttle;
 use crate::{message, stall, stop};
@@ -40,43 +40,50 @@ pub(crate) fn plan(state: &State, service: &Service, now: Timestamp, seed: u64) 
     let Some(primary) = sized.primary() else { return plan };
     let mut messages = Vec::new();
     let mut rng = Rng::new(seed, now, state.last_applied());
-    let census = take_census(state, &sized, &fleet, now);
-    if let Some(at) = census.next_transition_at {
+    let service_tasks = take_census(state, &sized, &fleet, now);
+    if let Some(at) = service_tasks.next_transition_at {
         plan.wake_by(at);
     }
 
     let bounds = Bounds::of(&sized);
     let throttle = Throttle::new(state, &sized, primary, now);
     let replaces =
-        census.count(|member| !member.retained && is_on_eligible_instance(&fleet, member.task)) > 0;
+        service_tasks.count(|member| !member.retained && is_on_eligible_instance(&fleet, member.task)) > 0;
     let may_start =
         (replaces || fleet.vacant().next().is_some()) && throttle.admits(&mut plan, &mut messages);
-    let context =
-        Context { state, service: &sized, census: &census, bounds, throttle: &throttle, may_start, now };
+    let context = Context {
+        state,
+        service: &sized,
+        service_tasks: &service_tasks,
+        bounds,
+        throttle: &throttle,
+        may_start,
+        now,
+    };
     let vacancies = Vacancies::fill(&mut plan, &mut messages, &mut rng, &context, &fleet);
     let leavers = DaemonStops::choose(&mut plan, &mut messages, &context, &mut fleet, &vacancies);
     stop::emit(&mut plan, &sized, &leavers.tasks);
-    let is_idle = plan.is_empty() && vacancies.placed.is_empty() && census.stopping.is_empty();
+    let is_idle = plan.is_empty() && vacancies.placed.is_empty() && service_tasks.stopping.is_empty();
     if may_start {
         let failure = fleet.placement_failure(vacancies.failures);
         let unplaced = failure.as_ref().filter(|_| is_idle).map_or(0, |failure| failure.count);
         let start = Start::from_placed((state, &sized, primary), fleet.request, vacancies.placed, failure);
         start.emit(&mut plan, &mut rng, &sized, primary);
         start.report_unplaced(&mut plan, &mut messages, &sized, now);
-        breaker::count_unplaced(&mut plan, (state, &sized, primary, now), &census, unplaced);
+        breaker::count_unplaced(&mut plan, (state, &sized, primary, now), &service_tasks, unplaced);
     }
 
     // A daemon that only waits for the other tasks of a DRAINING instance does not keep a deployment from
     // completing.
-    let mut census = census;
-    census.members.retain(|member| member.retained || !member.is_draining());
+    let mut service_tasks = service_tasks;
+    service_tasks.members.retain(|member| member.retained || !member.is_draining());
     // A service in retry backoff is not blocked by the deployment bounds.
     let is_delayed = plan.report.notes.iter().any(|note| matches!(note, Note::Throttled { .. }));
     if leavers.is_blocked && !is_delayed && is_idle {
-        stall::blocked(&mut plan, &mut messages, &sized, &census);
+        stall::blocked(&mut plan, &mut messages, &sized, &service_tasks);
     }
-    stall::explain(&mut plan, &mut messages, (&sized, now), &census);
-    settle::finish(&mut plan, messages, (state, &sized, primary, now), &census);
+    stall::explain(&mut plan, &mut messages, (&sized, now), &service_tasks);
+    settle::finish(&mut plan, messages, (state, &sized, primary, now), &service_tasks);
     if let Cow::Owned(_) = sized {
         // The resize goes first, because the other commands are validated against it. It is added only now so
         // that it does not count as deployment activity.
@@ -90,7 +97,7 @@ pub(crate) fn plan(state: &State, service: &Service, now: Timestamp, seed: u64) 
 struct Context<'c, 'a> {
     state: &'a State,
     service: &'c Service,
-    census: &'c Census<'a>,
+    service_tasks: &'c ServiceTasks<'a>,
     bounds: Bounds,
     /// The retry backoff of the primary deployment.
     throttle: &'c Throttle<'c>,
@@ -99,18 +106,18 @@ struct Context<'c, 'a> {
     now: Timestamp,
 }
 
-fn take_census<'a>(state: &'a State, service: &Service, fleet: &Fleet, now: Timestamp) -> Census<'a> {
-    let mut census = Census::for_service(state, service, now);
-    for member in &mut census.members {
+fn take_census<'a>(state: &'a State, service: &Service, fleet: &Fleet, now: Timestamp) -> ServiceTasks<'a> {
+    let mut service_tasks = ServiceTasks::for_service(state, service, now);
+    for member in &mut service_tasks.members {
         member.retained &= is_on_eligible_instance(fleet, member.task);
     }
-    fallback::choose(state, service, &mut census);
-    for member in &mut census.members {
+    fallback::choose(state, service, &mut service_tasks);
+    for member in &mut service_tasks.members {
         member.stand_in &= is_on_eligible_instance(fleet, member.task);
         // Task protection does not apply to daemons.
         member.protected = false;
     }
-    census
+    service_tasks
 }
 
 /// Returns the service with its desired count updated.

@@ -2,8 +2,8 @@
 //! instance triggers planning for its whole cluster. This module identifies the services that need no action
 //! without taking a census.
 
-use crate::census::count;
 use crate::message;
+use crate::service_tasks::count;
 use crate::traffic::TrafficShift;
 use alloc::vec::Vec;
 use barque_model::id::InstanceId;

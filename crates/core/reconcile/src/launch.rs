@@ -4,13 +4,13 @@
 //! instances. Capacity goes first to the fallback, as far as the lower bound requires, then to the primary
 //! deployment, then to the fallback's remaining tasks.
 
-use crate::census::{Census, Member, MemberStatus, count, deployment_of};
 use crate::deployment::rolling::Bounds;
 use crate::deployment::{fallback, side_by_side};
 use crate::lost::Losses;
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
 use crate::service::PlanContext;
+use crate::service_tasks::{Member, MemberStatus, ServiceTasks, count, deployment_of};
 use crate::start::{self, Start};
 use crate::throttle::Throttle;
 use crate::view::{self, Placer, PlanPlacer, UncachedPlacer};
@@ -67,7 +67,7 @@ impl Pressure {
 /// Inputs of the launch decision.
 pub(crate) struct Launch<'c, 'a> {
     pub(crate) subject: &'c PlanContext<'a>,
-    pub(crate) census: &'c Census<'a>,
+    pub(crate) service_tasks: &'c ServiceTasks<'a>,
     pub(crate) losses: &'c Losses,
     pub(crate) bounds: Bounds,
     /// Number of members that the plan has not stopped so far.
@@ -89,16 +89,16 @@ struct Round<'r> {
 impl<'a> Launch<'_, 'a> {
     /// Starts the missing tasks, and stops as many lost tasks as the upper bound requires.
     pub(crate) fn plan(&self, plan: &mut Plan, messages: &mut Vec<String>, rng: &mut Rng) -> Pressure {
-        let &Self { census, losses, bounds, .. } = self;
+        let &Self { service_tasks, losses, bounds, .. } = self;
         let &PlanContext { placer, state, service, primary, now } = self.subject;
-        let mut missing = bounds.desired.saturating_sub(census.retained_count() + losses.held);
-        let mut slots = bounds.total_max.saturating_sub(census.total());
+        let mut missing = bounds.desired.saturating_sub(service_tasks.retained_count() + losses.held);
+        let mut slots = bounds.total_max.saturating_sub(service_tasks.total());
         if losses.frozen > 0 {
             // Frozen tasks may still be running, so they count against the upper bound.
             let free = bounds.total_max.saturating_sub(self.remaining + losses.frozen);
             (missing, slots) = (missing.min(free), slots.min(free));
         }
-        if missing == 0 && census.fallback.is_none() {
+        if missing == 0 && service_tasks.fallback.is_none() {
             return Pressure::default();
         }
         let throttle = Throttle::new(state, service, primary, now);
@@ -108,8 +108,8 @@ impl<'a> Launch<'_, 'a> {
             messages.push(message::unreadable(&service.key));
         }
         let may_start = request.is_some() && throttle.admits(plan, messages);
-        let is_idle = !census.has_pending_retained();
-        let should_probe = is_idle && !throttle.is_failed && (slots == 0 || census.fallback.is_some());
+        let is_idle = !service_tasks.has_pending_retained();
+        let should_probe = is_idle && !throttle.is_failed && (slots == 0 || service_tasks.fallback.is_some());
         let misfit = request
             .as_ref()
             .filter(|_| should_probe)
@@ -190,31 +190,31 @@ impl<'a> Launch<'_, 'a> {
         throttle: &Throttle<'_>,
     ) -> (u32, u32) {
         let Bounds { desired, healthy_min, total_max } = self.bounds;
-        let census = self.census;
-        if census.fallback.is_none() {
+        let service_tasks = self.service_tasks;
+        if service_tasks.fallback.is_none() {
             return (0, 0);
         }
-        let shortfall = |total: u32| total.saturating_sub(census.healthy_retained_count());
+        let shortfall = |total: u32| total.saturating_sub(service_tasks.healthy_retained_count());
         // A deployment in progress stops old tasks until all new ones fit under the upper bound. Do not
         // restart those.
         let surge_limit = if cannot_succeed { desired } else { total_max.saturating_sub(desired) };
         let mut target = shortfall(desired).min(surge_limit).max(shortfall(healthy_min));
-        let present = census.count(|member| member.stand_in) + self.losses.held_previous;
+        let present = service_tasks.count(|member| member.stand_in) + self.losses.held_previous;
         if target > present && !cannot_succeed && !throttle.is_failing() {
             // An update that also scales out takes its additional tasks from the new revision, as long as
             // they start successfully.
             target = target.min(fallback::count_before(self.subject.state, self.subject.service));
         }
         let needed = target.saturating_sub(present);
-        let draining =
-            census.count(|member| is_progressing && member.serves() && !member.retained && !member.stand_in);
+        let draining = service_tasks
+            .count(|member| is_progressing && member.serves() && !member.retained && !member.stand_in);
         (needed.min(shortfall(healthy_min).saturating_sub(present + draining)), needed)
     }
 
     /// Returns a copy of the service with the fallback as its only deployment, used to launch fallback tasks.
     fn fallback_service(&self) -> Option<Service> {
         let service = self.subject.service;
-        let is_fallback = |deployment: &&Deployment| Some(deployment.id) == self.census.fallback;
+        let is_fallback = |deployment: &&Deployment| Some(deployment.id) == self.service_tasks.fallback;
         service.deployments.iter().find(is_fallback).map(|fallback| side_by_side::isolated(service, fallback))
     }
 
@@ -246,12 +246,12 @@ impl<'a> Launch<'_, 'a> {
 
     fn commit(&self, round: Round<'_>, healer: Option<&Service>, pressure: &mut Pressure) {
         let Round { plan, messages, rng, starts, .. } = round;
-        let (census, &PlanContext { state, service, now, .. }) = (self.census, self.subject);
+        let (service_tasks, &PlanContext { state, service, now, .. }) = (self.service_tasks, self.subject);
         pressure.started = starts.iter().map(|(start, _)| start.count()).sum();
         if !starts.is_empty() {
-            let projected_total = self.remaining + count(census.lost.iter()) + pressure.started;
+            let projected_total = self.remaining + count(service_tasks.lost.iter()) + pressure.started;
             let excess = projected_total.saturating_sub(self.bounds.total_max);
-            stop::emit(plan, service, &self.losses.select_to_stop(state, census, excess));
+            stop::emit(plan, service, &self.losses.select_to_stop(state, service_tasks, excess));
         }
         for (start, is_fallback_batch) in &starts {
             let owner = healer.filter(|_| *is_fallback_batch).unwrap_or(service);
@@ -260,12 +260,14 @@ impl<'a> Launch<'_, 'a> {
                 start.report_unplaced(plan, messages, service, now);
             }
         }
-        let has_fallback = census.fallback.is_some();
+        let has_fallback = service_tasks.fallback.is_some();
         let replaces = |member: &Member<'_>| if has_fallback { member.stand_in } else { member.retained };
-        let is_fallback_starting =
-            starts.iter().any(|(start, is_fallback_batch)| *is_fallback_batch && start.count() > 0)
-                || census.count(|member| member.stand_in && member.status != MemberStatus::Healthy) > 0;
-        let starting = census.count(|member| replaces(member) && member.status == MemberStatus::Starting);
+        let is_fallback_starting = starts
+            .iter()
+            .any(|(start, is_fallback_batch)| *is_fallback_batch && start.count() > 0)
+            || service_tasks.count(|member| member.stand_in && member.status != MemberStatus::Healthy) > 0;
+        let starting =
+            service_tasks.count(|member| replaces(member) && member.status == MemberStatus::Starting);
         pressure.is_replacement_starting = pressure.started > 0 || starting > 0;
         let is_unreplaced =
             if has_fallback { !is_fallback_starting } else { pressure.reclaimable_instances.is_some() };
@@ -291,9 +293,9 @@ impl<'a> Launch<'_, 'a> {
         throttle: &Throttle<'_>,
     ) -> impl Iterator<Item = InstanceId> {
         let outdated_tasks =
-            self.census.members.iter().filter(|member| !member.retained).map(|member| member.task);
+            self.service_tasks.members.iter().filter(|member| !member.retained).map(|member| member.task);
         let mut by_instance: BTreeMap<InstanceId, Vec<&Task>> = BTreeMap::new();
-        for task in outdated_tasks.chain(self.census.stopping.iter().copied()) {
+        for task in outdated_tasks.chain(self.service_tasks.stopping.iter().copied()) {
             if let Some(instance) = task.instance.filter(|id| throttle.retry_at(*id).is_none()) {
                 by_instance.entry(instance).or_default().push(task);
             }
@@ -315,7 +317,7 @@ impl<'a> Launch<'_, 'a> {
         is_fallback_batch: bool,
     ) -> BTreeMap<InstanceId, u32> {
         let &PlanContext { state, service, .. } = self.subject;
-        let members = self.census.members.iter();
+        let members = self.service_tasks.members.iter();
         let ignored: BTreeSet<TaskId> =
             members.filter(|entry| !is_counted(entry)).map(|entry| entry.task.id).collect();
         // The census of a task set, or of one of two side-by-side revisions, does not include the service's

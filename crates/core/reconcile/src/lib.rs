@@ -31,7 +31,7 @@
 //!
 //! **Modules**
 //! - Planning a service: [`mod@plan`] defines a plan, `service` orders its parts, `idle` skips idle services,
-//!   `census` classifies tasks, and `launch` chooses the tasks to start.
+//!   `service_tasks` classifies tasks, and `launch` chooses the tasks to start.
 //! - Deployments: `deployment/` has the bounds of rolling deployments, the stages of the others and their
 //!   completion; `traffic` the load balancer shifts; `task_set` externally controlled services; `daemon/`
 //!   services with one task per instance.
@@ -68,7 +68,6 @@ extern crate alloc;
 
 pub mod batch;
 pub mod capacity;
-mod census;
 mod cleanup;
 mod close;
 mod daemon;
@@ -83,10 +82,11 @@ pub mod plan;
 mod rebalance;
 mod rng;
 mod service;
+mod service_tasks;
 mod stall;
 mod start;
 mod stop;
-mod tally;
+mod task_counts;
 mod task_set;
 mod throttle;
 mod traffic;
@@ -101,7 +101,7 @@ pub use plan::{Note, Plan, Report};
 pub use rebalance::{Move, moves};
 pub use service::{plan, plan_full, plan_with};
 pub use stall::report_failure;
-pub use tally::{Reservation, Tally, reservation, tally};
+pub use task_counts::{Reservation, TaskCounts, reservation, task_counts};
 pub use task_set::stability;
 pub use traffic::TrafficShift;
 pub use view_cache::{TENTATIVE_CHARGE_MS, ViewCache};

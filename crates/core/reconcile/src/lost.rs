@@ -9,9 +9,9 @@
 //! A service can also request a replacement delay or fencing ([`OnDisconnect`]). Its tasks are then replaced
 //! when that time has elapsed.
 
-use crate::census::{Census, count, deployment_of};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::{ServiceTasks, count, deployment_of};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -114,9 +114,9 @@ impl Losses {
         plan: &mut Plan,
         messages: &mut Vec<String>,
         (state, service, now): (&State, &Service, Timestamp),
-        census: &Census<'_>,
+        service_tasks: &ServiceTasks<'_>,
     ) -> Self {
-        if census.lost.is_empty() {
+        if service_tasks.lost.is_empty() {
             return Self::default();
         }
         let mass = mass_loss(state, &service.key.cluster);
@@ -124,7 +124,7 @@ impl Losses {
         let policy = OnDisconnect::from_tags(&service.tags);
         let mut frozen: Vec<&Task> = Vec::new();
         let mut until: Option<Timestamp> = None;
-        for task in &census.lost {
+        for task in &service_tasks.lost {
             let due = replaceable_at(state, task, policy);
             if in_mass_loss(task) {
                 frozen.push(task);
@@ -133,14 +133,14 @@ impl Losses {
                 until = Some(until.map_or(due, |earlier| earlier.min(due)));
             }
         }
-        let frozen_primary = count(frozen.iter().filter(|task| deployment_of(task) == census.primary));
-        let held = frozen_primary.min(service.desired_count.saturating_sub(census.retained_count()));
+        let frozen_primary = count(frozen.iter().filter(|task| deployment_of(task) == service_tasks.primary));
+        let held = frozen_primary.min(service.desired_count.saturating_sub(service_tasks.retained_count()));
         if let Some(until) = until {
             plan.wake_by(until);
         }
         let is_mass = frozen.iter().any(|task| in_mass_loss(task));
         let held_previous = count(frozen.iter()) - frozen_primary;
-        let is_short = held > 0 || held_previous > 0 && census.fallback.is_some();
+        let is_short = held > 0 || held_previous > 0 && service_tasks.fallback.is_some();
         if let Some(mass) = mass.as_ref().filter(|_| is_mass && is_short) {
             plan.wake_by(now.plus_ms(RECHECK_INTERVAL_MS));
             let disconnected = count(mass.disconnected.iter());
@@ -164,14 +164,14 @@ impl Losses {
     pub(crate) fn select_to_stop<'a>(
         &self,
         state: &State,
-        census: &Census<'a>,
+        service_tasks: &ServiceTasks<'a>,
         excess: u32,
     ) -> Vec<&'a Task> {
         let mut lost: Vec<&Task> =
-            census.lost.iter().copied().filter(|task| !self.held_tasks.contains(&task.id)).collect();
+            service_tasks.lost.iter().copied().filter(|task| !self.held_tasks.contains(&task.id)).collect();
         lost.sort_by_key(|task| {
             let since = state.instance_of(task).map(|instance| instance.connectivity_changed_at);
-            (deployment_of(task) == census.primary, since, task.id)
+            (deployment_of(task) == service_tasks.primary, since, task.id)
         });
         lost.truncate(excess as usize);
         lost

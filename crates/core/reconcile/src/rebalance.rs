@@ -12,11 +12,11 @@ mod spread;
 mod trial;
 
 use crate::capacity::prospective_instances;
-use crate::census::{Census, count};
 use crate::deployment::rolling::Bounds;
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
 use crate::service::PlanContext;
+use crate::service_tasks::{ServiceTasks, count};
 use crate::start::Start;
 use crate::throttle::Throttle;
 use crate::{message, start, stop};
@@ -45,8 +45,8 @@ const RETRY_INTERVAL_MS: u64 = 60_000;
 
 /// Returns the number of tasks started for a move that are not healthy yet. They exceed the desired count but
 /// must not be scaled in.
-pub(crate) fn moves_in_progress(state: &State, service: &Service, census: &Census<'_>) -> u32 {
-    let (retained, healthy) = (census.retained_count(), census.healthy_retained_count());
+pub(crate) fn moves_in_progress(state: &State, service: &Service, service_tasks: &ServiceTasks<'_>) -> u32 {
+    let (retained, healthy) = (service_tasks.retained_count(), service_tasks.healthy_retained_count());
     let not_yet_healthy = retained - healthy;
     let is_move = retained > service.desired_count && healthy >= service.desired_count;
     if !is_move
@@ -56,8 +56,12 @@ pub(crate) fn moves_in_progress(state: &State, service: &Service, census: &Censu
     {
         return 0;
     }
-    if Spread::of(state, service, census.members.iter().filter(|member| member.is_retained_and_healthy()))
-        .is_uneven()
+    if Spread::of(
+        state,
+        service,
+        service_tasks.members.iter().filter(|member| member.is_retained_and_healthy()),
+    )
+    .is_uneven()
     {
         not_yet_healthy
     } else {
@@ -101,16 +105,17 @@ pub(crate) fn begin(
     messages: &mut Vec<String>,
     rng: &mut Rng,
     subject: &PlanContext<'_>,
-    (census, bounds): (&Census<'_>, Bounds),
+    (service_tasks, bounds): (&ServiceTasks<'_>, Bounds),
 ) {
     let &PlanContext { state, service, primary, now, .. } = subject;
     let desired = service.desired_count;
-    let is_idle = plan.is_empty() && plan.report.notes.is_empty() && census.stopping.is_empty();
-    let is_converged = count(census.members.iter()) == desired && census.healthy_retained_count() == desired;
+    let is_idle = plan.is_empty() && plan.report.notes.is_empty() && service_tasks.stopping.is_empty();
+    let is_converged =
+        count(service_tasks.members.iter()) == desired && service_tasks.healthy_retained_count() == desired;
     if desired == 0 || !is_idle || !is_converged || !may_rebalance(service) {
         return;
     }
-    let spread = Spread::of(state, service, census.members.iter());
+    let spread = Spread::of(state, service, service_tasks.members.iter());
     let is_continuing = message::should_continue_rebalancing(service);
     if !spread.is_uneven() {
         if is_continuing {
@@ -125,7 +130,8 @@ pub(crate) fn begin(
     if !is_continuing && !is_stuck && now < quiet_at {
         return plan.wake_by(quiet_at);
     }
-    let free_slots = bounds.total_max.saturating_sub(census.total() + count(census.lost.iter()));
+    let free_slots =
+        bounds.total_max.saturating_sub(service_tasks.total() + count(service_tasks.lost.iter()));
     let max_moves = max_concurrent_moves(service).min(free_slots);
     let throttle = Throttle::new(state, service, primary, now);
     if max_moves == 0 || !throttle.admits(plan, messages) {
@@ -133,7 +139,7 @@ pub(crate) fn begin(
     }
     let request = start::request(state, service, primary, 1);
     let prospective = request.map(|request| prospective_instances(service, &request)).unwrap_or_default();
-    let trial = Trial::new(state, service, spread.clone(), census, rng.next_u64());
+    let trial = Trial::new(state, service, spread.clone(), service_tasks, rng.next_u64());
     match find_moves(rng, (subject, &throttle), trial, (max_moves, &prospective)) {
         Attempt::Moves(start) => {
             if !is_continuing {

@@ -1,12 +1,12 @@
 //! Plans a service's task count, replacements and deployments.
 
-use crate::census::{Census, Member, count};
 use crate::deployment::rolling::{Bounds, Stops};
 use crate::deployment::{breaker, early, fallback, settle, side_by_side, step};
 use crate::launch::Launch;
 use crate::lost::Losses;
 use crate::plan::Plan;
 use crate::rng::Rng;
+use crate::service_tasks::{Member, ServiceTasks, count};
 use crate::traffic::TrafficShift;
 use crate::view::{Placer, UncachedPlacer};
 use crate::{close, daemon, idle, rebalance, stall, stop, task_set};
@@ -74,10 +74,10 @@ fn plan_active(placer: &dyn Placer, state: &State, service: &Service, now: Times
 fn plan_replicas(placer: &dyn Placer, state: &State, service: &Service, now: Timestamp, seed: u64) -> Plan {
     // Every service that is not INACTIVE has a primary deployment.
     let Some(primary) = service.primary() else { return Plan::default() };
-    let mut census = Census::for_service(state, service, now);
-    fallback::choose(state, service, &mut census);
-    let (mut plan, messages) = maintain_count(placer, state, service, &census, (now, seed));
-    settle::finish(&mut plan, messages, (state, service, primary, now), &census);
+    let mut service_tasks = ServiceTasks::for_service(state, service, now);
+    fallback::choose(state, service, &mut service_tasks);
+    let (mut plan, messages) = maintain_count(placer, state, service, &service_tasks, (now, seed));
+    settle::finish(&mut plan, messages, (state, service, primary, now), &service_tasks);
     plan
 }
 
@@ -86,53 +86,56 @@ pub(crate) fn maintain_count(
     placer: &dyn Placer,
     state: &State,
     service: &Service,
-    census: &Census<'_>,
+    service_tasks: &ServiceTasks<'_>,
     (now, seed): (Timestamp, u64),
 ) -> (Plan, Vec<String>) {
     let mut plan = Plan::default();
     let mut messages = Vec::new();
     let Some(primary) = service.primary() else { return (plan, messages) };
     let mut rng = Rng::new(seed, now, state.last_applied());
-    if let Some(deadline) = census.next_transition_at {
+    if let Some(deadline) = service_tasks.next_transition_at {
         plan.wake_by(deadline);
     }
     let bounds = Bounds::of(service);
 
-    let losses = Losses::evaluate(&mut plan, &mut messages, (state, service, now), census);
+    let losses = Losses::evaluate(&mut plan, &mut messages, (state, service, now), service_tasks);
     let strategies = service_strategies(&service.placement_strategy);
-    let mut stops = Stops::new(state, census, bounds, (&strategies, rng.next_u64()));
-    let mut surplus = stops.take_surplus(rebalance::moves_in_progress(state, service, census));
-    if !losses.is_mass && early::waits_only_for_old_tasks(service, census) {
+    let mut stops = Stops::new(state, service_tasks, bounds, (&strategies, rng.next_u64()));
+    let mut surplus = stops.take_surplus(rebalance::moves_in_progress(state, service, service_tasks));
+    if !losses.is_mass && early::waits_only_for_old_tasks(service, service_tasks) {
         surplus.extend(stops.release());
     }
     rebalance::stop(&mut plan, state, service, &surplus);
 
     let context = PlanContext { placer, state, service, primary, now };
-    let remaining = count(census.members.iter()) - count(surplus.iter());
-    let launch = Launch { subject: &context, census, losses: &losses, bounds, remaining };
+    let remaining = count(service_tasks.members.iter()) - count(surplus.iter());
+    let launch = Launch { subject: &context, service_tasks, losses: &losses, bounds, remaining };
     let pressure = launch.plan(&mut plan, &mut messages, &mut rng);
     // During a mass loss, stop only the tasks that must be stopped.
     if !losses.is_mass {
         stop::emit(&mut plan, service, &stops.free_capacity(&pressure));
     }
 
-    let is_idle = stops.is_empty() && pressure.started == 0 && census.stopping.is_empty();
+    let is_idle = stops.is_empty() && pressure.started == 0 && service_tasks.stopping.is_empty();
     if is_idle && losses.frozen == 0 {
         if pressure.is_blocked() {
-            stall::blocked(&mut plan, &mut messages, service, census);
+            stall::blocked(&mut plan, &mut messages, service, service_tasks);
         }
         // Capacity held by a protected task or on a suspect instance becomes available eventually, so it does
         // not count as a placement failure.
         let holds_capacity = |member: &Member<'_>| {
             member.protected && !member.retained && pressure.is_relieved_by_stop_on(member.task.instance)
         };
-        let unplaced =
-            if pressure.is_delayed || census.count(holds_capacity) > 0 { 0 } else { pressure.unplaced };
-        breaker::count_unplaced(&mut plan, (state, service, primary, now), census, unplaced);
+        let unplaced = if pressure.is_delayed || service_tasks.count(holds_capacity) > 0 {
+            0
+        } else {
+            pressure.unplaced
+        };
+        breaker::count_unplaced(&mut plan, (state, service, primary, now), service_tasks, unplaced);
     }
-    stall::explain(&mut plan, &mut messages, (service, now), census);
+    stall::explain(&mut plan, &mut messages, (service, now), service_tasks);
     if losses.frozen == 0 {
-        rebalance::begin(&mut plan, &mut messages, &mut rng, &context, (census, bounds));
+        rebalance::begin(&mut plan, &mut messages, &mut rng, &context, (service_tasks, bounds));
     }
     (plan, messages)
 }

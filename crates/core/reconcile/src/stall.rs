@@ -1,8 +1,8 @@
 //! Service events that explain a lack of progress caused by neither placement nor task failures.
 
-use crate::census::{Census, Member, MemberStatus};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::{Member, MemberStatus, ServiceTasks};
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
@@ -14,8 +14,15 @@ const SLOW_AFTER_MS: u64 = 2 * 60 * 1000;
 
 /// Reports that the deployment bounds allow no task to start or stop, unless a task is about to become
 /// healthy and unblock them.
-pub(crate) fn blocked(plan: &mut Plan, messages: &mut Vec<String>, service: &Service, census: &Census<'_>) {
-    if census.count(|member| matches!(member.status, MemberStatus::Starting | MemberStatus::Unproven)) == 0 {
+pub(crate) fn blocked(
+    plan: &mut Plan,
+    messages: &mut Vec<String>,
+    service: &Service,
+    service_tasks: &ServiceTasks<'_>,
+) {
+    if service_tasks.count(|member| matches!(member.status, MemberStatus::Starting | MemberStatus::Unproven))
+        == 0
+    {
         plan.note(Note::Blocked);
         messages.push(message::blocked(&service.key));
     }
@@ -26,18 +33,22 @@ pub(crate) fn explain(
     plan: &mut Plan,
     messages: &mut Vec<String>,
     (service, now): (&Service, Timestamp),
-    census: &Census<'_>,
+    service_tasks: &ServiceTasks<'_>,
 ) {
-    let is_surplus = census.healthy_retained_count() > service.desired_count;
-    let protected = census.count(|member| member.protected && (is_surplus || !member.retained));
+    let is_surplus = service_tasks.healthy_retained_count() > service.desired_count;
+    let protected = service_tasks.count(|member| member.protected && (is_surplus || !member.retained));
     let stopping = plan.stopped_tasks();
-    if protected > 0 && stopping.is_empty() && census.stopping.is_empty() && !census.has_pending_retained() {
+    if protected > 0
+        && stopping.is_empty()
+        && service_tasks.stopping.is_empty()
+        && !service_tasks.has_pending_retained()
+    {
         messages.push(message::protected(&service.key, protected));
     }
     let members = |status| {
         let is_awaited =
             move |member: &&Member<'_>| member.status == status && (member.retained || member.stand_in);
-        let tasks = census.members.iter().filter(is_awaited).map(|member| member.task);
+        let tasks = service_tasks.members.iter().filter(is_awaited).map(|member| member.task);
         tasks.filter(|task| !stopping.contains(&task.id))
     };
     let mut report = |action: &str, oldest: Option<(Timestamp, &Task)>| match oldest {
@@ -49,7 +60,7 @@ pub(crate) fn explain(
     };
     report("start", oldest(members(MemberStatus::Starting), |task| Some(task.times.created_at)));
     report("become healthy", oldest(members(MemberStatus::Unproven), |task| task.times.started_at));
-    report("stop", oldest(census.stopping.iter().copied(), |task| task.times.stopping_at));
+    report("stop", oldest(service_tasks.stopping.iter().copied(), |task| task.times.stopping_at));
 }
 
 fn oldest<'a>(

@@ -2,10 +2,10 @@
 
 use crate::batch;
 use crate::capacity::{BatchAssignment, ProviderShares, TaskAssignment, assign};
-use crate::census::{count, deployment_of, is_stopping};
 use crate::message;
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
+use crate::service_tasks::{count, deployment_of, is_stopping};
 use crate::view::{Placer, SERVICE_GROUP_PREFIX};
 use alloc::collections::BTreeMap;
 use alloc::format;

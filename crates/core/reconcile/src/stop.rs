@@ -1,8 +1,8 @@
 //! Builds the commands that stop the tasks of a service.
 
-use crate::census::{count, deployment_of};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::{count, deployment_of};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;

@@ -5,10 +5,10 @@
 //! deployment. If most instances qualify as suspects, the revision is blamed instead. Failures are tracked
 //! per deployment, so a new deployment starts with none, and a later successful task clears them.
 
-use crate::census::count;
 use crate::failures::{DELAY_MS_MAX, Failure, STABLE_AFTER_MS, Streak, lifetime_ms};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::count;
 use crate::start::Start;
 use alloc::collections::BTreeMap;
 use alloc::string::String;

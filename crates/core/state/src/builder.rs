@@ -318,7 +318,7 @@ impl Builder {
         let id = new.id;
         let command = StartTasks { cluster: self.cluster.clone(), tasks: vec![new], token: None };
         let output = self.accept(Command::StartTasks(command));
-        let is_started = matches!(&output, Output::Tasks { rejected: refused, .. } if refused.is_empty());
+        let is_started = matches!(&output, Output::Tasks { rejected, .. } if rejected.is_empty());
         assert!(is_started, "the task was not started: {output:?}");
         id
     }

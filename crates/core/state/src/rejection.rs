@@ -155,7 +155,7 @@ impl fmt::Display for Rejection {
             Self::InstanceHasTasks(_) => f.write_str("Found running tasks on the instance."),
             Self::InsufficientResources { instance, free, required } => write!(
                 f,
-                "Container instance {instance} has {} CPU units and {} MiB free, the task takes {} and {}.",
+                "Container instance {instance} has {} CPU units and {} MiB free, but the task requires {} and {}.",
                 free.cpu_units, free.memory_mib, required.cpu_units, required.memory_mib
             ),
             Self::PortInUse { instance, port } => {
@@ -174,7 +174,7 @@ impl fmt::Display for Rejection {
                 )
             }
             Self::NotDistinct(id) => write!(f, "Container instance {id} already has a task of this group."),
-            Self::TaskExists(id) => write!(f, "Task {id} exists already."),
+            Self::TaskExists(id) => write!(f, "Task {id} already exists."),
             Self::TaskNotFound(_) => f.write_str("The referenced task was not found."),
             Self::ServiceNotFound(_) => f.write_str("Service not found."),
             Self::ServiceNotActive(_) => f.write_str("Service was not ACTIVE."),

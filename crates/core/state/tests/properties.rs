@@ -352,11 +352,11 @@ proptest! {
         let mut fresh = State::default();
         let original = log.iter().map(|entry| fresh.apply(entry)).find(|item| item.index == first.index).unwrap();
         match (original.outcome, applied.outcome) {
-            (Ok(Output::Tasks { accepted: first_result, rejected: first_rejected }), Ok(Output::Tasks { accepted, rejected: refused })) => {
+            (Ok(Output::Tasks { accepted: first_result, rejected: first_rejected }), Ok(Output::Tasks { accepted, rejected })) => {
                 let first_result: BTreeSet<TaskId> = first_result.iter().map(|task| task.id).collect();
                 prop_assert!(accepted.iter().all(|task| first_result.contains(&task.id)));
                 prop_assert!(first_result.iter().all(|id| state.task(*id).is_none_or(|new| accepted.contains(new))));
-                prop_assert_eq!(first_rejected, refused);
+                prop_assert_eq!(first_rejected, rejected);
             }
             (Ok(_), Ok(_)) => {}
             (Ok(first_result), Err(error)) => prop_assert!(format!("{error:?}").contains("NotFound"), "{first_result:?}, {error}"),

@@ -27,7 +27,7 @@ impl TaskRun {
             let Some((_, other)) = self.container(name) else { continue };
             if other.phase == Phase::Ended && !other.was_started() {
                 return Readiness::Unsatisfiable(format!(
-                    "container {name}, which it needs, was not created"
+                    "container {name}, which it depends on, was not created"
                 ));
             }
             if other.phase < Phase::Created {
@@ -118,11 +118,13 @@ fn evaluate_dependency(dependency: &ContainerDependency, other: &ContainerProgre
         DependencyCondition::Complete => DependencyState::Satisfied,
         DependencyCondition::Success => match other.exit_code {
             Some(0) => DependencyState::Satisfied,
-            Some(code) => DependencyState::Unsatisfiable(format!("dependency {name} ended with code {code}")),
-            None => DependencyState::Unsatisfiable(format!("dependency {name} ended without a code")),
+            Some(code) => {
+                DependencyState::Unsatisfiable(format!("dependency {name} exited with code {code}"))
+            }
+            None => DependencyState::Unsatisfiable(format!("dependency {name} exited without an exit code")),
         },
         DependencyCondition::Healthy if has_ended => {
-            DependencyState::Unsatisfiable(format!("dependency {name} ended before it was healthy"))
+            DependencyState::Unsatisfiable(format!("dependency {name} exited before it became healthy"))
         }
         DependencyCondition::Healthy => match other.health {
             HealthStatus::Healthy => DependencyState::Satisfied,

@@ -26,7 +26,7 @@ impl TaskRun {
         match fact {
             Fact::StopRequested => self.request_stop(None, ""),
             Fact::Fenced { silence_s } => {
-                let reason = format!("The agent had not heard a master for {silence_s} s");
+                let reason = format!("The agent lost contact with the masters for {silence_s} s");
                 self.request_stop(Some(StopCode::TerminationNotice), &reason);
             }
             Fact::CleanUpRequested => self.progress.clean_up_now = true,
@@ -200,8 +200,9 @@ impl TaskRun {
     pub(crate) fn on_container_lost(&mut self, container: &str, now: Timestamp) {
         self.on_exited(container, None, false, now);
         if let Some(progress) = self.container_mut(container).filter(|progress| progress.reason.is_empty()) {
-            progress.reason =
-                format!("CannotInspectContainerError: container {container} is gone from this machine");
+            progress.reason = format!(
+                "CannotInspectContainerError: container {container} no longer exists on this instance"
+            );
         }
     }
 

@@ -59,7 +59,7 @@ impl TaskRun {
             progress.kills = kills.saturating_add(1);
             if kills >= KILLS_BEFORE_REASON && progress.reason.is_empty() {
                 progress.reason =
-                    format!("CannotStopContainerError: the container did not end after {kills} SIGKILLs");
+                    format!("CannotStopContainerError: the container did not exit after {kills} SIGKILLs");
             }
         }
     }

@@ -117,7 +117,7 @@ impl Fleet {
         let applied =
             self.builder.apply(Command::StartTasks(StartTasks { cluster, tasks: vec![task], token: None }));
         let is_started =
-            matches!(&applied.outcome, Ok(Output::Tasks { rejected: refused, .. }) if refused.is_empty());
+            matches!(&applied.outcome, Ok(Output::Tasks { rejected, .. }) if rejected.is_empty());
         assert!(is_started, "the placed task must fit: {:?}", applied.outcome);
         (id, applied)
     }

@@ -43,7 +43,7 @@ struct Arguments {
     /// Suites to run; defaults to all.
     suites: Vec<Suite>,
     #[command(flatten)]
-    wanted: BenchOptions,
+    options: BenchOptions,
     /// Also write the results as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -107,11 +107,11 @@ impl Suite {
 }
 
 fn main() -> ExitCode {
-    let Arguments { suites, wanted, json, plot } = Arguments::parse();
+    let Arguments { suites, options, json, plot } = Arguments::parse();
     let suites = if suites.is_empty() { Suite::value_variants() } else { &suites };
     let measure = |suite: &Suite| {
         suite
-            .measure(&wanted)
+            .measure(&options)
             .inspect_err(|reason| eprintln!("{suite:?}: left out: {reason:#}"))
             .unwrap_or_default()
     };

@@ -241,9 +241,9 @@ impl Oracle {
     /// Records a write request and returns the number of requests for this family.
     pub(crate) fn record_request(&self, family: &Family) -> u32 {
         let mut observed = self.0.lock();
-        let (asked, _) = observed.written.entry(family.clone()).or_default();
-        *asked += 1;
-        *asked
+        let (attempts, _) = observed.written.entry(family.clone()).or_default();
+        *attempts += 1;
+        *attempts
     }
 
     /// Records that a write was acknowledged with `revision`.

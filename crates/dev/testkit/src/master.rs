@@ -238,7 +238,7 @@ impl World {
 
     fn handle_outcome(&mut self, master_index: usize, purpose: Purpose, applied: &Applied) {
         let is_accepted = match &applied.outcome {
-            Ok(Output::Tasks { rejected: refused, .. }) => refused.is_empty(),
+            Ok(Output::Tasks { rejected, .. }) => rejected.is_empty(),
             outcome => outcome.is_ok(),
         };
         match purpose {

@@ -172,14 +172,14 @@ impl World {
     }
 
     /// Fires due timers and accesses one host without waking log followers.
-    pub(super) fn with_host<T>(&self, instance: &str, look: impl FnOnce(&mut Instance) -> T) -> T {
+    pub(super) fn with_host<T>(&self, instance: &str, access: impl FnOnce(&mut Instance) -> T) -> T {
         self.fire_due();
         let mut state = self.state.lock();
         if !state.instances.contains_key(instance) {
             state.instances.insert(instance.to_owned(), Instance::default());
         }
         let host = state.instances.get_mut(instance).expect("the instance was just inserted");
-        look(host)
+        access(host)
     }
 
     /// Returns a new number that distinguishes containers with the same name.

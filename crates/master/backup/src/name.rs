@@ -100,7 +100,7 @@ mod tests {
             days.iter().map(at).collect()
         };
         let days = |count: u64| Duration::from_secs(count * 86_400);
-        let due_in = |made: &[u64]| due_in(&stored(made), day(100), days(7));
+        let due_in = |ages: &[u64]| due_in(&stored(ages), day(100), days(7));
         assert_eq!(due_in(&[95, 88]), days(2));
         assert_eq!(due_in(&[9000, 95]), days(2));
         assert_eq!([due_in(&[]), due_in(&[90]), due_in(&[9000, 90])], [Duration::ZERO; 3]);

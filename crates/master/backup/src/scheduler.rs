@@ -152,9 +152,9 @@ impl BackupScheduler {
 }
 
 /// Waits for backup requests and returns all that are queued.
-async fn next_requests(asked: &mut mpsc::Receiver<Reply>) -> Vec<Reply> {
+async fn next_requests(requests: &mut mpsc::Receiver<Reply>) -> Vec<Reply> {
     let mut waiting = Vec::new();
-    if asked.recv_many(&mut waiting, QUEUED_REQUESTS_MAX).await == 0 {
+    if requests.recv_many(&mut waiting, QUEUED_REQUESTS_MAX).await == 0 {
         // All handles have been dropped, but scheduled backups continue.
         std::future::pending::<()>().await;
     }

@@ -115,11 +115,11 @@ async fn propose(
 
 fn check_outcome(job: &Job, outcome: Result<Output, barque_state::Rejection>) -> Result<(), PlanFailure> {
     match outcome {
-        Ok(Output::Tasks { rejected: refused, .. }) => {
-            for (task, rejection) in &refused {
+        Ok(Output::Tasks { rejected, .. }) => {
+            for (task, rejection) in &rejected {
                 tracing::debug!(?job, %task, %rejection, "a planned task was rejected");
             }
-            refused
+            rejected
                 .first()
                 .map_or(Ok(()), |(_, rejection)| Err(PlanFailure::Transient(rejection.to_string())))
         }

@@ -201,14 +201,14 @@ impl SentGroups {
     }
 
     /// Returns the part of an update that affects the instance, if any.
-    pub(crate) fn members_delta(&mut self, news: &MembershipUpdate) -> Option<SecurityGroups> {
+    pub(crate) fn members_delta(&mut self, update: &MembershipUpdate) -> Option<SecurityGroups> {
         let mut members = Vec::new();
-        for (group, changes) in &news.changes {
-            let Some(last_sent) = self.peers.get_mut(group).filter(|last_sent| **last_sent < news.number)
+        for (group, changes) in &update.changes {
+            let Some(last_sent) = self.peers.get_mut(group).filter(|last_sent| **last_sent < update.number)
             else {
                 continue;
             };
-            *last_sent = news.number;
+            *last_sent = update.number;
             let addresses_where = |has_joined: bool| {
                 let addresses = changes.iter().filter(move |(_, joined)| **joined == has_joined);
                 addresses.map(|(address, _)| *address).collect()

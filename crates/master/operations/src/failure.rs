@@ -55,9 +55,7 @@ pub(crate) fn from_rejection(
         Rejection::InstanceNotFound(_) => "MISSING",
         Rejection::InstanceNotActive(_) => "INACTIVE",
         Rejection::InstanceDisconnected(_) => "AGENT",
-        Rejection::InsufficientResources { free, required: wanted, .. }
-            if free.cpu_units < wanted.cpu_units =>
-        {
+        Rejection::InsufficientResources { free, required, .. } if free.cpu_units < required.cpu_units => {
             "RESOURCE:CPU"
         }
         Rejection::InsufficientResources { .. } => "RESOURCE:MEMORY",

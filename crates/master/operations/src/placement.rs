@@ -137,7 +137,7 @@ impl Operations {
                 .in_order()
                 .map(|candidate| (candidate.clone(), check(&request, candidate.eventual()).err()))
                 .collect();
-            let Placement { placed, unplaced: mut refused } = place(&request, &mut view, rand::random());
+            let Placement { placed, mut unplaced } = place(&request, &mut view, rand::random());
             let mut tasks: BTreeMap<_, u32> = BTreeMap::new();
             for placed in &placed {
                 *tasks.entry(placed.instance).or_default() += 1;
@@ -152,15 +152,15 @@ impl Operations {
             let placements = placed.iter().filter_map(|placed| state.instance(placed.instance).cloned());
             let mut placements: Vec<Arc<ContainerInstance>> = placements.collect();
             let mut evaluations: Vec<InstanceEvaluation> = before.into_iter().map(evaluate).collect();
-            if let Some(failure) = refused.as_mut().filter(|_| is_fargate) {
+            if let Some(failure) = unplaced.as_mut().filter(|_| is_fargate) {
                 let instance = Arc::new(prospective_instance(cluster, &request));
                 failure.new_machine = new_machine_failure(state, cluster, &instance.name, &request);
                 let ineligibility = failure.new_machine.clone();
-                let tasks = refused.take_if(|_| ineligibility.is_none()).map_or(0, |failure| failure.count);
+                let tasks = unplaced.take_if(|_| ineligibility.is_none()).map_or(0, |failure| failure.count);
                 placements.extend((0..tasks).map(|_| Arc::clone(&instance)));
                 let arn = self.scope().instance(cluster, instance.id);
                 evaluations.push(InstanceEvaluation { instance, arn, ineligibility, tasks });
-            } else if let Some((failure, name)) = refused.as_mut().zip(plan.service.as_deref()) {
+            } else if let Some((failure, name)) = unplaced.as_mut().zip(plan.service.as_deref()) {
                 let strategy =
                     &resolve::service(state, self.scope(), cluster, name)?.capacity_provider_strategy;
                 failure.new_machine = strategy
@@ -174,8 +174,8 @@ impl Operations {
             Ok(PlacementPlan {
                 evaluations,
                 placements,
-                unplaced: refused.as_ref().map_or(0, |failure| failure.count),
-                summary: refused.map(|failure| failure.to_string()).unwrap_or_default(),
+                unplaced: unplaced.as_ref().map_or(0, |failure| failure.count),
+                summary: unplaced.map(|failure| failure.to_string()).unwrap_or_default(),
             })
         })
         .await

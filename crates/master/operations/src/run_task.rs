@@ -248,11 +248,11 @@ impl Operations {
             .into_iter()
             .map(|instance| new_task(&resolved, TaskAssignment::on(instance), false))
             .collect();
-        let Batches { accepted, rejected: refused, error, .. } =
+        let Batches { accepted, rejected, error, .. } =
             self.start(caller, &resolved.cluster, &tasks, None).await?;
         started.failures.extend(error.as_ref().map(failure::from_error));
         started.tasks = self.task_views(&accepted);
-        started.failures.extend(refused.iter().filter_map(|(id, rejection)| {
+        started.failures.extend(rejected.iter().filter_map(|(id, rejection)| {
             let instance = tasks.iter().find(|task| task.id == *id)?.instance?;
             Some(from_rejection(self.scope(), &resolved.cluster, instance, rejection))
         }));
@@ -438,7 +438,7 @@ impl Operations {
         let mut batches = Batches::default();
         for batch in batch::split(tasks.iter().cloned()) {
             let token = token.clone().filter(|_| batches.accepted.is_empty());
-            let (accepted, refused) = match self.start_batch(caller, cluster, batch, token).await {
+            let (accepted, rejected) = match self.start_batch(caller, cluster, batch, token).await {
                 Ok(outcome) => outcome,
                 Err(error) if batches.accepted.is_empty() => return Err(error),
                 Err(error) => return Ok(Batches { error: Some(error), ..batches }),
@@ -449,7 +449,7 @@ impl Operations {
                 batches.with_token = accepted.len();
             }
             batches.accepted.extend(accepted);
-            batches.rejected.extend(refused);
+            batches.rejected.extend(rejected);
             if is_repeated {
                 break;
             }
@@ -473,7 +473,7 @@ impl Operations {
                 }
             })?;
         match output {
-            Output::Tasks { accepted, rejected: refused } => Ok((accepted, refused)),
+            Output::Tasks { accepted, rejected } => Ok((accepted, rejected)),
             Output::Done
             | Output::Cluster(_)
             | Output::TaskDefinition(_)

@@ -16,7 +16,7 @@ use barque_model::{
     ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition, Verbatim, fargate, limits,
     rebalancing, tag,
 };
-use barque_reconcile::tally;
+use barque_reconcile::task_counts;
 use barque_state::command::{ClientToken, CreateService, DeleteService, ServiceChanges, UpdateService};
 use barque_state::{Command, Rejection, State};
 use std::collections::BTreeMap;
@@ -397,9 +397,9 @@ impl Operations {
     }
 
     fn service_view(&self, state: &State, service: &Arc<Service>) -> ServiceView {
-        let total = tally(state, &service.key, None);
+        let total = task_counts(state, &service.key, None);
         let deployments = service.deployments.iter().map(|deployment| {
-            let counts = tally(state, &service.key, Some(deployment.id));
+            let counts = task_counts(state, &service.key, Some(deployment.id));
             (deployment.id, (counts.running, counts.pending))
         });
         let definition = service.definition.as_ref().and_then(|id| state.task_definition(id));

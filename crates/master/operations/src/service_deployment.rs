@@ -9,7 +9,7 @@ use barque_model::{
     FailureCause, HookAction, Service, ServiceDeployment, ServiceDeploymentStatus, ServiceRevision,
     TaskDefinition, Timestamp, limits,
 };
-use barque_reconcile::{Tally, tally};
+use barque_reconcile::{TaskCounts, task_counts};
 use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use barque_state::{Command, State};
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub struct ServiceDeploymentView {
     /// The deployment record.
     pub deployment: ServiceDeployment,
     /// Task counts for each revision that the deployment refers to.
-    pub counts: BTreeMap<DeploymentId, Tally>,
+    pub counts: BTreeMap<DeploymentId, TaskCounts>,
 }
 
 /// A service revision and its task definition.
@@ -289,6 +289,6 @@ impl Operations {
 
 fn view(state: &State, service: &Arc<Service>, record: &ServiceDeployment) -> ServiceDeploymentView {
     let revisions = record.sources.iter().copied().chain([record.target, record.effective_target()]);
-    let counts = revisions.map(|id| (id, tally(state, &service.key, Some(id)))).collect();
+    let counts = revisions.map(|id| (id, task_counts(state, &service.key, Some(id)))).collect();
     ServiceDeploymentView { service: Arc::clone(service), deployment: record.clone(), counts }
 }

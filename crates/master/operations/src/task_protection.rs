@@ -39,7 +39,7 @@ impl Operations {
         let (cluster, tasks) = self.resolve_task_ids(cluster, tasks, limits::PROTECT_TASKS_MAX).await?;
         let duration_ms = minutes.map(|minutes| u64::from(minutes) * MINUTE_MS);
         let command = ProtectTasks { cluster: cluster.clone(), tasks, duration_ms };
-        let Output::Tasks { accepted, rejected: refused } =
+        let Output::Tasks { accepted, rejected } =
             self.propose(caller, Command::ProtectTasks(command)).await?
         else {
             return Err(OperationError::new(
@@ -51,7 +51,7 @@ impl Operations {
             accepted.iter().map(|task| self.task_view(state, task)).collect::<Vec<TaskView>>()
         });
         let failures =
-            refused.iter().map(|(id, rejection)| self.protection_failure(&cluster, *id, rejection));
+            rejected.iter().map(|(id, rejection)| self.protection_failure(&cluster, *id, rejection));
         Ok(Described { found, failures: failures.collect() })
     }
 

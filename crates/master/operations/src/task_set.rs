@@ -9,7 +9,7 @@ use barque_model::{
     Deployment, DeploymentController, LaunchType, NetworkConfiguration, Service, Share, StabilityStatus, Tag,
     TaskSet, Timestamp, Verbatim, fargate, limits, tag,
 };
-use barque_reconcile::{Tally, stability, tally};
+use barque_reconcile::{TaskCounts, stability, task_counts};
 use barque_replica::wall_clock;
 use barque_state::command::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
 use barque_state::{Command, Rejection, State};
@@ -25,7 +25,7 @@ pub struct TaskSetView {
     /// The task set.
     pub deployment: Deployment,
     /// The task counts.
-    pub tally: Tally,
+    pub task_counts: TaskCounts,
     /// Whether the task set has reached steady state.
     pub stability: StabilityStatus,
     /// When the stability status was evaluated.
@@ -249,7 +249,7 @@ impl Operations {
             key: service.key.clone(),
             arn: self.scope().task_set(&service.key, deployment.id),
             deployment: deployment.clone(),
-            tally: tally(state, &service.key, Some(deployment.id)),
+            task_counts: task_counts(state, &service.key, Some(deployment.id)),
             stability: stability(state, service, deployment, now),
             read_at: now,
         }

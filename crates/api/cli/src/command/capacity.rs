@@ -169,5 +169,5 @@ fn render_table(providers: &[CapacityProviderView]) -> String {
             view.waiting_task_count.to_string(),
         ]
     });
-    table(&["provider", "group", "cluster", "scaling", "instances", "wanted", "waiting tasks"], rows)
+    table(&["provider", "group", "cluster", "scaling", "instances", "desired", "waiting tasks"], rows)
 }

@@ -145,11 +145,11 @@ pub struct Rollout {
     #[arg(long, value_enum)]
     on_failure: Option<OnFailure>,
     /// Deployment strategy [default: rolling]
-    #[arg(long, value_enum, value_name = "HOW")]
+    #[arg(long, value_enum, value_name = "STRATEGY")]
     rollout: Option<Strategy>,
     /// Percentage of new tasks that must be healthy for the deployment to complete early [default: 100]
-    #[arg(long, value_name = "PERCENT")]
-    done_at: Option<u32>,
+    #[arg(long = "done-at", value_name = "PERCENT")]
+    early_success_percent: Option<u32>,
     /// Bake time: minutes to keep the old tasks after the new ones take over
     #[arg(long, value_name = "MINUTES")]
     bake: Option<u32>,
@@ -192,7 +192,12 @@ impl Rollout {
             maximum_percent: self.max,
             circuit_breaker: self.on_failure.map(OnFailure::circuit_breaker),
             healthy_after_s: self.healthy_after,
-            rollout: deployment::rollout(self.rollout, (self.bake, self.done_at), &self.pause, &self.alarm),
+            rollout: deployment::rollout(
+                self.rollout,
+                (self.bake, self.early_success_percent),
+                &self.pause,
+                &self.alarm,
+            ),
         };
         (configuration != DeploymentConfiguration::default()).then_some(configuration)
     }

@@ -164,16 +164,16 @@ async fn plan_reports_placement_without_starting_tasks() {
         first
     };
     let planned = plan(request.clone()).await;
-    assert_eq!((planned.places.len(), planned.unplaced, planned.summary.as_str()), (2, 0, ""));
+    assert_eq!((planned.instances.len(), planned.unplaced, planned.summary.as_str()), (2, 0, ""));
     let [finding] = planned.findings.as_slice() else { panic!("expected one instance: {planned:?}") };
     assert_eq!((finding.name.as_str(), finding.tasks, finding.reason.as_str()), ("machine-1", 2, ""));
 
     let overrides = TaskOverride { memory_mib: Some(1_000_000), ..Default::default() };
     let request = PlanTasksRequest { overrides: Some(overrides), ..request };
     let planned = plan(request).await;
-    assert_eq!((planned.places.len(), planned.unplaced), (0, 2));
+    assert_eq!((planned.instances.len(), planned.unplaced), (0, 2));
     assert_eq!(
-        (planned.findings[0].reason.as_str(), planned.findings[0].wanted),
+        (planned.findings[0].reason.as_str(), planned.findings[0].required),
         ("RESOURCE:MEMORY", 1_000_000)
     );
 

@@ -985,7 +985,7 @@ fn task_command() -> impl Strategy<Value = Command> {
             Command::CompleteCall(CompleteCall { token, tasks, failures })
         }),
         (name(), vec((task_id(), instance_id()), 0..3))
-            .prop_map(|(cluster, places)| Command::PlaceTasks(PlaceTasks { cluster, placements: places })),
+            .prop_map(|(cluster, placements)| Command::PlaceTasks(PlaceTasks { cluster, placements })),
         (name(), vec(task_id(), 0..4), select(StopCode::ALL), text()).prop_map(
             |(cluster, tasks, stop_code, reason)| {
                 Command::StopTasks(StopTasks { cluster, tasks, stop_code, reason })
@@ -1286,8 +1286,8 @@ fn instance_rejection() -> impl Strategy<Value = Rejection> {
             Rejection::AttributeMissing { instance, attribute: Attribute { name, value } }
         }),
         instance_id().prop_map(Rejection::NotDistinct),
-        (instance_id(), resources(), resources()).prop_map(|(instance, free, wanted)| {
-            Rejection::InsufficientResources { instance, free, required: wanted }
+        (instance_id(), resources(), resources()).prop_map(|(instance, free, required)| {
+            Rejection::InsufficientResources { instance, free, required }
         }),
         (instance_id(), port()).prop_map(|(instance, port)| Rejection::PortInUse { instance, port }),
     ]
@@ -1314,7 +1314,7 @@ fn request() -> impl Strategy<Value = (RequestId, RequestRecord)> {
         instance_id().prop_map(RequestOutcome::Instance),
         service_key().prop_map(RequestOutcome::Service),
         (vec(task_id(), 0..3), vec((task_id(), rejection()), 0..3))
-            .prop_map(|(accepted, refused)| RequestOutcome::Tasks { accepted, rejected: refused }),
+            .prop_map(|(accepted, rejected)| RequestOutcome::Tasks { accepted, rejected }),
         rejection().prop_map(RequestOutcome::Rejected),
     ];
     (any::<u128>(), time(), any::<u64>(), outcome).prop_map(|(id, applied_at, index, outcome)| {

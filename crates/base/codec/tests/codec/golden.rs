@@ -124,7 +124,7 @@ fn every_golden_file_has_sample() {
 #[test]
 fn every_supported_level_has_golden_dir() {
     for level in FEATURE_LEVEL {
-        let folder = golden_dir(level);
-        assert!(folder.is_dir(), "{}", folder.display());
+        let dir = golden_dir(level);
+        assert!(dir.is_dir(), "{}", dir.display());
     }
 }

@@ -257,7 +257,7 @@ fn validates_linux_parameters() {
             everything: barque.capability.devices barque.capability.init-process barque.capability.kernel-capabilities barque.capability.shared-memory-size barque.capability.swap com.amazonaws.ecs.capability.docker-remote-api.1.25
             no such capabilities: rejected: Unrecognized Linux capabilities in drop: [CAP_KILL, kill]
             no such mount option: rejected: The NOEXEC tmpfs mount option specified is invalid.
-            soft above hard: rejected: Invalid 'ulimits' setting for container 'main': the soft limit of nofile is above the hard one.
+            soft above hard: rejected: Invalid 'ulimits' setting for container 'main': the soft limit of nofile exceeds its hard limit.
             without limit: barque.capability.ulimits
             namespaces: barque.capability.task-namespaces ecs.capability.pid-ipc-namespace-sharing
             processors: ecs.cpu-architecture=arm64 ecs.os-type=linux
@@ -326,8 +326,8 @@ fn validates_secrets_restarts_logs_and_gpus() {
             logs without a group: rejected: Log driver awslogs requires options: awslogs-group
             logs to a file: com.amazonaws.ecs.capability.logging-driver.json-file
             half a GPU: barque.capability.gpu
-            one and a half GPUs: rejected: Invalid 'resourceRequirements' setting for container 'main': '1.5' is no number of GPUs.
-            no GPU: rejected: Invalid 'resourceRequirements' setting for container 'main': '0' is no number of GPUs.
+            one and a half GPUs: rejected: Invalid 'resourceRequirements' setting for container 'main': '1.5' is not a number of GPUs.
+            no GPU: rejected: Invalid 'resourceRequirements' setting for container 'main': '0' is not a number of GPUs.
         "#]],
     );
 }

@@ -399,7 +399,7 @@ fn deployment_bounds_round_as_documented() {
     assert_eq!(bounds(100, 200).total_max(4) - 4, 4, "200 % of 4 may start 4");
     assert_eq!(bounds(100, 125).total_max(3) - 3, 0, "125 % of 3 may start none");
     assert_eq!(bounds(100, 1000).total_max(u32::MAX), u32::MAX);
-    let said = [(100, 200), (0, 100), (100, 100), (101, 200), (50, 50), (0, 1001)].map(|(min, max)| {
+    let outcome = [(100, 200), (0, 100), (100, 100), (101, 200), (50, 50), (0, 1001)].map(|(min, max)| {
         format!("{min}..{max}: {}\n", describe(bounds(min, max).validate(SchedulingStrategy::Replica)))
     });
     expect![[r#"
@@ -409,7 +409,7 @@ fn deployment_bounds_round_as_documented() {
         101..200: InvalidParameterException: minimumHealthyPercent must be 0 to 100 and maximumPercent at most 1000.
         50..50: InvalidParameterException: Invalid deployment configuration: maximumPercent must be at least 100 and above minimumHealthyPercent.
         0..1001: InvalidParameterException: minimumHealthyPercent must be 0 to 100 and maximumPercent at most 1000.
-    "#]].assert_eq(&said.concat());
+    "#]].assert_eq(&outcome.concat());
 }
 
 #[test]
@@ -471,22 +471,24 @@ fn validates_firelens_configuration() {
         route(&mut spec.containers[1], &custom_config);
         write(&mut spec.containers[0], &[("Name", "stdout"), ("log-driver-buffer-limit", "100")]);
     };
-    let said = |change: &dyn Fn(&mut TaskDefinitionSpec)| {
+    let outcome = |change: &dyn Fn(&mut TaskDefinitionSpec)| {
         let mut spec = spec();
         configure_valid(&mut spec);
         change(&mut spec);
         describe(validate(&spec))
     };
     let all = [
-        said(&|_| {}),
-        said(&|spec| route(&mut spec.containers[0], &[])),
-        said(&|spec| write(&mut spec.containers[1], &[])),
-        said(&|spec| spec.containers[1].firelens_configuration = None),
-        said(&|spec| write(&mut spec.containers[0], &[("log-driver-buffer-limit", "536870912")])),
-        said(&|spec| route(&mut spec.containers[1], &[("config-file-type", "file")])),
-        said(&|spec| route(&mut spec.containers[1], &[("enable-ecs-log-metadata", "no")])),
-        said(&|spec| spec.containers[1].depends_on.push(dependency_on("main", DependencyCondition::Start))),
-        said(&|spec| spec.containers[1].links.push("main:other".into())),
+        outcome(&|_| {}),
+        outcome(&|spec| route(&mut spec.containers[0], &[])),
+        outcome(&|spec| write(&mut spec.containers[1], &[])),
+        outcome(&|spec| spec.containers[1].firelens_configuration = None),
+        outcome(&|spec| write(&mut spec.containers[0], &[("log-driver-buffer-limit", "536870912")])),
+        outcome(&|spec| route(&mut spec.containers[1], &[("config-file-type", "file")])),
+        outcome(&|spec| route(&mut spec.containers[1], &[("enable-ecs-log-metadata", "no")])),
+        outcome(&|spec| {
+            spec.containers[1].depends_on.push(dependency_on("main", DependencyCondition::Start))
+        }),
+        outcome(&|spec| spec.containers[1].links.push("main:other".into())),
     ];
     expect![[r#"
         accepted

@@ -43,12 +43,12 @@ fn reports_first_failed_filter_per_instance() {
             1 unplaced: 9 instances: 1 CPU, 1 DRAINING, 1 attribute gpu missing, 1 disconnected, 1 distinctInstance, 1 memberOf, 1 memory, 1 port 80/tcp reserved, 1 port 80/tcp taken
             i1: status: DRAINING [INACTIVE]
             i2: its agent is not connected [AGENT]
-            i3: CPU: 100 free of 256 wanted [RESOURCE:CPU]
-            i4: memory: 512 free of 2048 wanted [RESOURCE:MEMORY]
+            i3: CPU: 100 free of 256 required [RESOURCE:CPU]
+            i4: memory: 512 free of 2048 required [RESOURCE:MEMORY]
             i5: port 80/tcp is taken [RESOURCE:PORTS]
             i6: port 80/tcp is reserved [RESOURCE:PORTS]
             i7: attribute gpu is missing [ATTRIBUTE]
-            i8: a task of group web is here already [DistinctInstance placement constraint unsatisfied.]
+            i8: a task of group web is already on this instance [DistinctInstance placement constraint unsatisfied.]
             i9: not a member of: attribute:stack == prod [MemberOf placement constraint unsatisfied.]
             closest: i9"#]],
     );
@@ -63,8 +63,8 @@ fn skips_instance_with_full_disk() {
         expect![[r#"
             i2
             1 unplaced: 2 instances: 1 full disk, 1 memory
-            i1: a disk of the machine is nearly full [RESOURCE:DISK]
-            i2: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
+            i1: a disk on the instance is nearly full [RESOURCE:DISK]
+            i2: memory: 0 free of 512 required [RESOURCE:MEMORY]
             closest: i2"#]],
     );
 }
@@ -79,9 +79,9 @@ fn batch_stops_when_cluster_is_full() {
         expect![[r#"
             i1 i2 i1
             1 unplaced: 3 instances: 3 memory
-            i1: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
-            i2: memory: 0 free of 512 wanted [RESOURCE:MEMORY]
-            i3: memory: 100 free of 512 wanted [RESOURCE:MEMORY]
+            i1: memory: 0 free of 512 required [RESOURCE:MEMORY]
+            i2: memory: 0 free of 512 required [RESOURCE:MEMORY]
+            i3: memory: 100 free of 512 required [RESOURCE:MEMORY]
             closest: i3"#]],
     );
 }
@@ -97,10 +97,10 @@ fn gpu_is_not_assembled_from_fractions() {
         expect![[r#"
             i4
             1 unplaced: 4 instances: 4 GPU
-            i1: GPU: 0 free of 1 wanted [RESOURCE:GPU]
-            i2: GPU: 0.4 free of 1 wanted [RESOURCE:GPU]
-            i3: GPU: 1.2 free of 1 wanted, but in parts [RESOURCE:GPU]
-            i4: GPU: 0.3 free of 1 wanted [RESOURCE:GPU]
+            i1: GPU: 0 free of 1 required [RESOURCE:GPU]
+            i2: GPU: 0.4 free of 1 required [RESOURCE:GPU]
+            i3: GPU: 1.2 free of 1 required, but fragmented across devices [RESOURCE:GPU]
+            i4: GPU: 0.3 free of 1 required [RESOURCE:GPU]
             closest: i3"#]],
     );
 }
@@ -135,8 +135,8 @@ fn awsvpc_task_needs_free_interface_in_its_subnets() {
             i2
             1 unplaced: 3 instances: 2 network interfaces, 1 other subnet
             i1: its zone has none of the subnets [LOCATION]
-            i2: no more tasks with an interface of their own can be here [RESOURCE:ENI]
-            i3: no more tasks with an interface of their own can be here [RESOURCE:ENI]
+            i2: it has reached its network interface limit [RESOURCE:ENI]
+            i3: it has reached its network interface limit [RESOURCE:ENI]
             closest: i1"#]],
     );
 }

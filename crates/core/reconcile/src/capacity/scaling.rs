@@ -5,8 +5,8 @@
 //! those tasks need; otherwise it is the number of instances with tasks other than daemons. Only instances
 //! that have been idle for the warm-up period are removed.
 
-use crate::census::count;
 use crate::plan::Plan;
+use crate::service_tasks::count;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::capacity_provider::ManagedScaling;

@@ -3,8 +3,8 @@
 
 use super::assignment::place_in_group;
 use super::launchable::new_machine_failure;
-use crate::census::count;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::count;
 use crate::view::Placer;
 use alloc::format;
 use alloc::string::String;
@@ -162,7 +162,7 @@ fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestam
     let Some(first) = batch.tasks.first().filter(|_| !tasks.is_empty()) else { return };
     let (minutes, provider) = (WAITING_TASK_MS_MAX / 60_000, provider_name(first));
     let reason = format!(
-        "Timed out waiting for capacity: the capacity provider {provider} had no room for the task within {minutes} minutes."
+        "Timed out waiting for capacity: the capacity provider {provider} provided no capacity for the task within {minutes} minutes."
     );
     stop(plan, first, tasks, reason);
 }

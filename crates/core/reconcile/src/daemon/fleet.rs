@@ -32,7 +32,7 @@ impl Fleet {
 
     /// Returns the number of instances that should run a task.
     pub(super) fn size(&self) -> u32 {
-        crate::census::count(self.eligible.iter())
+        crate::service_tasks::count(self.eligible.iter())
     }
 
     /// Returns whether the instance should run a task.
@@ -70,7 +70,7 @@ impl Fleet {
         failures.extend(vacancies);
         failures.sort_unstable_by_key(|(instance, _)| *instance);
         (!failures.is_empty()).then(|| PlacementFailure {
-            count: crate::census::count(failures.iter()),
+            count: crate::service_tasks::count(failures.iter()),
             reasons: failures,
             new_machine: None,
         })

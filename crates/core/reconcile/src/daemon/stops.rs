@@ -3,8 +3,8 @@
 use super::fleet::Fleet;
 use super::vacancies::Vacancies;
 use super::{Context, is_on_eligible_instance, reserve};
-use crate::census::{Member, MemberStatus, deployment_of};
 use crate::plan::Plan;
+use crate::service_tasks::{Member, MemberStatus, deployment_of};
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::Task;
@@ -26,24 +26,25 @@ impl<'a> DaemonStops<'a> {
         fleet: &mut Fleet,
         vacancies: &Vacancies,
     ) -> Self {
-        let &Context { state, census, bounds, throttle, may_start: is_open, .. } = context;
+        let &Context { state, service_tasks, bounds, throttle, may_start: is_open, .. } = context;
         let floor = bounds.healthy_min;
-        let mut healthy = census.count(|member| member.status == MemberStatus::Healthy);
-        let mut serving = census.count(Member::serves);
+        let mut healthy = service_tasks.count(|member| member.status == MemberStatus::Healthy);
+        let mut serving = service_tasks.count(Member::serves);
         // Daemons that are about to stop do not substitute for stand-ins, which would only be started again.
-        let mut settled =
-            census.count(|member| member.is_retained_and_healthy() || member.stand_in && member.is_up());
+        let mut settled = service_tasks
+            .count(|member| member.is_retained_and_healthy() || member.stand_in && member.is_up());
         let is_starting = !vacancies.placed.is_empty()
             || vacancies.fallback_count > 0
-            || census.count(|member| {
+            || service_tasks.count(|member| {
                 member.status == MemberStatus::Starting && (member.retained || member.stand_in)
             }) > 0;
-        let is_busy = is_starting || !census.stopping.is_empty();
+        let is_busy = is_starting || !service_tasks.stopping.is_empty();
         // A failing revision replaces working daemons one at a time, and only while no other attempt is in
         // progress.
-        let probes = u32::from(!is_busy && !census.has_pending_retained());
+        let probes = u32::from(!is_busy && !service_tasks.has_pending_retained());
         let mut replacements = if throttle.is_failing() { probes } else { u32::MAX };
-        let mut members: Vec<&Member<'a>> = census.members.iter().filter(|member| !member.retained).collect();
+        let mut members: Vec<&Member<'a>> =
+            service_tasks.members.iter().filter(|member| !member.retained).collect();
         members.sort_by_key(|member| {
             (member.task.instance.is_some_and(|id| throttle.is_suspect(id)), member.status)
         });
@@ -55,14 +56,14 @@ impl<'a> DaemonStops<'a> {
             {
                 // An old daemon is better than none: it stays until a replacement may start and would fit.
                 let has_fallback_replacement =
-                    member.status == MemberStatus::Unhealthy && census.fallback.is_some();
+                    member.status == MemberStatus::Unhealthy && service_tasks.fallback.is_some();
                 has_fallback_replacement
                     || is_open
                         && (!member.stand_in || replacements > 0)
                         && fleet.fits_in_place_of(state, task)
                         && throttle.admits_on(plan, messages, instance)
             } else if member.is_draining() {
-                let is_previous = deployment_of(task) != census.primary;
+                let is_previous = deployment_of(task) != service_tasks.primary;
                 member.status == MemberStatus::Starting || is_previous || is_last_of_its_instance(state, task)
             } else {
                 true

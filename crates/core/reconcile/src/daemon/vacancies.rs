@@ -61,8 +61,9 @@ fn start_fallback_tasks(
     (context, fleet): (&Context<'_, '_>, &Fleet),
     vacant: &mut Vec<&Candidate>,
 ) -> u32 {
-    let &Context { state, service, census, bounds, throttle, may_start, now } = context;
-    let fallback = service.deployments.iter().find(|deployment| Some(deployment.id) == census.fallback);
+    let &Context { state, service, service_tasks, bounds, throttle, may_start, now } = context;
+    let fallback =
+        service.deployments.iter().find(|deployment| Some(deployment.id) == service_tasks.fallback);
     let Some(fallback) = fallback.filter(|_| !vacant.is_empty()) else { return 0 };
     let service = side_by_side::isolated(service, fallback);
     let Some(mut request) = start::request(state, &service, fallback, 1) else { return 0 };
@@ -70,8 +71,8 @@ fn start_fallback_tasks(
     let fallback_throttle = Throttle::new(state, &service, fallback, now);
     // A primary deployment without failures restores the lower bound itself, because daemons are replaced in
     // place.
-    let is_trusted = may_start && !throttle.is_failing() && !census.has_pending_retained();
-    let present = census.count(|member| member.is_retained_and_healthy() || member.stand_in);
+    let is_trusted = may_start && !throttle.is_failing() && !service_tasks.has_pending_retained();
+    let present = service_tasks.count(|member| member.is_retained_and_healthy() || member.stand_in);
     let mut urgent = if is_trusted { 0 } else { bounds.healthy_min.saturating_sub(present) };
     // A revision that fails on most instances keeps only one of them for its next attempt.
     let fallback_quota = if throttle.blames_revision() { vacant.len() - 1 } else { 0 };

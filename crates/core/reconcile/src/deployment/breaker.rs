@@ -10,9 +10,9 @@
 //! Failures explained by one broken instance do not count towards the threshold.
 
 use super::settle;
-use crate::census::{Census, MemberStatus};
 use crate::failures::Failure;
 use crate::plan::Plan;
+use crate::service_tasks::{MemberStatus, ServiceTasks};
 use crate::start::{self, Start};
 use crate::throttle::Throttle;
 use crate::view::UncachedPlacer;
@@ -59,7 +59,7 @@ pub(crate) fn evaluate(state: &State, service: &Service, now: Timestamp) -> Opti
 pub(crate) fn count_unplaced(
     plan: &mut Plan,
     (state, service, deployment, now): (&State, &Service, &Deployment, Timestamp),
-    census: &Census<'_>,
+    service_tasks: &ServiceTasks<'_>,
     unplaced: u32,
 ) {
     let breaker = service.deployment_configuration.circuit_breaker;
@@ -70,7 +70,9 @@ pub(crate) fn count_unplaced(
         return;
     }
     // Such tasks may yet allow an old one to stop and free its capacity.
-    if census.has_pending_retained() || census.count(|member| member.status == MemberStatus::Starting) > 0 {
+    if service_tasks.has_pending_retained()
+        || service_tasks.count(|member| member.status == MemberStatus::Starting) > 0
+    {
         return;
     }
     let count = unplaced.min(breaker.threshold.failures(service.desired_count).div_ceil(UNPLACED_COUNTS_MIN));

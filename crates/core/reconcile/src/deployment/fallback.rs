@@ -6,32 +6,36 @@
 //! tasks.
 
 use super::early;
-use crate::census::{Census, MemberStatus, count, deployment_of};
+use crate::service_tasks::{MemberStatus, ServiceTasks, count, deployment_of};
 use barque_model::{Deployment, DeploymentId, RolloutState, Service, Task, Timestamp};
 use barque_state::State;
 
 /// Sets the fallback of a census, if the service needs one, and marks the stand-ins.
-pub(crate) fn choose(state: &State, service: &Service, census: &mut Census<'_>) {
-    let Some(fallback) = working_revision(state, service, census) else { return };
-    census.fallback = Some(fallback);
-    for member in &mut census.members {
+pub(crate) fn choose(state: &State, service: &Service, service_tasks: &mut ServiceTasks<'_>) {
+    let Some(fallback) = working_revision(state, service, service_tasks) else { return };
+    service_tasks.fallback = Some(fallback);
+    for member in &mut service_tasks.members {
         let deployment = deployment_of(member.task);
         let is_useful =
             member.is_up() || member.status == MemberStatus::Starting && deployment == Some(fallback);
         // A protected task cannot be drained yet, so it needs no replacement either.
         let stays = !member.is_draining() || member.protected;
-        member.stand_in = deployment != census.primary && is_useful && stays;
+        member.stand_in = deployment != service_tasks.primary && is_useful && stays;
     }
 }
 
 /// Returns the newest completed deployment or, if none completed, the one with the most running tasks. It
 /// must have had running tasks when it was superseded, so a service that was scaled to zero does not restart
 /// its old revision.
-fn working_revision(state: &State, service: &Service, census: &Census<'_>) -> Option<DeploymentId> {
+fn working_revision(
+    state: &State,
+    service: &Service,
+    service_tasks: &ServiceTasks<'_>,
+) -> Option<DeploymentId> {
     let primary = service.primary().filter(|_| service.deployments.len() > 1)?;
     let has_taken_over = primary.rollout_state == RolloutState::Completed
-        || census.healthy_retained_count() >= service.desired_count
-        || early::met_criteria(service, census).is_some();
+        || service_tasks.healthy_retained_count() >= service.desired_count
+        || early::met_criteria(service, service_tasks).is_some();
     if has_taken_over {
         return None;
     }
@@ -43,7 +47,7 @@ fn working_revision(state: &State, service: &Service, census: &Census<'_>) -> Op
             && tasks.any(|task| task.times.started_at.is_some() && outlived(task, began_at))
     });
     let running = |previous: &&Deployment| {
-        census.count(|member| member.is_up() && deployment_of(member.task) == Some(previous.id))
+        service_tasks.count(|member| member.is_up() && deployment_of(member.task) == Some(previous.id))
     };
     let completed = candidates.clone().find(|previous| previous.rollout_state == RolloutState::Completed);
     completed.or_else(|| candidates.max_by_key(running)).map(|previous| previous.id)

@@ -5,8 +5,8 @@
 //! capacity are old tasks stopped first, down to the lower bound. Draining follows the same rules. Tasks that
 //! failed a health check are the only RUNNING tasks that may be stopped below the lower bound.
 
-use crate::census::{Census, Member, MemberStatus, count, deployment_of};
 use crate::launch::Pressure;
+use crate::service_tasks::{Member, MemberStatus, ServiceTasks, count, deployment_of};
 use crate::view;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -38,7 +38,7 @@ impl Bounds {
 /// Chooses tasks to stop in two phases: first the surplus and then, once it is known what can start, those
 /// that must free capacity.
 pub(crate) struct Stops<'c, 'a> {
-    census: &'c Census<'a>,
+    service_tasks: &'c ServiceTasks<'a>,
     bounds: Bounds,
     selection: Selection<'c, 'a>,
 }
@@ -46,11 +46,11 @@ pub(crate) struct Stops<'c, 'a> {
 impl<'c, 'a> Stops<'c, 'a> {
     pub(crate) fn new(
         state: &'a State,
-        census: &'c Census<'a>,
+        service_tasks: &'c ServiceTasks<'a>,
         bounds: Bounds,
         (strategies, seed): (&'c [PlacementStrategy], u64),
     ) -> Self {
-        Self { census, bounds, selection: Selection::new(state, census, strategies, seed) }
+        Self { service_tasks, bounds, selection: Selection::new(state, service_tasks, strategies, seed) }
     }
 
     /// Returns whether no task has been chosen yet.
@@ -78,7 +78,7 @@ impl<'c, 'a> Stops<'c, 'a> {
         let selection = &mut self.selection;
         let retained_with =
             |member: &Member<'_>, status| (member.retained && member.status == status).then_some(0);
-        let mut surplus = self.census.retained_count().saturating_sub(desired).saturating_sub(moving);
+        let mut surplus = self.service_tasks.retained_count().saturating_sub(desired).saturating_sub(moving);
         if moving == 0 && surplus > 0 {
             surplus -= selection.take(surplus, |member| retained_with(member, MemberStatus::Starting));
             let limit = surplus.min(selection.above(healthy_min, Member::is_up));
@@ -93,7 +93,7 @@ impl<'c, 'a> Stops<'c, 'a> {
     /// Chooses as many tasks of earlier deployments as the lower bound allows, without waiting for their
     /// replacements.
     pub(crate) fn release(&mut self) -> Vec<&'a Task> {
-        let primary = self.census.primary;
+        let primary = self.service_tasks.primary;
         let is_previous = |member: &Member<'_>| (deployment_of(member.task) != primary).then_some(0);
         self.selection.take(u32::MAX, |member| {
             is_previous(member).filter(|_| member.status == MemberStatus::Unhealthy)
@@ -104,8 +104,8 @@ impl<'c, 'a> Stops<'c, 'a> {
 
     /// Chooses tasks to stop so that their replacements can start.
     pub(crate) fn free_capacity(&mut self, pressure: &Pressure) -> Vec<&'a Task> {
-        let census = self.census;
-        let being_freed = count(census.stopping.iter()) + self.selection.taken();
+        let service_tasks = self.service_tasks;
+        let being_freed = count(service_tasks.stopping.iter()) + self.selection.taken();
         let mut shortfall = pressure.blocked.saturating_sub(being_freed);
         let helps = |member: &Member<'_>| pressure.is_relieved_by_stop_on(member.task.instance);
         let drains = |member: &Member<'_>| pressure.may_drain && member.is_draining();
@@ -114,7 +114,7 @@ impl<'c, 'a> Stops<'c, 'a> {
         // running.
         let is_replacing = being_freed > 0 || pressure.is_replacement_starting;
         let is_below =
-            census.count(|member| member.status == MemberStatus::Healthy) < self.bounds.healthy_min;
+            service_tasks.count(|member| member.status == MemberStatus::Healthy) < self.bounds.healthy_min;
         let limit = (pressure.blocked + pressure.fallback_unplaced).saturating_sub(being_freed);
         let limit = if is_below { limit.min(u32::from(!is_replacing)) } else { limit };
         let unhealthy = self.selection.take(limit, |member| {
@@ -128,8 +128,11 @@ impl<'c, 'a> Stops<'c, 'a> {
         // tasks.
         let mut retained_per_zone: BTreeMap<&str, u32> = BTreeMap::new();
         if shortfall > 0 && pressure.unplaced > 0 {
-            let hosts =
-                census.members.iter().filter(|member| member.retained).filter_map(|member| member.instance);
+            let hosts = service_tasks
+                .members
+                .iter()
+                .filter(|member| member.retained)
+                .filter_map(|member| member.instance);
             hosts.for_each(|instance| *retained_per_zone.entry(instance.zone()).or_default() += 1);
         }
         let rank = |member: &Member<'_>| retained_per_zone.get(member.instance?.zone()).copied();
@@ -144,7 +147,7 @@ impl<'c, 'a> Stops<'c, 'a> {
     /// Chooses up to `limit` replaceable tasks that have a rank, least valuable first, while `floor` others
     /// remain. Unhealthy tasks are not considered.
     fn take_replaceable(&mut self, mut limit: u32, floor: u32, rank: impl Fn(&Member<'_>) -> Option<u32>) {
-        let (primary, fallback) = (self.census.primary, self.census.fallback);
+        let (primary, fallback) = (self.service_tasks.primary, self.service_tasks.fallback);
         let is_current = |member: &Member<'_>| deployment_of(member.task) == primary;
         // Stand-ins stop last, and those of the working revision after those of other revisions.
         let order = |member: &Member<'_>| {
@@ -167,7 +170,7 @@ impl<'c, 'a> Stops<'c, 'a> {
         ];
         for (status, is_in_class, remains) in classes {
             let should_stop = |member: &Member<'_>| is_replaceable(member, status) && is_in_class(member);
-            if limit > 0 && self.census.members.iter().any(should_stop) {
+            if limit > 0 && self.service_tasks.members.iter().any(should_stop) {
                 let excess = limit.min(self.selection.above(floor, remains));
                 limit -= self.selection.take(excess, |member| order(member).filter(|_| should_stop(member)));
             }
@@ -183,7 +186,7 @@ fn is_replaceable(member: &Member<'_>, status: MemberStatus) -> bool {
 /// Selects members group by group, each group in scale-in order.
 struct Selection<'c, 'a> {
     state: &'a State,
-    census: &'c Census<'a>,
+    service_tasks: &'c ServiceTasks<'a>,
     /// The members, newest first; built on first use.
     members: Vec<&'c Member<'a>>,
     /// A view of the members' instances; built on first use.
@@ -195,19 +198,24 @@ struct Selection<'c, 'a> {
 }
 
 impl<'c, 'a> Selection<'c, 'a> {
-    fn new(state: &'a State, census: &'c Census<'a>, strategies: &'c [PlacementStrategy], seed: u64) -> Self {
+    fn new(
+        state: &'a State,
+        service_tasks: &'c ServiceTasks<'a>,
+        strategies: &'c [PlacementStrategy],
+        seed: u64,
+    ) -> Self {
         let (members, chosen, drained) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        Self { state, census, members, view: None, strategies, seed, chosen, drained }
+        Self { state, service_tasks, members, view: None, strategies, seed, chosen, drained }
     }
 
     /// Selects up to `limit` members that have a rank, and returns their number.
     fn take(&mut self, limit: u32, rank: impl Fn(&Member<'_>) -> Option<u32>) -> u32 {
         // Fast path: usually there is nothing to choose from, and thousands of services are planned in a row.
-        if limit == 0 || !self.census.members.iter().any(|member| rank(member).is_some()) {
+        if limit == 0 || !self.service_tasks.members.iter().any(|member| rank(member).is_some()) {
             return 0;
         }
         if self.members.is_empty() {
-            self.members = self.census.members.iter().collect();
+            self.members = self.service_tasks.members.iter().collect();
             self.members.sort_by_key(|member| (Reverse(member.task.times.created_at), member.task.id));
         }
         let state = self.state;
@@ -242,7 +250,7 @@ impl<'c, 'a> Selection<'c, 'a> {
 
     /// Returns by how many the matching, unselected members exceed `floor`.
     fn above(&self, floor: u32, matches: impl Fn(&Member<'a>) -> bool) -> u32 {
-        self.census
+        self.service_tasks
             .count(|member| matches(member) && !self.chosen.contains(&member.task.id))
             .saturating_sub(floor)
     }

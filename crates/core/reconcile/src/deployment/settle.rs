@@ -1,9 +1,9 @@
 //! Completes deployments: retires old ones, completes the primary one and reports the steady state.
 
 use super::early;
-use crate::census::{Census, blocks_retirement, deployment_of};
 use crate::message;
 use crate::plan::{Note, Plan};
+use crate::service_tasks::{ServiceTasks, blocks_retirement, deployment_of};
 use crate::stop;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -20,10 +20,10 @@ pub(crate) fn finish(
     plan: &mut Plan,
     mut messages: Vec<String>,
     (state, service, primary, now): (&State, &Service, &Deployment, Timestamp),
-    census: &Census<'_>,
+    service_tasks: &ServiceTasks<'_>,
 ) {
     message::retain_new(service, &mut messages, now);
-    advance(plan, &mut messages, (state, service, primary), census);
+    advance(plan, &mut messages, (state, service, primary), service_tasks);
     plan.record(&service.key, messages);
 }
 
@@ -32,18 +32,18 @@ fn advance(
     plan: &mut Plan,
     messages: &mut Vec<String>,
     (state, service, primary): (&State, &Service, &Deployment),
-    census: &Census<'_>,
+    service_tasks: &ServiceTasks<'_>,
 ) {
     let untouched = plan.is_empty() && plan.report.notes.is_empty();
-    let leftovers = leftovers(service, census);
+    let leftovers = leftovers(service, service_tasks);
     stop::emit(plan, service, &leftovers);
-    let has_old_tasks = retire(plan, (state, service), &census.lost, census.fallback);
-    let is_steady = !has_old_tasks && untouched && census.is_converged(service.desired_count);
+    let has_old_tasks = retire(plan, (state, service), &service_tasks.lost, service_tasks.fallback);
+    let is_steady = !has_old_tasks && untouched && service_tasks.is_converged(service.desired_count);
     let steady = message::steady(&service.key);
     if primary.rollout_state == RolloutState::InProgress {
         // A deployment does not succeed early while its lost tasks are not being replaced.
         let is_held = plan.report.has_alarm();
-        let early = || early::next_step(service, census, has_old_tasks).filter(|_| !is_held);
+        let early = || early::next_step(service, service_tasks, has_old_tasks).filter(|_| !is_held);
         let step = if is_steady { completion_step(service) } else { early() };
         let Some(step) = step else { return };
         let mut events = Vec::new();
@@ -60,11 +60,11 @@ fn advance(
 
 /// Returns the lost tasks of earlier deployments, to be stopped once the primary one is fully healthy. Until
 /// then they may be the only tasks serving, if their agents are merely disconnected.
-fn leftovers<'a>(service: &Service, census: &Census<'a>) -> Vec<&'a Task> {
-    if census.healthy_retained_count() < service.desired_count {
+fn leftovers<'a>(service: &Service, service_tasks: &ServiceTasks<'a>) -> Vec<&'a Task> {
+    if service_tasks.healthy_retained_count() < service.desired_count {
         return Vec::new();
     }
-    census.lost.iter().filter(|task| deployment_of(task) != census.primary).copied().collect()
+    service_tasks.lost.iter().filter(|task| deployment_of(task) != service_tasks.primary).copied().collect()
 }
 
 /// Retires earlier deployments without tasks, except for the `fallback`. Returns whether any remain.

@@ -1,12 +1,12 @@
 //! Side-by-side deployments: the serving revision keeps all its tasks while the next one starts, until it is
 //! no longer needed. The cleanup then proceeds like the end of a rolling deployment.
 
-use crate::census::Census;
 use crate::deployment::settle;
 use crate::message;
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
 use crate::service::maintain_count;
+use crate::service_tasks::ServiceTasks;
 use crate::stop;
 use crate::view::Placer;
 use alloc::vec::Vec;
@@ -35,14 +35,15 @@ pub(crate) fn plan(
             continue;
         }
         let alone = isolated(service, deployment);
-        let census = Census::for_primary(state, &alone, now);
-        let (part, part_messages) = maintain_count(placer, state, &alone, &census, (now, rng.next_u64()));
+        let service_tasks = ServiceTasks::for_primary(state, &alone, now);
+        let (part, part_messages) =
+            maintain_count(placer, state, &alone, &service_tasks, (now, rng.next_u64()));
         plan.append(part);
         messages.extend(part_messages);
         if !is_retained {
             // Stop lost tasks of a deployment that is no longer retained.
-            stop::emit(&mut plan, &alone, &census.lost);
-            lost.extend(census.lost);
+            stop::emit(&mut plan, &alone, &service_tasks.lost);
+            lost.extend(service_tasks.lost);
         }
     }
     settle::retire(&mut plan, (state, service), &lost, None);

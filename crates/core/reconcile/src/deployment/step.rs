@@ -3,8 +3,8 @@
 //! Stages without a wait follow each other immediately, so a plan takes all due steps in sequence and then
 //! plans tasks for the resulting service.
 
-use crate::census::{Census, blocks_retirement, deployment_of};
 use crate::deployment::breaker;
+use crate::service_tasks::{ServiceTasks, blocks_retirement, deployment_of};
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::rollout::STAGE_MS_MAX;
@@ -124,7 +124,7 @@ fn is_reached(state: &State, service: &Service, progress: &Progress, now: Timest
                     .any(|task| deployment_of(task) == Some(deployment.id) && blocks_retirement(state, task))
         }),
         LifecycleStage::ScaleUp => {
-            Census::for_primary(state, service, now).healthy_retained_count() >= service.desired_count
+            ServiceTasks::for_primary(state, service, now).healthy_retained_count() >= service.desired_count
         }
         LifecycleStage::PreScaleUp
         | LifecycleStage::PostScaleUp

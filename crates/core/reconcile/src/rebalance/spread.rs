@@ -1,7 +1,7 @@
 //! Measures how evenly the tasks of a service are distributed.
 
-use crate::census::Member;
 use crate::message;
+use crate::service_tasks::Member;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -33,7 +33,7 @@ impl Zone {
     fn is_uneven(&self) -> bool {
         let max = self.tasks_by_instance.values().copied().max().unwrap_or_default();
         let near_max = self.tasks_by_instance.values().filter(|tasks| **tasks + 1 >= max);
-        max > 1 && crate::census::count(near_max) < self.open_instances
+        max > 1 && crate::service_tasks::count(near_max) < self.open_instances
     }
 }
 

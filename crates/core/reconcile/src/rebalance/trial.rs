@@ -2,7 +2,7 @@
 
 use super::spread::Spread;
 use crate::capacity::prospective_instances;
-use crate::census::{Census, Member};
+use crate::service_tasks::{Member, ServiceTasks};
 use crate::{start, view};
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -39,10 +39,10 @@ pub fn moves(state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Vec<
     let Some(service) = state.service(key) else { return moves };
     let Some(primary) = service.primary() else { return moves };
     let Some(request) = start::request(state, service, primary, 1) else { return moves };
-    let census = Census::for_service(state, service, now);
-    let spread = Spread::of(state, service, census.members.iter().filter(|member| member.retained));
+    let service_tasks = ServiceTasks::for_service(state, service, now);
+    let spread = Spread::of(state, service, service_tasks.members.iter().filter(|member| member.retained));
     let prospective = prospective_instances(service, &request);
-    let mut trial = Trial::new(state, service, spread, &census, seed);
+    let mut trial = Trial::new(state, service, spread, &service_tasks, seed);
     let mut view = view::for_cluster(state, &key.cluster, &request);
     while moves.len() < PREVIEW_MOVES_MAX {
         let next = if prospective.is_empty() {
@@ -94,10 +94,10 @@ impl<'a> Trial<'a> {
         state: &'a State,
         service: &Service,
         spread: Spread<'a>,
-        census: &Census<'a>,
+        service_tasks: &ServiceTasks<'a>,
         seed: u64,
     ) -> Self {
-        let retained = || census.members.iter().filter(|member| member.retained);
+        let retained = || service_tasks.members.iter().filter(|member| member.retained);
         let stoppable = |member: &Member<'a>| {
             let rank = (member.is_retained_and_healthy() && !member.protected).then_some(0);
             let (task, instance) = (member.task.id, member.task.instance?);

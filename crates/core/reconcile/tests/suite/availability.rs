@@ -73,7 +73,7 @@ fn stale_plan_cannot_stop_new_tasks_below_lower_bound() {
         reason: "stale".into(),
     };
     let output = world.builder.accept(Command::StopTasks(stop));
-    assert!(matches!(output, Output::Tasks { rejected: refused, .. } if refused.len() == 2));
+    assert!(matches!(output, Output::Tasks { rejected, .. } if rejected.len() == 2));
 }
 
 #[test]

@@ -100,8 +100,8 @@ impl World {
                 return (provider.fleet.size, provider.fleet.leaving.iter().map(|id| id.0).collect());
             }
             for command in plan.commands {
-                if let Output::Tasks { rejected: refused, .. } = self.builder.accept(command) {
-                    assert_eq!(refused, [], "every decision should be accepted");
+                if let Output::Tasks { rejected, .. } = self.builder.accept(command) {
+                    assert_eq!(rejected, [], "every decision should be accepted");
                 }
             }
             assert_eq!(self.builder.state().check(), Vec::<String>::new());

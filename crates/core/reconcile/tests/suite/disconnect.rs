@@ -4,7 +4,7 @@ use crate::world::{World, world};
 use barque_model::on_disconnect::ON_DISCONNECT_TAG;
 use barque_model::{Tag, TaggedResource, TaskStatus};
 use barque_reconcile::capacity::instances_to_deregister;
-use barque_reconcile::{Note, tally};
+use barque_reconcile::{Note, task_counts};
 use barque_state::Command;
 use barque_state::command::ChangeTags;
 use expect_test::expect;
@@ -30,7 +30,7 @@ fn keep_policy_does_not_replace_tasks() {
     assert!(world.plan().is_empty());
     world.settle_within_ms(3_600_000);
     expect!["i1 (lost) 1 running, i2 1 running, i3 1 running, i4 1 running"].assert_eq(&placements(&world));
-    let counts = tally(world.builder.state(), &world.key, None);
+    let counts = task_counts(world.builder.state(), &world.key, None);
     assert_eq!(counts.running, 4, "the kept task should count as running");
 }
 

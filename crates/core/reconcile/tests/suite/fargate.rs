@@ -83,8 +83,8 @@ impl World {
                 return;
             }
             for command in plan.commands {
-                if let Output::Tasks { rejected: refused, .. } = self.builder.accept(command) {
-                    assert_eq!(refused, [], "every decision should be accepted");
+                if let Output::Tasks { rejected, .. } = self.builder.accept(command) {
+                    assert_eq!(rejected, [], "every decision should be accepted");
                 }
             }
             assert_eq!(self.builder.state().check(), Vec::<String>::new());
@@ -142,7 +142,7 @@ impl World {
             let members = state.instances().filter(|instance| instance.group() == group);
             let tasks = |id| state.tasks_on(id).filter(|task| !task.is_stopped()).count().to_string();
             let tasks: Vec<String> = members.map(|instance| tasks(instance.id)).collect();
-            format!("{group}: {size} wanted, tasks [{}]\n", tasks.join(" "))
+            format!("{group}: {size} desired, tasks [{}]\n", tasks.join(" "))
         };
         let groups = state.capacity_providers();
         let groups = groups.map(|provider| group(provider.group_name(), provider.fleet.size));
@@ -158,15 +158,15 @@ fn each_task_gets_dedicated_machine_of_its_size() {
     world.run(&large, 4..5, &[]);
     world.settle();
     expect![[r#"
-        FARGATE-default-2048x4096: 1 wanted, tasks []
-        FARGATE-default-256x512: 3 wanted, tasks []
+        FARGATE-default-2048x4096: 1 desired, tasks []
+        FARGATE-default-256x512: 3 desired, tasks []
         4 wait"#]]
     .assert_eq(&world.groups());
     // Each machine gets one task even if it has capacity for more.
     world.provision(4);
     expect![[r#"
-        FARGATE-default-2048x4096: 1 wanted, tasks [1]
-        FARGATE-default-256x512: 3 wanted, tasks [1 1 1]
+        FARGATE-default-2048x4096: 1 desired, tasks [1]
+        FARGATE-default-256x512: 3 desired, tasks [1 1 1]
         0 wait"#]]
     .assert_eq(&world.groups());
     // Instance 102 is the first of the small machines.
@@ -176,11 +176,9 @@ fn each_task_gets_dedicated_machine_of_its_size() {
         tasks: vec![non_fargate.clone(), NewTask { launch_type: LaunchType::Fargate, ..non_fargate }],
         token: None,
     };
-    let Output::Tasks { rejected: refused, .. } = world.builder.accept(Command::StartTasks(command)) else {
-        panic!()
-    };
+    let Output::Tasks { rejected, .. } = world.builder.accept(Command::StartTasks(command)) else { panic!() };
     assert_eq!(
-        refused.len(),
+        rejected.len(),
         2,
         "both the task with another launch type and the second task should be rejected"
     );
@@ -197,13 +195,13 @@ fn idle_machine_is_reused_then_released() {
     world.run(&job, 2..3, &["b"]);
     world.settle();
     expect![[r#"
-        FARGATE-default-256x512-b: 1 wanted, tasks [1]
+        FARGATE-default-256x512-b: 1 desired, tasks [1]
         0 wait"#]]
     .assert_eq(&world.groups());
     world.builder.report(TaskId(2), TaskStatus::Stopped).wait_ms(60_000);
     world.settle();
     expect![[r#"
-        FARGATE-default-256x512-b: 0 wanted, tasks [0]
+        FARGATE-default-256x512-b: 0 desired, tasks [0]
         0 wait"#]]
     .assert_eq(&world.groups());
 }

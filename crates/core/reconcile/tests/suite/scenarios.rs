@@ -252,7 +252,7 @@ fn waits_for_capacity_and_reports_missing_resource() {
     let large = world.settle().definition("web", 5000);
     world.deploy(&large).settle();
     expect![[r#"
-        (service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) has insufficient memory available. In detail: memory: 2680 free of 5000 wanted (1 instance: 1 memory).
+        (service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) has insufficient memory available. In detail: memory: 2680 free of 5000 required (1 instance: 1 memory).
         (service web) has stopped 1 running tasks: (task *)."#]].assert_eq(&world.events(2));
     let planned = world.plan();
     expect!["failed to place 1: 1 instance: 1 memory"].assert_eq(&planned.report.to_string());
@@ -312,7 +312,7 @@ fn replaces_lost_tasks_and_stops_surplus_on_reconnect() {
         i1 (lost) 2 running, i2 3 running, i3 3 running
         PRIMARY web:1 COMPLETED"#]],
     );
-    assert_eq!(barque_reconcile::tally(world.builder.state(), &world.key, None).running, 6);
+    assert_eq!(barque_reconcile::task_counts(world.builder.state(), &world.key, None).running, 6);
     world.connect(1, true).settle();
     check(
         &world,

@@ -47,8 +47,8 @@ fn create(world: &mut World, id: u64, definition: &TaskDefinitionId, percent: u3
 fn plan_once(world: &mut World, seed: u64) -> Plan {
     let planned = plan(world.builder.state(), &world.key, world.builder.now(), seed);
     for command in &planned.commands {
-        if let Output::Tasks { rejected: refused, .. } = world.builder.accept(command.clone()) {
-            assert_eq!(refused, [], "every decision should be accepted");
+        if let Output::Tasks { rejected, .. } = world.builder.accept(command.clone()) {
+            assert_eq!(rejected, [], "every decision should be accepted");
         }
     }
     assert_eq!(world.builder.state().check(), Vec::<String>::new());
@@ -72,7 +72,7 @@ fn settle(world: &mut World) {
 fn show(world: &World) -> String {
     let (service, state) = (world.service(), world.builder.state());
     let line = |deployment: &barque_model::Deployment| {
-        let running = barque_reconcile::tally(state, &world.key, Some(deployment.id)).running;
+        let running = barque_reconcile::task_counts(state, &world.key, Some(deployment.id)).running;
         let stability = stability(state, &service, deployment, world.builder.now());
         format!(
             "{} {}: {running} of {} {stability}",

@@ -101,24 +101,24 @@ impl World {
 
     /// Counts the tasks on connected instances, by deployment.
     fn connected_counts(&self) -> BTreeMap<DeploymentId, u32> {
-        let mut heard = BTreeMap::new();
+        let mut connected = BTreeMap::new();
         for task in self.tasks().iter().filter(|task| self.is_connected(task)) {
-            *heard.entry(task.service.as_ref().unwrap().1).or_default() += 1;
+            *connected.entry(task.service.as_ref().unwrap().1).or_default() += 1;
         }
-        heard
+        connected
     }
 
     /// Plans once, applies the commands and checks the invariants of every plan.
     pub(crate) fn plan(&mut self) -> Plan {
-        let (healthy, heard) = (self.healthy(), self.connected_counts());
+        let (healthy, connected) = (self.healthy(), self.connected_counts());
         let running = self.running();
         let may_need_more_plans = self.service().deployments.len() > 1
             || self.service().deployment_configuration.circuit_breaker.enable;
         self.seed += 1;
         let planned = plan(self.builder.state(), &self.key, self.builder.now(), self.seed);
         for command in &planned.commands {
-            if let Output::Tasks { rejected: refused, .. } = self.builder.accept(command.clone()) {
-                assert_eq!(refused, [], "every decision should be accepted");
+            if let Output::Tasks { rejected, .. } = self.builder.accept(command.clone()) {
+                assert_eq!(rejected, [], "every decision should be accepted");
             }
         }
         let service = self.service();
@@ -147,9 +147,9 @@ impl World {
         let now = self.connected_counts();
         if service.side_by_side_deployment().is_some() {
             // Revisions that run side by side are bounded separately.
-            now.iter().for_each(|(id, after)| check(heard.get(id).copied().unwrap_or_default(), *after));
+            now.iter().for_each(|(id, after)| check(connected.get(id).copied().unwrap_or_default(), *after));
         } else {
-            check(heard.values().sum(), now.values().sum());
+            check(connected.values().sum(), now.values().sum());
         }
         assert_eq!(self.builder.state().check(), Vec::<String>::new());
         let full_plan = plan_full(

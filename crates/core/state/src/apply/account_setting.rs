@@ -19,7 +19,10 @@ pub(super) fn set(change: &mut Change<'_>, command: &SetAccountSetting) -> Resul
             settings.remove(&key);
         }
         Some(_) if !settings.contains_key(&key) && settings.len() >= limits::ACCOUNT_SETTINGS_MAX => {
-            return Err(Invalid::client("Too many principals have account settings of their own.").into());
+            return Err(Invalid::client(
+                "The maximum number of principals with account settings has been reached.",
+            )
+            .into());
         }
         Some(value) => {
             settings.insert(key, value.clone());

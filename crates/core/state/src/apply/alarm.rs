@@ -21,7 +21,7 @@ pub(super) fn set(change: &mut Change<'_>, command: &SetAlarmState) -> Result<Ou
         return Ok(Output::Done);
     };
     if !(1..=limits::ALARM_NAME_LENGTH_MAX).contains(&name.len()) {
-        return Err(Invalid::parameter("Names of alarms have 1 to 255 characters.").into());
+        return Err(Invalid::parameter("Alarm names must have 1 to 255 characters.").into());
     }
     if existing.is_none() && change.state.alarms.len() >= limits::ALARMS_MAX {
         return Err(Invalid::client("Too many alarms: at most 5000.").into());

@@ -14,9 +14,9 @@ pub(super) fn record(outcome: &Result<Output, Rejection>) -> RequestOutcome {
         Ok(Output::TaskDefinition(definition)) => RequestOutcome::TaskDefinition(definition.id.clone()),
         Ok(Output::Instance(instance)) => RequestOutcome::Instance(instance.id),
         Ok(Output::Service(service)) => RequestOutcome::Service(service.key.clone()),
-        Ok(Output::Tasks { accepted, rejected: refused }) => RequestOutcome::Tasks {
+        Ok(Output::Tasks { accepted, rejected }) => RequestOutcome::Tasks {
             accepted: accepted.iter().map(|task| task.id).collect(),
-            rejected: refused.clone(),
+            rejected: rejected.clone(),
         },
         Err(rejection) => RequestOutcome::Rejected(rejection.clone()),
     }
@@ -45,9 +45,9 @@ pub(super) fn replay(state: &State, outcome: &RequestOutcome) -> Result<Output, 
             Some(service) => Ok(Output::Service(service.clone())),
             None => Err(Rejection::ServiceNotFound(key.clone())),
         },
-        RequestOutcome::Tasks { accepted, rejected: refused } => Ok(Output::Tasks {
+        RequestOutcome::Tasks { accepted, rejected } => Ok(Output::Tasks {
             accepted: accepted.iter().filter_map(|id| state.task(*id).cloned()).collect(),
-            rejected: refused.clone(),
+            rejected: rejected.clone(),
         }),
         RequestOutcome::Rejected(rejection) => Err(rejection.clone()),
     }

@@ -23,7 +23,7 @@ pub(super) fn add(change: &mut Change<'_>, identity: &str) -> Result<(), Rejecti
     };
     let needed = change.state.revocations.values().filter(|revocation| is_needed(revocation)).count();
     if needed >= limits::REVOCATIONS_MAX && !change.state.revocations.contains_key(identity) {
-        return Err(Invalid::client("Too many revocations: begin with a new authority.").into());
+        return Err(Invalid::client("Too many revocations: replace the certificate authority.").into());
     }
     let revocations = Arc::make_mut(&mut change.state.revocations);
     revocations.retain(|_, revocation| is_needed(revocation));

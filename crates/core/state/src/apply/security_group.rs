@@ -100,7 +100,7 @@ fn check_enforceable_for_all_tasks(state: &State, group: SecurityGroupId) -> Res
             && check_enforceable(state, instance, network).is_err()
         {
             return Err(Invalid::client(format!(
-                "Task {} of the security group is on container instance {}, which cannot filter what reaches it.",
+                "Task {} of the security group is on container instance {}, which cannot enforce security groups.",
                 task.id, instance.id
             ))
             .into());

@@ -77,7 +77,7 @@ pub(super) fn create_access_key(
         return Err(AccessRejection::TooManyKeys(name.clone()).into());
     }
     if change.state.users.access_key(id).is_some() {
-        return Err(Invalid::client("An access key of this id exists.").into());
+        return Err(Invalid::client("An access key with this ID already exists.").into());
     }
     let created_at = change.now();
     let sealed_secret = sealed_secret.clone();

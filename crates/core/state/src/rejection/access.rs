@@ -26,8 +26,8 @@ pub enum AccessRejection {
 impl fmt::Display for AccessRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UserNotFound(name) => write!(f, "There is no user {name}."),
-            Self::UserExists(name) => write!(f, "User {name} exists already."),
+            Self::UserNotFound(name) => write!(f, "The user {name} does not exist."),
+            Self::UserExists(name) => write!(f, "User {name} already exists."),
             Self::TooManyKeys(name) => {
                 let count_max = limits::ACCESS_KEYS_PER_USER_MAX;
                 write!(f, "User {name} has {count_max} access keys, and cannot have more: delete one first.")
@@ -35,8 +35,8 @@ impl fmt::Display for AccessRejection {
             Self::TooManyPolicies(name) => {
                 write!(f, "User {name} can have at most {} policies.", limits::POLICIES_PER_USER_MAX)
             }
-            Self::KeyNotFound(id) => write!(f, "There is no access key {id}."),
-            Self::PolicyNotFound(name) => write!(f, "There is no policy {name}."),
+            Self::KeyNotFound(id) => write!(f, "The access key {id} does not exist."),
+            Self::PolicyNotFound(name) => write!(f, "The policy {name} does not exist."),
             Self::PolicyInUse(name, user) => {
                 write!(f, "User {user} has the policy {name}: detach it before you delete it.")
             }

@@ -30,7 +30,7 @@ pub enum CapacityRejection {
 impl fmt::Display for CapacityRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TaskNotWaiting(id) => write!(f, "Task {id} does not wait for capacity."),
+            Self::TaskNotWaiting(id) => write!(f, "Task {id} is not waiting for capacity."),
             Self::TooManyAttributes(id) => {
                 write!(f, "Container instance {id} can have at most 10 custom attributes.")
             }
@@ -53,7 +53,7 @@ impl fmt::Display for CapacityRejection {
                  Remove the capacity provider from the cluster and try again."
             ),
             Self::InsufficientDevices(id, kind) => {
-                write!(f, "Container instance {id} has not enough {kind} resources free for the task.")
+                write!(f, "Container instance {id} does not have enough {kind} resources free for the task.")
             }
             Self::InstanceNotIdle(id) => write!(f, "Container instance {id} is not idle."),
         }

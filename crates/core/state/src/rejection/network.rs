@@ -20,7 +20,7 @@ impl fmt::Display for NetworkRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoInterface(id) => {
-                write!(f, "Container instance {id} cannot have more tasks with an interface of their own.")
+                write!(f, "Container instance {id} has reached its network interface limit.")
             }
             Self::OutsideSubnets(id) => {
                 write!(f, "Container instance {id} is in none of the subnets of the network configuration.")

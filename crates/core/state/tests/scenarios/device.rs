@@ -82,7 +82,7 @@ fn allocates_gpus_per_container_and_releases_on_stop() {
         },
         expect![[r#"
             1: c0 GPU-0 1000, c1 GPU-1 1000
-            2: Container instance 00000000000000000000000000000001 has not enough GPU resources free for the task.
+            2: Container instance 00000000000000000000000000000001 does not have enough GPU resources free for the task.
             3: c0 GPU-2 1000
             4: c0 GPU-0 1000, c0 GPU-1 1000
         "#]],
@@ -102,7 +102,7 @@ fn fractional_requests_pack_onto_one_gpu() {
         expect![[r#"
             1: c0 GPU-0 500
             2: c0 GPU-0 300
-            3: Container instance 00000000000000000000000000000001 has not enough GPU resources free for the task.
+            3: Container instance 00000000000000000000000000000001 does not have enough GPU resources free for the task.
             4: c0 GPU-0 200, c1 GPU-1 1000
         "#]],
     );
@@ -131,7 +131,7 @@ fn override_replaces_gpu_requirements() {
         },
         expect![[r#"
             1: c0 GPU-0 1000, c1 GPU-1 500
-            2: Invalid 'resourceRequirements' setting for container 'c0': 'many' is no number of GPUs.
+            2: Invalid 'resourceRequirements' setting for container 'c0': 'many' is not a number of GPUs.
             3: c0 GPU-1 500
         "#]],
     );

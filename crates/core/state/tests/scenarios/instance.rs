@@ -130,7 +130,7 @@ fn shrunk_instance_accepts_no_more_tasks() {
             text
         },
         expect![[r#"
-            rejected 2: Container instance 00000000000000000000000000000001 has 0 CPU units and 0 MiB free, the task takes 0 and 128.
+            rejected 2: Container instance 00000000000000000000000000000001 has 0 CPU units and 0 MiB free, but the task requires 0 and 128.
             instance 1 ACTIVE connected cpu=800/512 mem=128/1024 ports=[] running=0 pending=1
             task 1 on 1 PENDING->RUNNING v1 g4
             task 3 PENDING->RUNNING v1

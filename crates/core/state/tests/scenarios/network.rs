@@ -96,7 +96,7 @@ fn task_holds_address_until_stopped() {
             1 10.178.0.4
             2 10.178.16.4
             3 10.178.0.5
-            rejected 4: Container instance 00000000000000000000000000000001 cannot have more tasks with an interface of their own.
+            rejected 4: Container instance 00000000000000000000000000000001 has reached its network interface limit.
             1 10.178.0.4 released
             2 10.178.16.4
             3 10.178.0.5

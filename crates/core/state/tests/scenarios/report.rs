@@ -62,7 +62,7 @@ fn stale_and_duplicate_reports_are_ignored() {
         },
         expect![[r#"
             done
-              TaskCameToRun 1
+              TaskReachedRunning 1
             done
             done
             done
@@ -299,7 +299,7 @@ fn failed_starts_are_counted_until_task_runs() {
             service default/site ACTIVE desired=1 v3
               PRIMARY job:1 desired=1 failed=2 IN_PROGRESS ECS deployment ecs-svc/1000000000000000004 in progress.
             done
-              TaskCameToRun 4
+              TaskReachedRunning 4
               ServiceUpdated default/site
             instance 1 ACTIVE connected cpu=128/1024 mem=128/1024 ports=[] running=1 pending=0
             task 1 on 1 STOPPED->STOPPED TaskFailedToStart "Task failed to start" v2 g6

@@ -34,14 +34,14 @@ fn repeated_request_returns_current_state() {
         },
         expect![[r#"
             task 1 PENDING->RUNNING v1
-            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, the task takes 600 and 128.
+            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, but the task requires 600 and 128.
               TaskStarted 1
             task 1 RUNNING->RUNNING v2
-            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, the task takes 600 and 128.
+            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, but the task requires 600 and 128.
             task 1 RUNNING->RUNNING v2
-            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, the task takes 600 and 128.
-            rejected 1: Task 00000000000000000000000000000001 exists already.
-            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, the task takes 600 and 128.
+            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, but the task requires 600 and 128.
+            rejected 1: Task 00000000000000000000000000000001 already exists.
+            rejected 2: Container instance 00000000000000000000000000000001 has 424 CPU units and 896 MiB free, but the task requires 600 and 128.
         "#]],
     );
 }

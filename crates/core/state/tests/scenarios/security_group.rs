@@ -139,7 +139,7 @@ fn restrictive_group_requires_filtering_instance() {
             task 2 PROVISIONING->RUNNING v1
               TaskStarted 2
             rejected 3: Error retrieving security group information for [sg-08a56a8c8bd19c9c7]: The security group 'sg-08a56a8c8bd19c9c7' does not exist (ErrorCode: InvalidGroup.NotFound)
-            rejected: Task 00000000000000000000000000000002 of the security group is on container instance 00000000000000000000000000000002, which cannot filter what reaches it.
+            rejected: Task 00000000000000000000000000000002 of the security group is on container instance 00000000000000000000000000000002, which cannot enforce security groups.
         "#]],
     );
 }

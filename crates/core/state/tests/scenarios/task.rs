@@ -45,7 +45,7 @@ fn batch_starts_fitting_tasks_and_rejects_rest() {
         expect![[r#"
             task 1 PENDING->RUNNING v1
             task 2 PENDING->RUNNING v1
-            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, but the task requires 400 and 128.
               TaskStarted 1
               TaskStarted 2
             instance 1 ACTIVE connected cpu=800/1024 mem=256/1024 ports=[] running=0 pending=2
@@ -149,7 +149,7 @@ fn reports_each_task_rejection() {
         },
         expect![[r#"
             task 6 PENDING->RUNNING v1
-            rejected 1: Task 00000000000000000000000000000001 exists already.
+            rejected 1: Task 00000000000000000000000000000001 already exists.
             rejected 2: The specified container instance was not found.
             rejected 3: The agent of container instance 00000000000000000000000000000002 is not connected.
             rejected 4: Unable to describe task definition.
@@ -212,13 +212,13 @@ fn repeated_token_returns_current_tasks() {
         expect![[r#"
             task 1 PENDING->RUNNING v1
             task 2 PENDING->RUNNING v1
-            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, but the task requires 400 and 128.
               TaskStarted 1
               TaskStarted 2
             task 1 RUNNING->RUNNING v2
             task 2 PENDING->RUNNING v1
             rejected: The client token was used before with other parameters.
-            rejected 21: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
+            rejected 21: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, but the task requires 400 and 128.
             task 21 PENDING->RUNNING v1
               TaskStarted 21
             task 31 PENDING->RUNNING v1
@@ -321,10 +321,10 @@ fn purges_stopped_tasks_oldest_first() {
         },
         expect![[r#"
             done
-              TaskForgotten 3
-              TaskForgotten 1
+              TaskPurged 3
+              TaskPurged 1
             done
-              TaskForgotten 2
+              TaskPurged 2
             instance 1 ACTIVE connected cpu=10/1024 mem=10/1024 ports=[] running=0 pending=1
             task 4 on 1 STOPPED->STOPPED UserInitiated "Task stopped by user" v3 g14
             task 5 on 1 PENDING->RUNNING v1 g16

@@ -63,13 +63,13 @@ fn limits_user_to_two_keys_and_deletes_them_with_user() {
             text + &found(world)
         },
         expect![[r#"
-            rejected: There is no user ann.
+            rejected: The user ann does not exist.
             done
               UserChanged ann
-            rejected: User ann exists already.
+            rejected: User ann already exists.
             done
               UserChanged ann
-            rejected: An access key of this id exists.
+            rejected: An access key with this ID already exists.
             done
               UserChanged ann
             rejected: User ann has 2 access keys, and cannot have more: delete one first.
@@ -108,7 +108,7 @@ fn user_stays_limited_after_last_policy_is_detached() {
             format!("{text}{before} {untouched} {}", is_limited(world))
         },
         expect![[r#"
-            rejected: There is no policy read.
+            rejected: The policy read does not exist.
             done
               PolicyChanged read
             done

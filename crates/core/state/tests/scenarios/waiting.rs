@@ -51,8 +51,8 @@ fn waiting_task_is_placed_when_instance_registers() {
             rejected 1: The specified container instance was not found.
             task 1 PENDING->RUNNING v2
             task 2 PENDING->RUNNING v2
-            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, the task takes 400 and 128.
-            rejected 1: Task 00000000000000000000000000000001 does not wait for capacity.
+            rejected 3: Container instance 00000000000000000000000000000001 has 224 CPU units and 768 MiB free, but the task requires 400 and 128.
+            rejected 1: Task 00000000000000000000000000000001 is not waiting for capacity.
             rejected 9: The referenced task was not found.
               TaskStarted 1
               TaskStarted 2
@@ -73,7 +73,7 @@ fn waiting_task_stops_immediately() {
         },
         expect![[r#"
             task 1 PROVISIONING->RUNNING v1
-            rejected 2: A task on no instance needs a capacity provider.
+            rejected 2: An unplaced task requires a capacity provider.
               TaskQueued 1
             task 1 on no instance STOPPED->STOPPED UserInitiated "Task stopped by user" v2 g6
         "#]],

@@ -75,7 +75,7 @@ fn reports_containers_lost_by_host() {
             started app                  -> RUNNING []
             @90 adopt                    -> STOPPED [] wake 100090
             STOPPED EssentialContainerExited: Essential container in task exited
-              app STOPPED (CannotInspectContainerError: container app is gone from this machine)"#]],
+              app STOPPED (CannotInspectContainerError: container app no longer exists on this instance)"#]],
     );
 }
 
@@ -116,7 +116,7 @@ fn reconcile_recovers_lost_events() {
             reconcile app=running side=0 -> RUNNING []
             reconcile side=0             -> STOPPED [] wake 100000
             STOPPED EssentialContainerExited: Essential container in task exited
-              app STOPPED (CannotInspectContainerError: container app is gone from this machine)
+              app STOPPED (CannotInspectContainerError: container app no longer exists on this instance)
               side STOPPED 0"#]],
     );
 }

@@ -155,7 +155,7 @@ fn failed_dependency_fails_task() {
             exit init 2                  -> STOPPED [] wake 100000
             STOPPED TaskFailedToStart: Task failed to start
               init STOPPED 2
-              app STOPPED (CannotStartContainerError: dependency init ended with code 2)"#]],
+              app STOPPED (CannotStartContainerError: dependency init exited with code 2)"#]],
     );
 }
 

@@ -84,7 +84,7 @@ fn unkillable_container_is_reported_and_stays_stopping() {
             @11100 step                  -> STOPPING [kill:app] wake 16100
             @11101 signalled app 9       -> STOPPING [] wake 16100
             STOPPING
-              app RUNNING (CannotStopContainerError: the container did not end after 2 SIGKILLs)"#]],
+              app RUNNING (CannotStopContainerError: the container did not exit after 2 SIGKILLs)"#]],
     );
 }
 

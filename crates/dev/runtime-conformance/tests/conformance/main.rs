@@ -57,7 +57,7 @@ enum Outcome {
 }
 
 #[derive(Default)]
-struct Tally {
+struct Totals {
     passed: usize,
     failed: usize,
     skipped: usize,
@@ -86,21 +86,21 @@ async fn run(filters: &[String]) -> bool {
             summaries.push(summary);
             continue;
         }
-        let tally = match backend::prepare(kind).await {
+        let totals = match backend::prepare(kind).await {
             Ok(backend) => {
-                let tally = run_cases(kind, &backend, &selected).await;
+                let totals = run_cases(kind, &backend, &selected).await;
                 backend.clean_up().await;
-                tally
+                totals
             }
             Err(unavailable) => tally_unavailable(kind, &unavailable, selected.len()),
         };
-        all_passed &= tally.failed == 0;
+        all_passed &= totals.failed == 0;
         summaries.push(format!(
             "{}: {} passed, {} failed, {} skipped",
             kind.name(),
-            tally.passed,
-            tally.failed,
-            tally.skipped
+            totals.passed,
+            totals.failed,
+            totals.skipped
         ));
     }
     cases::observable::reference::clean_up();
@@ -116,19 +116,19 @@ fn is_selected(kind: Kind, case: &Case, filters: &[String]) -> bool {
     filters.iter().all(|filter| full_name.contains(filter.as_str()))
 }
 
-fn tally_unavailable(kind: Kind, unavailable: &Unavailable, cases: usize) -> Tally {
+fn tally_unavailable(kind: Kind, unavailable: &Unavailable, cases: usize) -> Totals {
     let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
     if required.split(',').any(|requirement| requirement.trim() == unavailable.requirement) {
         println!("{}: FAILED: {} is required: {}", kind.name(), unavailable.requirement, unavailable.reason);
-        Tally { failed: cases, ..Tally::default() }
+        Totals { failed: cases, ..Totals::default() }
     } else {
         println!("{}: skipped: {}", kind.name(), unavailable.reason);
-        Tally { skipped: cases, ..Tally::default() }
+        Totals { skipped: cases, ..Totals::default() }
     }
 }
 
-async fn run_cases(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]) -> Tally {
-    let mut tally = Tally::default();
+async fn run_cases(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]) -> Totals {
+    let mut totals = Totals::default();
     let outcomes = futures::stream::iter(cases.iter().enumerate()).map(|(number, case)| async move {
         let started = Instant::now();
         let outcome = match case.skip(kind) {
@@ -142,20 +142,20 @@ async fn run_cases(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Cas
         let name = format!("{}/{}", kind.name(), case.name);
         match outcome {
             Outcome::Passed => {
-                tally.passed += 1;
+                totals.passed += 1;
                 println!("ok       {name} ({:.2} s)", elapsed.as_secs_f64());
             }
             Outcome::Failed(message) => {
-                tally.failed += 1;
+                totals.failed += 1;
                 println!("FAILED   {name}: {message}");
             }
             Outcome::Skipped(reason) => {
-                tally.skipped += 1;
+                totals.skipped += 1;
                 println!("skipped  {name}: {reason}");
             }
         }
     }
-    tally
+    totals
 }
 
 /// Runs a case with its own host and task, and cleans up afterwards.

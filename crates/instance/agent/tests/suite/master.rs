@@ -124,8 +124,8 @@ impl Control {
     }
 
     /// Reads the state.
-    pub(crate) fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        look(&self.state.lock())
+    pub(crate) fn read<T>(&self, access: impl FnOnce(&State) -> T) -> T {
+        access(&self.state.lock())
     }
 
     /// Changes the state.

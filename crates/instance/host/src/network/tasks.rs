@@ -159,8 +159,8 @@ impl TaskNetworks {
         let create = || {
             let config = BridgeConfig { name: bridge_name(subnet), subnet, ..self.config.clone() };
             let filter = self.is_filtering.then(|| {
-                let places = self.endpoints(subnet);
-                Filter::new(&self.owner, self.security_groups.subscribe(), places)
+                let endpoints = self.endpoints(subnet);
+                Filter::new(&self.owner, self.security_groups.subscribe(), endpoints)
             });
             Arc::new(Bridge::with_overlay(config, filter))
         };

@@ -115,8 +115,8 @@ impl World {
         let new = new_task(task, definition, instance);
         let start = StartTasks { cluster: name("default"), tasks: vec![new], token: None };
         let output = accept(self.replica(), Command::StartTasks(start)).await;
-        let Output::Tasks { accepted, rejected: refused } = output else { panic!("{output:?}") };
-        assert_eq!(refused, []);
+        let Output::Tasks { accepted, rejected } = output else { panic!("{output:?}") };
+        assert_eq!(rejected, []);
         accepted[0].id
     }
 

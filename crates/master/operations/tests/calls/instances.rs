@@ -146,8 +146,8 @@ async fn start_task_reports_failure_per_instance() {
     assert_eq!(started.tasks.len(), 2);
     expect![[r#"
         123456789abcdef0123456789abcdef MISSING ()
-        3 RESOURCE:CPU (Container instance 00000000000000000000000000000003 has 50 CPU units and 1000 MiB free, the task takes 100 and 100.)
-        4 RESOURCE:MEMORY (Container instance 00000000000000000000000000000004 has 1000 CPU units and 50 MiB free, the task takes 100 and 100.)
+        3 RESOURCE:CPU (Container instance 00000000000000000000000000000003 has 50 CPU units and 1000 MiB free, but the task requires 100 and 100.)
+        4 RESOURCE:MEMORY (Container instance 00000000000000000000000000000004 has 1000 CPU units and 50 MiB free, but the task requires 100 and 100.)
         5 INACTIVE (Container instance 00000000000000000000000000000005 is not active.)
         6 AGENT (The agent of container instance 00000000000000000000000000000006 is not connected.)
     "#]].assert_eq(&failures(&started.failures));

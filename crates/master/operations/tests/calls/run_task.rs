@@ -49,10 +49,10 @@ async fn reports_placement_failure_per_instance() {
     let full = world.run(run(2), None).await.unwrap();
     assert_eq!(full.tasks, []);
     expect![[r#"
-        1 RESOURCE:CPU (CPU: 90 free of 100 wanted)
-        2 RESOURCE:CPU (CPU: 90 free of 100 wanted)
-        3 RESOURCE:CPU (CPU: 40 free of 100 wanted)
-        4 RESOURCE:MEMORY (memory: 40 free of 100 wanted)
+        1 RESOURCE:CPU (CPU: 90 free of 100 required)
+        2 RESOURCE:CPU (CPU: 90 free of 100 required)
+        3 RESOURCE:CPU (CPU: 40 free of 100 required)
+        4 RESOURCE:MEMORY (memory: 40 free of 100 required)
         5 AGENT (its agent is not connected)
         6 INACTIVE (status: DRAINING)
     "#]]

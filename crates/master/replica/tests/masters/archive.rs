@@ -13,7 +13,7 @@ async fn run_and_evict(replica: &Replica, numbers: std::ops::Range<u128>) {
     let tasks = numbers.clone().map(|number| new_task(number, &web, InstanceId(1))).collect();
     let start = StartTasks { cluster: name("default"), tasks, token: None };
     let started = accept(replica, Command::StartTasks(start)).await;
-    assert!(matches!(started, Output::Tasks { rejected: refused, .. } if refused.is_empty()));
+    assert!(matches!(started, Output::Tasks { rejected, .. } if rejected.is_empty()));
     let reports = numbers.map(|number| task_report(TaskId(number), TaskStatus::Stopped)).collect();
     accept(replica, Command::ReportTasks(ReportTasks { instance: InstanceId(1), reports })).await;
     let forget = PurgeStoppedTasks { stopped_before: Timestamp(u64::MAX), count_max: 1000 };

@@ -50,7 +50,7 @@ pub(super) enum Strategy {
 /// Builds the rollout configuration, or returns `None` if no option was given.
 pub(super) fn rollout(
     strategy: Option<Strategy>,
-    (bake_min, done_at): (Option<u32>, Option<u32>),
+    (bake_min, early_success_percent): (Option<u32>, Option<u32>),
     pauses: &[String],
     alarms: &[String],
 ) -> Option<Rollout> {
@@ -72,7 +72,7 @@ pub(super) fn rollout(
             rollback: true,
             names: alarms.to_vec(),
         }),
-        early_success: done_at.map(|healthy_percent| EarlySuccess {
+        early_success: early_success_percent.map(|healthy_percent| EarlySuccess {
             enable: true,
             healthy_percent,
             cleanup: "DEFERRED".into(),

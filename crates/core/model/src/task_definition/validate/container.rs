@@ -160,7 +160,7 @@ pub(super) fn check_resources(name: &str, requirements: &[ResourceRequirement]) 
         };
         if !is_valid {
             return Err(Invalid::client(format!(
-                "Invalid 'resourceRequirements' setting for container '{name}': '{}' is no number of {}s.",
+                "Invalid 'resourceRequirements' setting for container '{name}': '{}' is not a number of {}s.",
                 requirement.value, requirement.kind
             )));
         }

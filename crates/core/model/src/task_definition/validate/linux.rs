@@ -108,7 +108,7 @@ pub(super) fn check(spec: &TaskDefinitionSpec, container: &ContainerDefinition) 
         };
         if soft_exceeds_hard {
             return Err(Invalid::client(format!(
-                "Invalid 'ulimits' setting for container '{}': the soft limit of {} is above the hard one.",
+                "Invalid 'ulimits' setting for container '{}': the soft limit of {} exceeds its hard limit.",
                 container.name, ulimit.name
             )));
         }

@@ -106,7 +106,7 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
     let instance = match new.instance {
         Some(id) => Some(find_available_instance(state, cluster, id)?),
         None if new.capacity_provider.is_some() || new.launch_type == LaunchType::Fargate => None,
-        None => return Err(Invalid::parameter("A task on no instance needs a capacity provider.").into()),
+        None => return Err(Invalid::parameter("An unplaced task requires a capacity provider.").into()),
     };
     let definition = match &new.service {
         None => task_definition::find_active(state, &new.definition)?,

@@ -57,13 +57,13 @@ fn show(ruleset: &Ruleset) -> String {
     text
 }
 
-fn check(places: &[(&str, Ipv4Addr, &[&str])], groups: &SecurityGroups, expected: Expect) {
+fn check(endpoints: &[(&str, Ipv4Addr, &[&str])], groups: &SecurityGroups, expected: Expect) {
     let endpoint = |(port, address, groups): &(&str, Ipv4Addr, &[&str])| {
         let groups = groups.iter().map(|id| (*id).to_owned()).collect();
         ((*port).to_owned(), TaskEndpoint { address: *address, groups })
     };
-    let places: BTreeMap<_, _> = places.iter().map(endpoint).collect();
-    expected.assert_eq(&show(&Ruleset::build(&places, groups)));
+    let endpoints: BTreeMap<_, _> = endpoints.iter().map(endpoint).collect();
+    expected.assert_eq(&show(&Ruleset::build(&endpoints, groups)));
 }
 
 #[test]

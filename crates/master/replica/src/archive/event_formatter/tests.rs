@@ -59,7 +59,7 @@ fn reports_each_task_transition_once() {
         },
         expect![[r#"
             0 TaskStarted: task 00000007 (web:1) was placed on i-1
-            0 TaskCameToRun: task 00000007 (web:1) is RUNNING on i-1
+            0 TaskReachedRunning: task 00000007 (web:1) is RUNNING on i-1
             0 TaskStopped: task 00000007 (web:1) on i-1 has stopped: Essential container in task exited"#]],
     );
 }

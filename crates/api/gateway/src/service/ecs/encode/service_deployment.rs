@@ -10,7 +10,7 @@ use super::{capacity, network, rollout};
 use crate::service::ecs::shapes;
 use crate::service::ecs::verbatim::restore;
 
-pub(in crate::service::ecs) fn brief(
+pub(in crate::service::ecs) fn summary(
     view: &ServiceDeploymentView,
     scope: &Scope,
 ) -> shapes::ServiceDeploymentBrief {
@@ -100,7 +100,7 @@ fn circuit_breaker(
 }
 
 fn summary(view: &ServiceDeploymentView, scope: &Scope, id: DeploymentId) -> shapes::ServiceRevisionSummary {
-    let tally = view.counts.get(&id).copied().unwrap_or_default();
+    let task_counts = view.counts.get(&id).copied().unwrap_or_default();
     let deployment = view.service.deployments.iter().find(|candidate| candidate.id == id);
     // Traffic weights apply only while two revisions run side by side.
     let weight = |share: Share| if view.deployment.target == id { share } else { share.complement() };
@@ -108,8 +108,8 @@ fn summary(view: &ServiceDeploymentView, scope: &Scope, id: DeploymentId) -> sha
     shapes::ServiceRevisionSummary {
         arn: Some(scope.service_revision(&view.service.key, id)),
         requested_task_count: count(deployment.map_or(0, |candidate| candidate.desired_count)),
-        running_task_count: count(tally.running),
-        pending_task_count: count(tally.pending),
+        running_task_count: count(task_counts.running),
+        pending_task_count: count(task_counts.pending),
         requested_production_traffic_weight: progress
             .map(|progress| rollout::percent(weight(progress.production))),
         requested_test_traffic_weight: progress.map(|progress| rollout::percent(weight(progress.test))),

@@ -122,7 +122,7 @@ async fn account_settings_have_defaults_and_per_principal_values() {
         expect!["InvalidParameterException: You can no longer disable Long Arn settings"],
     )
     .await;
-    check("PutAccountSetting", json!({"name": "awsvpcTrunking", "value": "perhaps"}), expect!["InvalidParameterException: Account setting awsvpcTrunking cannot be 'perhaps'. It has no such value."]).await;
+    check("PutAccountSetting", json!({"name": "awsvpcTrunking", "value": "perhaps"}), expect!["InvalidParameterException: Account setting awsvpcTrunking cannot be 'perhaps'. The value is not valid for this setting."]).await;
     check(
         "ListAccountSettings",
         json!({"value": "enabled"}),

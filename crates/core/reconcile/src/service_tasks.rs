@@ -64,7 +64,7 @@ impl Member<'_> {
 
 /// All tasks of a service that are not STOPPED.
 #[derive(Debug, Default)]
-pub(crate) struct Census<'a> {
+pub(crate) struct ServiceTasks<'a> {
     /// Tasks that should run and are not lost.
     pub(crate) members: Vec<Member<'a>>,
     /// Stopping tasks whose agents are connected.
@@ -80,7 +80,7 @@ pub(crate) struct Census<'a> {
     pub(crate) next_transition_at: Option<Timestamp>,
 }
 
-impl<'a> Census<'a> {
+impl<'a> ServiceTasks<'a> {
     /// Classifies all tasks of the service.
     pub(crate) fn for_service(state: &'a State, service: &Service, now: Timestamp) -> Self {
         Self::of(state, service, state.live_tasks_of_service(&service.key), now)
@@ -106,19 +106,19 @@ impl<'a> Census<'a> {
         let mut definitions: BTreeMap<&TaskDefinitionId, Option<&TaskDefinition>> = BTreeMap::new();
         let mut lookup_definition =
             |id: &'a TaskDefinitionId| *definitions.entry(id).or_insert_with(|| find(id));
-        let mut census = Self { primary, ..Self::default() };
+        let mut service_tasks = Self { primary, ..Self::default() };
         for task in tasks {
             let instance = state.instance_of(task).map(AsRef::as_ref);
             // A task that waits for capacity has no agent and is not lost.
             let is_connected = task.is_waiting() || instance.is_some_and(|instance| instance.connected);
             if is_stopping(task) {
                 if is_connected {
-                    census.stopping.push(task);
+                    service_tasks.stopping.push(task);
                 }
                 continue;
             }
             if !is_connected && !instance_counts(instance, service) {
-                census.lost.push(task);
+                service_tasks.lost.push(task);
                 continue;
             }
             let is_primary = deployment_of(task) == primary;
@@ -134,20 +134,27 @@ impl<'a> Census<'a> {
                 Some(Health::Unhealthy) => MemberStatus::Unhealthy,
             };
             if let Some(Health::Pending(Some(at))) = health {
-                census.next_transition_at =
-                    Some(census.next_transition_at.map_or(at, |earlier| earlier.min(at)));
+                service_tasks.next_transition_at =
+                    Some(service_tasks.next_transition_at.map_or(at, |earlier| earlier.min(at)));
             }
             let is_draining = instance.is_some_and(is_being_drained);
             let retained = is_primary && !is_draining && health != Some(Health::Unhealthy);
             // Protection covers scale-in and deployments; an unhealthy task is replaced regardless.
             let protected = health != Some(Health::Unhealthy) && task.is_protected(now);
             if let Some(until) = task.protected_until.filter(|_| protected) {
-                census.next_transition_at =
-                    Some(census.next_transition_at.map_or(until, |earlier| earlier.min(until)));
+                service_tasks.next_transition_at =
+                    Some(service_tasks.next_transition_at.map_or(until, |earlier| earlier.min(until)));
             }
-            census.members.push(Member { task, instance, status, retained, protected, stand_in: false });
+            service_tasks.members.push(Member {
+                task,
+                instance,
+                status,
+                retained,
+                protected,
+                stand_in: false,
+            });
         }
-        census
+        service_tasks
     }
 
     /// Counts the members that match.

@@ -6,7 +6,7 @@ use barque_state::State;
 
 /// `runningCount` and `pendingCount` of a service or deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Tally {
+pub struct TaskCounts {
     /// Number of RUNNING tasks.
     pub running: u32,
     /// Number of tasks that have not reached RUNNING yet.
@@ -17,8 +17,8 @@ pub struct Tally {
 /// are excluded: they have been replaced, and a recovered service must not report more than its desired
 /// count. They are included if the service's disconnect policy keeps them.
 #[must_use]
-pub fn tally(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) -> Tally {
-    let mut tally = Tally::default();
+pub fn task_counts(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) -> TaskCounts {
+    let mut task_counts = TaskCounts::default();
     let tags = state.service(key).map(|service| service.tags.as_slice()).unwrap_or_default();
     let keeps_lost_tasks = OnDisconnect::from_tags(tags) == OnDisconnect::Keep;
     let is_counted =
@@ -30,10 +30,10 @@ pub fn tally(state: &State, key: &ServiceKey, deployment: Option<DeploymentId>) 
         {
             continue;
         }
-        tally.running += u32::from(task.last_status == TaskStatus::Running);
-        tally.pending += u32::from(task.last_status < TaskStatus::Running);
+        task_counts.running += u32::from(task.last_status == TaskStatus::Running);
+        task_counts.pending += u32::from(task.last_status < TaskStatus::Running);
     }
-    tally
+    task_counts
 }
 
 /// ECS's `CPUReservation` and `MemoryReservation` for a cluster: the resources reserved by tasks, in whole
