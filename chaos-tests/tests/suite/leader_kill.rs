@@ -38,7 +38,7 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
     let (before, dead_port) = (sessions(installation), processes::port_of(&leader.grpc));
     let started_at = Instant::now();
     processes::kill_now(leader.pid);
-    let written = async {
+    let write_latency = async {
         let mut attempt = 0;
         wait::until("a write succeeds again", FAILOVER_TIMEOUT, async || {
             attempt += 1;
@@ -49,7 +49,7 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
         .await;
         started_at.elapsed()
     };
-    let moved = async {
+    let reconnect_latency = async {
         let used_leader = |connections: &BTreeSet<processes::Connection>| {
             connections.iter().any(|connection| connection.remote_port == dead_port)
         };
@@ -68,7 +68,7 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
         .await;
         (!orphans.is_empty()).then(|| started_at.elapsed())
     };
-    let latencies = tokio::join!(written, moved);
+    let latencies = tokio::join!(write_latency, reconnect_latency);
     assert_sessions_kept(installation, &before, dead_port);
     latencies
 }
@@ -137,17 +137,17 @@ async fn assert_containers_unaffected(runtime: Runtime, kills: usize) {
     assert!(!installation.runtime().is_real() || containers.len() == 6, "{containers:?}");
     assert!(connected.values().all(|(connected, _)| *connected), "{connected:?}");
 
-    let (mut written, mut moved) = (Vec::new(), Vec::new());
+    let (mut write_latency, mut reconnect_latency) = (Vec::new(), Vec::new());
     for number in 0..kills {
         let leader = installation.master(&api::leader(&installation).await);
         let latencies = kill_leader(&installation, number).await;
-        written.push(latencies.0);
-        moved.extend(latencies.1);
+        write_latency.push(latencies.0);
+        reconnect_latency.extend(latencies.1);
         assert_eq!(installation.containers(), containers, "containers after kill {number}");
         wait_for_recovery(&installation, leader.pid).await;
     }
-    report::distribution("leader killed to first acknowledged write", &written);
-    report::distribution("leader killed to its agents reconnected", &moved);
+    report::distribution("leader killed to first acknowledged write", &write_latency);
+    report::distribution("leader killed to its agents reconnected", &reconnect_latency);
 
     assert_eq!(installation.containers(), containers, "no container was restarted");
     assert_eq!(api.connected_since().await.unwrap(), connected, "no instance was declared lost");

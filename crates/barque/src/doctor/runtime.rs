@@ -47,9 +47,9 @@ pub(super) async fn choose(config: &AgentFile) -> Selection {
     }
 }
 
-/// Reports the selected runtime and its limitations. `is_explained` is true if an earlier host check has
+/// Reports the selected runtime and its limitations. `has_host_problem` is true if an earlier host check has
 /// already reported a problem.
-pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Finding> {
+pub(super) fn containers(selection: &Selection, has_host_problem: bool) -> Vec<Finding> {
     let check_name = "containers";
     match selection {
         Selection::Sim => vec![Finding::ok(check_name, "simulated, as configured")],
@@ -66,7 +66,7 @@ pub(super) fn containers(selection: &Selection, is_explained: bool) -> Vec<Findi
             } else {
                 "run the agent as root if its tasks need this"
             };
-            let warnings = support.warnings.iter().filter(|_| !(is_root && is_explained));
+            let warnings = support.warnings.iter().filter(|_| !(is_root && has_host_problem));
             let warnings = warnings.map(|warning| Finding::warning(check_name, warning, advice.into()));
             std::iter::once(Finding::ok(check_name, format!("oci: {}", support.summary)))
                 .chain(warnings)

@@ -127,7 +127,7 @@ impl<'a> MetadataReader<'a> {
             _ => header.entry_type(),
         };
         let narrow = |number: u64| {
-            // The highest ID means "unchanged" to the kernel.
+            // `chown` interprets `u32::MAX` as "leave the ID unchanged".
             u32::try_from(number).ok().filter(|id| *id != u32::MAX).ok_or_else(|| invalid("ID"))
         };
         let device = if kind.is_character_special() || kind.is_block_special() {

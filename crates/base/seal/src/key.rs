@@ -43,7 +43,7 @@ pub(crate) fn cipher(key: &[u8]) -> LessSafeKey {
     LessSafeKey::new(key.expect("a SHA-256 output should have the length of an AES-256 key"))
 }
 
-/// Builds the nonce for counter `number` in domain `kind`.
+/// Builds a nonce from the counter `number` and the domain separation byte `kind`.
 pub(crate) fn nonce(kind: u8, number: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[0] = kind;

@@ -21,7 +21,7 @@ pub struct Scope {
 
 impl Scope {
     fn arn(&self, resource: fmt::Arguments<'_>) -> String {
-        // Large enough for most ARNs, to avoid reallocation when a list formats a hundred of them.
+        // Preallocate enough for most ARNs, because a list response formats up to a hundred.
         let mut arn = String::with_capacity(128);
         // Writing to a String cannot fail.
         let _ = write!(arn, "arn:aws:ecs:{}:{}:{resource}", self.region, self.account);

@@ -32,8 +32,9 @@
 //! # Behaviour that AWS leaves unspecified
 //! - An absent attribute fails every test except `!exists`, including `!=`, `!in` and `!~`: AWS documents
 //!   `attribute:stack != prod` as "has the attribute, with another value". `not(..)` is plain negation.
-//! - `task:group` can have many values. Its negative operators mean "no task of such a group", so an empty
-//!   instance satisfies an anti-affinity, as it does with AWS's own form `not(task:group == database)`.
+//! - `task:group` can have many values. Its negative operators match if no task on the instance is in the
+//!   group, so an empty instance satisfies `task:group != database`. This is consistent with AWS's
+//!   documented form, `not(task:group == database)`.
 //! - `=~` must match the whole value: AWS writes `g2.*` for "G2 instances", as Java's `matches()` requires.
 //! - A date is midnight UTC, a time without a zone is UTC, and a time without a fraction is compared in whole
 //!   seconds.

@@ -1,6 +1,6 @@
 //! Fast path for idle services, which are the vast majority. A new leader plans every service, and a new
 //! instance triggers planning for its whole cluster. This module identifies the services that need no action
-//! without taking a census.
+//! without classifying its tasks.
 
 use crate::message;
 use crate::service_tasks::count;

@@ -320,7 +320,7 @@ impl<'a> Launch<'_, 'a> {
         let members = self.service_tasks.members.iter();
         let ignored: BTreeSet<TaskId> =
             members.filter(|entry| !is_counted(entry)).map(|entry| entry.task.id).collect();
-        // The census of a task set, or of one of two side-by-side revisions, does not include the service's
+        // The view of a task set, or of one of two side-by-side revisions, does not include the service's
         // other tasks.
         let is_foreign =
             |task: &Task| service.deployments.iter().all(|entry| Some(entry.id) != deployment_of(task));

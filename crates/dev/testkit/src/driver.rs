@@ -30,11 +30,11 @@ pub(crate) enum Job {
 pub(crate) struct Driver {
     /// Log index that must be applied before planning starts, so that entries of earlier leaders are
     /// included.
-    caught_up_at: u64,
+    catch_up_index: u64,
     has_started: bool,
     due: BTreeMap<Job, u64>,
     busy: BTreeMap<Job, ActivePlan>,
-    /// Time at which it became leader.
+    /// Simulated time at which this master became leader, in milliseconds.
     since: u64,
 }
 
@@ -48,7 +48,7 @@ impl World {
     pub(crate) fn become_leader(&mut self, master_index: usize) {
         self.masters[master_index].liveness.set_leader(true);
         self.masters[master_index].driver = Some(Driver {
-            caught_up_at: self.log_begin + self.log.len() as u64,
+            catch_up_index: self.log_begin + self.log.len() as u64,
             has_started: false,
             due: BTreeMap::new(),
             busy: BTreeMap::new(),
@@ -67,7 +67,7 @@ impl World {
         let master = &mut self.masters[master_index];
         let Some(driver) = &mut master.driver else { return };
         if !driver.has_started {
-            if master.state.last_applied() < driver.caught_up_at {
+            if master.state.last_applied() < driver.catch_up_index {
                 return;
             }
             driver.has_started = true;

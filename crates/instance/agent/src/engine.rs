@@ -4,13 +4,13 @@
 //! session --updates-> supervisor --> worker per task: TaskRun::step -> actions -> runtime
 //! runtime --events--------^                |  '-- facts <-------------------------'
 //!                                          v
-//!                          checkpoint (before) outbox -> session
+//!                          checkpoint, then outbox -> session
 //! ```
 //!
 //! **Invariants**
 //! - A worker persists a task's stop before reporting it.
-//! - A container that belongs to no checkpointed task is kept until a COMPLETE set shows that its task is not
-//!   assigned here.
+//! - A container that belongs to no checkpointed task is kept until a COMPLETE assignment set from a master
+//!   shows that its task is not assigned to this instance.
 //! - Concurrent pulls and starts are limited across all tasks.
 
 mod execute;
@@ -59,7 +59,7 @@ pub(crate) struct Shared {
     pub(crate) last_contact: LastContact,
     /// Whether some task must stop when contact with the masters is lost. If so, the agent persists the time
     /// of last contact.
-    pub(crate) is_fenced: AtomicBool,
+    pub(crate) has_fenced_tasks: AtomicBool,
     settings: Settings,
     /// Maximum extra delay before a stopped task is cleaned up, in milliseconds.
     cleanup_jitter_ms: u64,
@@ -67,7 +67,7 @@ pub(crate) struct Shared {
     task_pids_max: u32,
     pub(crate) pulls: pulls::PullLimiter,
     pub(crate) starts: Semaphore,
-    /// What the admitted tasks hold. Receivers are notified when a task releases its share.
+    /// Resources reserved by admitted tasks. Receivers are notified when a task releases its reservation.
     reservations: watch::Sender<Reservations>,
     /// The region and account, once received from a master.
     pub(crate) scope: Mutex<Scope>,
@@ -98,8 +98,8 @@ pub(crate) struct Shared {
     pub(crate) task_network: watch::Sender<Option<TaskNetwork>>,
     /// The security group rules, once received from a master.
     pub(crate) security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
-    /// Cancelled once a master accepts this incarnation. Workers wait until then, because the host may be a
-    /// clone.
+    /// Cancelled to signal that a master has accepted this incarnation of the agent. Workers wait for the
+    /// signal, because a cloned host must not run the original host's tasks.
     pub(crate) admitted: CancellationToken,
     pub(crate) stop: CancellationToken,
 }
@@ -127,7 +127,7 @@ impl Shared {
             outbox: Arc::default(),
             clock: Clock::start(),
             last_contact,
-            is_fenced: AtomicBool::new(false),
+            has_fenced_tasks: AtomicBool::new(false),
             settings: Settings {
                 stop_timeout_ms: ms(config.stop_timeout),
                 create_deadline_ms: ms(config.create_timeout),

@@ -123,8 +123,7 @@ struct Job {
     is_complete: watch::Sender<bool>,
 }
 
-/// Returns whether the agent handles a log driver, which it does if it implements the driver and the runtime
-/// does not.
+/// Returns whether the agent implements a log driver that the runtime lacks.
 pub(crate) fn is_agent_driver(driver: &str, capabilities: &[String]) -> bool {
     let attribute = format!("{LOGGING_DRIVER_PREFIX}{driver}");
     DRIVERS.contains(&driver) && !capabilities.contains(&attribute)

@@ -31,8 +31,12 @@ pub fn for_container(cgroups: &CgroupLayout, pid: u32, cgroup: Option<&str>) -> 
         fs::read_to_string(cgroups.dir(controller, group)?.join(file)).ok()
     };
     let mut stats = match cgroups {
-        CgroupLayout::V2 => ContainerStats { details: details::version_2(&read), ..version_2(&read) },
-        CgroupLayout::V1(_) => ContainerStats { details: details::version_1(&read), ..version_1(&read) },
+        CgroupLayout::V2 => {
+            ContainerStats { details: details::read_cgroup_v2(&read), ..read_cgroup_v2(&read) }
+        }
+        CgroupLayout::V1(_) => {
+            ContainerStats { details: details::read_cgroup_v1(&read), ..read_cgroup_v1(&read) }
+        }
         CgroupLayout::Unavailable => ContainerStats::default(),
     };
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
@@ -57,7 +61,7 @@ fn group_of<'a>(groups: &'a str, cgroups: &CgroupLayout, controller: &str) -> Op
     })
 }
 
-fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
+fn read_cgroup_v1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
     let read_number =
         |controller, file| read(controller, file).and_then(|text| text.trim().parse::<u64>().ok());
     let limit = read_number("memory", "memory.limit_in_bytes").unwrap_or_default();
@@ -81,7 +85,7 @@ fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
     }
 }
 
-fn version_2(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
+fn read_cgroup_v2(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStats {
     let read_number =
         |file| read("", file).and_then(|text| text.trim().parse::<u64>().ok()).unwrap_or_default();
     let cpu = read("", "cpu.stat").unwrap_or_default();
@@ -178,8 +182,8 @@ mod tests {
             };
             Some(text.to_owned())
         };
-        let stats = version_1(&version_1_files);
-        assert_eq!(stats, version_2(&version_2_files));
+        let stats = read_cgroup_v1(&version_1_files);
+        assert_eq!(stats, read_cgroup_v2(&version_2_files));
         assert_eq!((stats.cpu_usage_ns, stats.block_read_bytes, stats.memory_limit_bytes), (7000, 11, 0));
     }
 

@@ -9,16 +9,17 @@
 //! **Invariants**
 //! - A shim is independent of the agent: it keeps capturing output, recording exit codes and serving ports
 //!   while the agent is down. The agent reconnects using the records in the task's directory.
-//! - A shim does not outlive its task: it exits once its containers have exited and no agent is connected, and
-//!   the agent disconnects when the task stops. Logs and exit codes are then read from the task's directory.
+//! - A shim does not outlive its task: it exits once its containers have exited and no agent is connected,
+//!   and the agent disconnects when the task stops. Logs and exit codes are then read from the task's
+//!   directory.
 //! - Records are written atomically, and identify a process by PID *and* start time.
 //! - A container's exit is recorded, then sent to every connected agent, then synced to disk.
 //! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit
 //!   status can no longer be collected.
-//! - Every interface, mount, address and layer is owned by a directory. After a crash, the next start or the
-//!   next allocation releases those whose directory is gone.
-//! - Tasks run with root privileges if the agent is root, and otherwise each in a user namespace. No setuid
-//!   helper is used.
+//! - Every interface, mount, address and layer has an owning directory on disk. After a crash, resources
+//!   whose directory no longer exists are released at the next start or allocation.
+//! - If the agent is root, tasks run with root privileges. Otherwise each task runs in its own user
+//!   namespace. No setuid helper is used.
 //!
 //! # Rootless mode
 //!

@@ -12,7 +12,7 @@ const SERVERS_MAX: usize = 3;
 #[must_use]
 pub fn for_containers() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    // systemd-resolved advertises a stub on the host's loopback. This file lists its upstream servers.
+    // systemd-resolved advertises a loopback stub, and lists its upstream servers in the second file.
     let (resolv, upstream) = (read("/etc/resolv.conf"), read("/run/systemd/resolve/resolv.conf"));
     reachable(if has_reachable(&resolv) || upstream.is_empty() { &resolv } else { &upstream })
 }
@@ -28,7 +28,8 @@ pub fn prepend_agent(resolv: &str) -> String {
         }
         let mut words = line.split_whitespace();
         if words.next() == Some("options") {
-            // Drop `rotate`, because the other servers would report the agent's names as nonexistent.
+            // Drop `rotate`, because the fallback servers would return NXDOMAIN for names that only the agent
+            // resolves.
             let kept: Vec<&str> = words.filter(|word| *word != "rotate").collect();
             lines.extend((!kept.is_empty()).then(|| format!("options {}", kept.join(" "))));
         } else {

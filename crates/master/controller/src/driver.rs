@@ -3,7 +3,7 @@
 use crate::affected::affected_services;
 use crate::alarms::{AlarmSource, ManualAlarms, watch};
 use crate::execute::execute_plan;
-use crate::traffic::{Headless, Traffic};
+use crate::traffic::{NoLoadBalancer, Traffic};
 use crate::wake_queue::WakeQueue;
 use barque_model::id::ServiceKey;
 use barque_model::{ServiceStatus, Timestamp};
@@ -21,17 +21,18 @@ use tokio_util::task::TaskTracker;
 
 /// Maximum number of changes per read.
 const BATCH_CHANGES_MAX: usize = 1024;
-/// Maximum number of concurrent plans: enough to keep the log busy, few enough that their views stay fresh.
+/// Maximum number of plans executed concurrently. A higher limit increases Raft log throughput, but plans are
+/// then more likely to be based on stale state.
 const PLANS_MAX: usize = 32;
 /// Limits on the plans made in one round, by count and by time. The driver then yields to sessions and API
 /// calls, and checks for changes, leadership and shutdown. Otherwise a new leader with thousands of services,
 /// or twenty large ones, would be unresponsive for seconds.
 const ROUND_MAX: usize = 64;
 const ROUND_TIME_MAX: Duration = Duration::from_millis(5);
-/// A job's cooldown is this multiple of its planning time, scaled by the number of jobs that are cooling
-/// down. A DAEMON service scans its whole fleet for each instance that joins, and a large service scans all
-/// of its tasks for each one that starts. However many such services exist, together they use a quarter of a
-/// core, leaving the rest for short plans and agent sessions.
+/// A job's cooldown (the minimum delay before it is planned again) is its planning time multiplied by this
+/// factor and by the number of jobs in cooldown. This limits all expensive jobs together to about a quarter
+/// of a core. Examples are a DAEMON service, which scans the fleet whenever an instance joins, and a large
+/// service, which scans all of its tasks whenever one starts.
 const COOLDOWN_FACTOR: u32 = 4;
 /// Maximum cooldown, in case the host stalled during planning.
 const COOLDOWN_MAX: Duration = Duration::from_millis(500);
@@ -40,7 +41,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a newly elected master checks whether it holds the leader lease.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Initial retry backoff after a plan was rejected or could not be proposed. It doubles with each failure.
-const RETRY_MS: u64 = 200;
+const RETRY_BACKOFF_MS: u64 = 200;
 /// Maximum retry backoff.
 const RETRY_MS_MAX: u64 = 10_000;
 
@@ -55,7 +56,7 @@ impl Controller {
     /// Starts the driver without a load balancer or alarm source. The master halts if the driver panics.
     #[must_use]
     pub fn start(replica: Replica, retention: Retention) -> Self {
-        Self::start_with(replica, retention, Arc::new(Headless), Arc::new(ManualAlarms))
+        Self::start_with(replica, retention, Arc::new(NoLoadBalancer), Arc::new(ManualAlarms))
     }
 
     /// Starts the driver with the given traffic router and alarm source.
@@ -168,8 +169,8 @@ impl Driver {
             after = self.read_changes(after);
             let started = Instant::now();
             if self.start_plans(started) {
-                // Sessions share this thread and planning blocks apply, so yield for as long as the round
-                // took.
+                // Planning blocks the agent sessions on this thread and delays applying log entries, so yield
+                // for as long as the round took.
                 tokio::time::sleep(started.elapsed().min(COOLDOWN_MAX)).await;
                 while let Some(done) = self.plans.try_join_next() {
                     self.finish(done);
@@ -317,7 +318,7 @@ impl Driver {
 
 /// Returns the retry backoff after `failures` consecutive failures: half fixed, half jitter from `entropy`.
 fn retry_ms(failures: u32, entropy: u64) -> u64 {
-    let doubled = RETRY_MS.saturating_mul(1 << failures.saturating_sub(1).min(16));
+    let doubled = RETRY_BACKOFF_MS.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let longest = doubled.min(RETRY_MS_MAX);
     longest / 2 + entropy % (longest / 2)
 }

@@ -42,4 +42,4 @@ pub use barque_reconcile::Retention;
 pub use driver::Controller;
 pub use error::ProviderError;
 pub use fleet::{FleetConfig, FleetOrder, Fleets, MachineProvisioner};
-pub use traffic::{Headless, Traffic};
+pub use traffic::{NoLoadBalancer, Traffic};

@@ -19,9 +19,9 @@ pub trait Traffic: Debug + Send + Sync + 'static {
 /// A no-op for services without a load balancer, whose clients discover tasks by other means. ECS behaves the
 /// same way.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Headless;
+pub struct NoLoadBalancer;
 
-impl Traffic for Headless {
+impl Traffic for NoLoadBalancer {
     fn direct<'a>(&'a self, _shift: &'a TrafficShift) -> BoxFuture<'a, Result<(), ProviderError>> {
         Box::pin(std::future::ready(Ok(())))
     }

@@ -17,8 +17,8 @@ pub struct DispatcherConfig {
     pub security: Security,
     /// Interval of agent heartbeats and of masters' liveness reports.
     pub heartbeat_interval: Duration,
-    /// Time without a heartbeat after which an agent is lost. The default of eight seconds leaves a second to
-    /// restart its tasks elsewhere within ten seconds of a host failure.
+    /// Time without a heartbeat after which the leader declares an agent lost. The default of eight seconds
+    /// allows the agent's tasks to be restarted elsewhere within ten seconds of a host failure.
     pub heartbeat_timeout: Duration,
     /// How long a new session may take to send its hello.
     pub hello_timeout: Duration,
@@ -54,9 +54,9 @@ impl DispatcherConfig {
 /// not.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Heartbeat intervals without a response from the leader after which this master stops acknowledging
-/// heartbeats. An election takes less than one. After three more, its agents switch masters; by default the
-/// total is less than the heartbeat timeout.
+/// Number of heartbeat intervals without a response from the leader after which this master stops
+/// acknowledging heartbeats. An election takes less than one interval. Agents switch masters after three
+/// unacknowledged heartbeats, so by default they reconnect before the heartbeat timeout expires.
 pub(crate) const MISSED_HEARTBEATS_MAX: u32 = 3;
 
 /// Heartbeat intervals per heartbeat timeout, so that seven lost heartbeats are tolerated.

@@ -239,7 +239,7 @@ fn split_service(mut service: NamedService) -> Vec<NamedService> {
         cluster: cluster.clone(),
         name: name.clone(),
         tasks,
-        is_change: true,
+        is_delta: true,
         ..NamedService::default()
     };
     std::iter::once(first).chain(batches.map(change)).collect()

@@ -20,8 +20,8 @@ use tonic::{Code, Status};
 
 /// How long to wait for a killed process to release the lock. A running process never releases it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A dead member fails much sooner, through the connect timeout or the keepalive. A slow name server must not
-/// be mistaken for one.
+/// Timeout for probing a member. It is long so that slow DNS resolution is not mistaken for a dead member.
+/// Probes of dead members fail much sooner, through the connect timeout or the keepalive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The data of a stopped node. Holds the directory lock until dropped.
@@ -119,7 +119,7 @@ impl OfflineNode {
         self.members.nodes().map(|(id, node)| (*id, node.clone())).collect()
     }
 
-    /// Returns the other members that still respond as members of that cluster.
+    /// Returns the other members that are reachable and still belong to this node's cluster.
     ///
     /// # Errors
     ///
@@ -142,8 +142,8 @@ impl OfflineNode {
         Ok(probes.filter_map(std::future::ready).collect().await)
     }
 
-    /// Returns whether these members and this node form a quorum. If so, nothing is lost and a new cluster
-    /// must not be created.
+    /// Returns whether the `responsive` members and this node form a quorum. If so, the existing cluster can
+    /// still elect a leader, and a new cluster must not be created.
     pub fn can_elect(&self, responsive: &BTreeSet<u64>) -> bool {
         let is_available = |id: &&u64| **id == self.owner.node_id || responsive.contains(id);
         let sets = self.members.get_joint_config();

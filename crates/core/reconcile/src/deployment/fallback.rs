@@ -10,7 +10,7 @@ use crate::service_tasks::{MemberStatus, ServiceTasks, count, deployment_of};
 use barque_model::{Deployment, DeploymentId, RolloutState, Service, Task, Timestamp};
 use barque_state::State;
 
-/// Sets the fallback of a census, if the service needs one, and marks the stand-ins.
+/// Sets the fallback revision, if the service needs one, and marks the stand-ins.
 pub(crate) fn choose(state: &State, service: &Service, service_tasks: &mut ServiceTasks<'_>) {
     let Some(fallback) = working_revision(state, service, service_tasks) else { return };
     service_tasks.fallback = Some(fallback);

@@ -120,7 +120,7 @@ impl Table {
             let tasks = update.tasks.into_iter().map(|task| (task.task.clone(), task));
             if update.is_gone {
                 service.state = ServiceState::NotFound;
-            } else if let (ServiceState::Tasks(cached), true) = (&mut service.state, update.is_change) {
+            } else if let (ServiceState::Tasks(cached), true) = (&mut service.state, update.is_delta) {
                 for id in &update.left {
                     cached.remove(id);
                 }

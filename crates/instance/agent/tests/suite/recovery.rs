@@ -25,8 +25,8 @@ async fn restore_keeps_running_tasks_and_does_not_restart_stopped_ones() {
     fixture.running(STARTED_SINCE).await;
     agent.stop().await.expect("agent stops cleanly");
 
-    // A task from a generation that the agent has already seen but no longer tracks, because it ended long
-    // ago.
+    // The backup also contains a task that ended long ago. The agent has seen its generation but no longer
+    // tracks the task.
     let mut forgotten = assignment(FORGOTTEN, "serve");
     forgotten.generation = 3;
     backup.insert(FORGOTTEN, forgotten);

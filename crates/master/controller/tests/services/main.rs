@@ -4,7 +4,7 @@
 mod fixture;
 
 use barque_controller::ProviderError;
-use barque_controller::{AlarmSource, Controller, Headless, ManualAlarms, Retention, Traffic};
+use barque_controller::{AlarmSource, Controller, ManualAlarms, NoLoadBalancer, Retention, Traffic};
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
@@ -118,7 +118,7 @@ async fn until_running(replica: &Replica, count: usize) -> Vec<TaskId> {
 /// Starts one master with a cluster, a task definition, two instances with capacity for ten tasks each, and
 /// simulated agents.
 async fn one_master() -> (Masters, Controller, TaskDefinitionId, JoinSet<()>) {
-    one_master_with(Arc::new(Headless), Arc::new(ManualAlarms)).await
+    one_master_with(Arc::new(NoLoadBalancer), Arc::new(ManualAlarms)).await
 }
 
 /// Like `one_master`, with the given traffic router and alarm source.
@@ -338,7 +338,7 @@ impl AlarmSource for FakeAlarms {
 async fn triggered_alarm_rolls_back_deployment() {
     let source = Arc::new(FakeAlarms::default());
     let (masters, _controller, definition, _agents) =
-        one_master_with(Arc::new(Headless), source.clone()).await;
+        one_master_with(Arc::new(NoLoadBalancer), source.clone()).await;
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
     let latest = || replica.with_state(|state| state.service(&key())?.history.first().cloned());

@@ -88,7 +88,7 @@ impl Endpoints {
             return before.exists.then(|| NamedService { is_gone: true, ..empty_service(name) });
         }
         let has_changed = !before.exists || !tasks.is_empty() || !left.is_empty();
-        has_changed.then(|| NamedService { is_change: before.exists, tasks, left, ..empty_service(name) })
+        has_changed.then(|| NamedService { is_delta: before.exists, tasks, left, ..empty_service(name) })
     }
 }
 

@@ -128,7 +128,7 @@ async fn subscriber_receives_only_relevant_changes() {
         report_running(&mut world, number, HealthStatus::Unknown);
         names.publish(world.state(), [task(number)]);
         let update = try_next(&mut subscription).await.unwrap();
-        assert_eq!((update.is_change, numbers(&update)), (true, vec![u32::try_from(number).unwrap()]));
+        assert_eq!((update.is_delta, numbers(&update)), (true, vec![u32::try_from(number).unwrap()]));
     }
     names.publish(world.state(), [task(1), task(2)]);
     assert_eq!(try_next(&mut subscription).await, None, "unchanged tasks should not be sent again");
@@ -146,7 +146,7 @@ async fn subscriber_receives_only_relevant_changes() {
     names.publish(world.state(), names.all_subjects(world.state()));
     let update = try_next(&mut subscription).await.unwrap();
     assert_eq!(
-        (update.is_change, numbers(&update)),
+        (update.is_delta, numbers(&update)),
         (false, vec![2]),
         "the recreated service should be sent in full"
     );
@@ -164,5 +164,5 @@ fn splits_large_service_into_several_messages() {
     assert!(messages.iter().all(|message| batch::element_bytes(message) < 2 * MESSAGE_BYTES_MAX));
     let parts: Vec<_> = messages.iter().flat_map(|message| &message.services).collect();
     assert_eq!(parts.iter().map(|part| part.tasks.len()).sum::<usize>(), 500);
-    assert!(!parts[0].is_change && parts[1..].iter().all(|part| part.is_change));
+    assert!(!parts[0].is_delta && parts[1..].iter().all(|part| part.is_delta));
 }

@@ -6,7 +6,8 @@ use barque_state::command::{CreateService, CreateTaskSet, StartTasks, UpdateServ
 use barque_state::{Command, State};
 use std::collections::BTreeSet;
 
-/// Returns the role name, which determines its permissions. The ARN may be partial or belong to any account.
+/// Returns the name in `role`, which is a role name or a full or partial ARN of any account. The name alone
+/// determines the role's permissions.
 pub(crate) fn role_name(role: &str) -> &str {
     role.split_once(":role/").map_or(role, |(_, name)| name)
 }
@@ -16,8 +17,8 @@ pub(super) fn arn(scope: &Scope, role: &str) -> String {
     format!("arn:aws:iam::{}:role/{}", scope.account, role_name(role))
 }
 
-/// Returns the roles that `command` assigns to tasks, as written. The result is stable because commands refer
-/// to immutable revisions.
+/// Returns the roles that `command` assigns to tasks, without normalizing them. The result is stable because
+/// commands refer to immutable revisions.
 pub(super) fn assigned_by(state: &State, command: &Command) -> BTreeSet<String> {
     let mut roles = BTreeSet::new();
     let mut collect_roles = |definition: Option<&TaskDefinitionId>, overrides: Option<&TaskOverride>| {

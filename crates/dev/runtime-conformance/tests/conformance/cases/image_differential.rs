@@ -1,5 +1,5 @@
-//! Differential tests of image handling: `oci` and the Docker Engine pull the same images, and must select the
-//! same manifests and present the same files. Each expected difference is explained in
+//! Differential tests of image handling: `oci` and the Docker Engine pull the same images, and must select
+//! the same manifests and present the same files. Each expected difference is explained in
 //! `deploy/docs/reference/docker-differences.md`.
 
 mod layers;
@@ -30,10 +30,10 @@ const LISTER: &str =
 const HOST: [&str; 3] =
     if cfg!(target_arch = "aarch64") { ["arm64", "v8", "v9"] } else { ["amd64", "v1", "v4"] };
 
-/// The volumes that have the same contents in the image as `/t/layer`.
+/// Volume mount points that the image populates with the same files as `/t/layer`.
 const VOLUMES: [&str; 2] = ["/t/anonymous", "/t/named"];
-/// The files in a volume that differ from Docker's: the times of directories with entries, devices, and the
-/// link count of a symbolic link.
+/// Paths in a volume where `oci` and Docker are expected to differ: non-empty directories (modification
+/// time), device nodes (skipped by `oci`) and hard-linked symbolic links (link count).
 const DIFFERENT_IN_VOLUMES: [&str; 8] =
     ["", "/closed", "/shared", "/sticky", "/block", "/null", "/link", "/link-hard"];
 
@@ -51,7 +51,7 @@ async fn docker(oci: &Fixture) -> (Fixture, tempfile::TempDir) {
     (Fixture { backend, runtime, host, task }, directory)
 }
 
-/// Returns an image configuration that no concurrent run of the suite shares.
+/// Returns an image configuration that is unique to this run, so that concurrent runs do not share images.
 fn config(fixture: &Fixture, name: &str) -> Value {
     json!({ "os": "linux", "architecture": HOST[0], "author": format!("{name} {}", fixture.task.0) })
 }
@@ -111,7 +111,7 @@ async fn files(oci: Fixture) {
     };
     let (only_ours, only_theirs) = (only(&ours, &theirs), only(&theirs, &ours));
     assert!(only_ours.is_empty() && only_theirs.is_empty(), "oci: {only_ours:#?}\ndocker: {only_theirs:#?}");
-    // Where a volume differs from Docker's, it matches the image, except for devices.
+    // The paths excluded above must still match the image, except for device nodes.
     let below = |directory| ours.iter().filter_map(move |line| line.strip_prefix(directory));
     let in_image: Vec<&str> = below("/t/layer").filter(|line| !line.contains(" device=")).collect();
     for volume in VOLUMES {

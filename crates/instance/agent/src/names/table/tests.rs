@@ -181,7 +181,7 @@ fn delta_preserves_other_entries() {
     let [first, second] =
         [1, 2].map(|number| TaskAddress { task: format!("0{number}"), address: number, ports: Vec::new() });
     let change = |tasks, left: &[&str]| NamedService {
-        is_change: true,
+        is_delta: true,
         left: left.iter().map(|id| (*id).to_owned()).collect(),
         ..service("default", "web", tasks)
     };
