@@ -156,7 +156,8 @@ impl World {
                 let status = self.random.pick(&statuses).unwrap_or(InstanceStatus::Active);
                 self.set_status(machine, status);
             }
-            6 => self.stop_some_task(),
+            6 if self.random.chance(400) => self.stop_some_task(),
+            6 => self.replace_contended_tasks(),
             7 => {
                 let (enable, rollback) = (self.random.chance(500), self.random.chance(700));
                 let deployment_configuration = DeploymentConfigurationChange {
@@ -208,6 +209,33 @@ impl World {
             self.state().tasks().filter(|task| !task.is_stopped()).map(|task| task.id).collect();
         let task = self.random.pick(&tasks);
         self.stop_tasks(task.into_iter().collect());
+    }
+
+    /// Stops the running tasks that hold a port or a large part of an instance, and at once starts the same
+    /// definitions on the same instances. The agents must queue the successors.
+    fn replace_contended_tasks(&mut self) {
+        let (master, number) = (self.any_master(), self.random.next_u128());
+        let Catalogue { cluster, with_port, large, .. } = &self.catalogue;
+        let (mut stopped, mut tasks) = (Vec::new(), Vec::new());
+        for task in self.state().tasks().filter(|task| !task.is_terminating()) {
+            let is_contended = [with_port, large].contains(&&task.definition);
+            if let Some(instance) = task.instance.filter(|_| is_contended && task.times.started_at.is_some())
+            {
+                stopped.push(task.id);
+                tasks.push(new_task(number ^ task.id.0, &task.definition, instance));
+            }
+        }
+        if tasks.is_empty() || !self.masters[master].is_linked() {
+            return;
+        }
+        let (cluster, stop_code) = (cluster.clone(), StopCode::UserInitiated);
+        let stop =
+            StopTasks { cluster: cluster.clone(), tasks: stopped, stop_code, reason: "Replaced".to_owned() };
+        for command in
+            [Command::StopTasks(stop), Command::StartTasks(StartTasks { cluster, tasks, token: None })]
+        {
+            self.propose(master, USER, command, Purpose::Nothing);
+        }
     }
 
     fn stop_tasks(&mut self, tasks: Vec<TaskId>) {
