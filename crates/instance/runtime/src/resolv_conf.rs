@@ -14,7 +14,7 @@ pub fn for_containers() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     // systemd-resolved advertises a loopback stub, and lists its upstream servers in the second file.
     let (resolv, upstream) = (read("/etc/resolv.conf"), read("/run/systemd/resolve/resolv.conf"));
-    reachable(if has_reachable(&resolv) || upstream.is_empty() { &resolv } else { &upstream })
+    remove_loopback_servers(if has_reachable(&resolv) || upstream.is_empty() { &resolv } else { &upstream })
 }
 
 /// Makes the agent the first name server, with the existing ones as fallbacks.
@@ -55,7 +55,7 @@ pub fn search_domains(resolv: &str) -> Vec<&str> {
 }
 
 /// Removes loopback name servers, which only the host can reach.
-fn reachable(resolv: &str) -> String {
+fn remove_loopback_servers(resolv: &str) -> String {
     resolv.lines().filter(|line| !is_loopback_server(line)).map(|line| format!("{line}\n")).collect()
 }
 
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn removes_loopback_name_servers() {
         let resolv = "search example.com\nnameserver 127.0.0.53\nnameserver 192.0.2.1\nnameserver ::1\n";
-        assert_eq!(reachable(resolv), "search example.com\nnameserver 192.0.2.1\n");
+        assert_eq!(remove_loopback_servers(resolv), "search example.com\nnameserver 192.0.2.1\n");
         assert!(has_reachable(resolv));
         assert!(!has_reachable("nameserver 127.0.0.53\n"));
     }

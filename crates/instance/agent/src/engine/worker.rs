@@ -109,7 +109,7 @@ impl Worker {
             run.observe(Fact::StopRequested, now);
         }
         if state.task.fence_after_s.is_some() {
-            shared.is_fenced.store(true, Ordering::Relaxed);
+            shared.has_fenced_tasks.store(true, Ordering::Relaxed);
         }
         Self {
             shared,

@@ -349,7 +349,7 @@ impl ActiveSession<'_> {
                 while let Some((_, sent)) = self.unacked.pop_front_if(|(number, _)| *number <= ack.number) {
                     self.session.lease.renew(sent, self.lease_duration);
                     self.session.shared.last_contact.renew(sent);
-                    if self.session.shared.is_fenced.load(Ordering::Relaxed) {
+                    if self.session.shared.has_fenced_tasks.load(Ordering::Relaxed) {
                         self.session.checkpoint.put_last_contact(sent)?;
                     }
                 }
