@@ -7,7 +7,7 @@ use barque_runtime::{BlockCounter, StatsDetails};
 use super::NS_PER_TICK;
 
 /// Reads the counters of cgroup v1. `read` returns a file of a controller.
-pub(super) fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
+pub(super) fn read_cgroup_v1(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
     let text = |controller, file| read(controller, file).unwrap_or_default();
     let number = |controller, file| text(controller, file).trim().parse::<u64>().ok();
     let (ticks, cpu) = (counters(&text("cpuacct", "cpuacct.stat")), counters(&text("cpu", "cpu.stat")));
@@ -36,7 +36,7 @@ pub(super) fn version_1(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDe
 }
 
 /// Reads the counters of cgroup v2.
-pub(super) fn version_2(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
+pub(super) fn read_cgroup_v2(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
     let text = |file| read("", file).unwrap_or_default();
     let (cpu, io) = (counters(&text("cpu.stat")), text("io.stat"));
     let blocks = |keys: [(&str, &str); 2]| {
@@ -90,14 +90,14 @@ mod tests {
 
     #[test]
     fn converts_both_versions_to_the_same_units() {
-        let v1 = version_1(&files(&[
+        let v1 = read_cgroup_v1(&files(&[
             ("cpuacct.stat", "user 2\nsystem 3\n"),
             ("cpu.stat", "nr_periods 9\nnr_throttled 4\nthrottled_time 5000\n"),
             ("memory.stat", "inactive_file 8192\n"),
             ("pids.max", "max\n"),
             ("blkio.throttle.io_service_bytes", "8:16 Read 10\n8:16 Write 20\nTotal 30\n"),
         ]));
-        let v2 = version_2(&files(&[
+        let v2 = read_cgroup_v2(&files(&[
             (
                 "cpu.stat",
                 "user_usec 20000\nsystem_usec 30000\nnr_periods 9\nnr_throttled 4\nthrottled_usec 5\n",
