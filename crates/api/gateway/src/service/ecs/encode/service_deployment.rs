@@ -10,7 +10,7 @@ use super::{capacity, network, rollout};
 use crate::service::ecs::shapes;
 use crate::service::ecs::verbatim::restore;
 
-pub(in crate::service::ecs) fn summary(
+pub(in crate::service::ecs) fn brief(
     view: &ServiceDeploymentView,
     scope: &Scope,
 ) -> shapes::ServiceDeploymentBrief {

@@ -9,7 +9,7 @@ use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
 use crate::service::ecs::decode::list::page;
-use crate::service::ecs::encode::service_deployment::summary;
+use crate::service::ecs::encode::service_deployment::brief;
 use crate::service::ecs::shapes::{ListServiceDeploymentsRequest, ListServiceDeploymentsResponse};
 
 operation!(
@@ -38,7 +38,7 @@ async fn run(
         ecs.operations.list_service_deployments(cluster, &service, &filter, &page, Consistency::Linearizable);
     let paged = listed.await?;
     Ok(ListServiceDeploymentsResponse {
-        service_deployments: Some(paged.items.iter().map(|view| summary(view, ecs.scope())).collect()),
+        service_deployments: Some(paged.items.iter().map(|view| brief(view, ecs.scope())).collect()),
         next_token: paged.next,
     })
 }
