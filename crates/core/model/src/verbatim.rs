@@ -9,6 +9,7 @@ use crate::error::Invalid;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 /// Maximum total size of the paths and values of one request. A 64 KiB task definition stays below it.
 const SIZE_BYTES_MAX: usize = 512 * 1024;
@@ -30,8 +31,12 @@ impl Verbatim {
     pub fn update(&mut self, update: &Self) {
         // A path sorts before the paths below it, so an entry never removes a later entry of the update.
         for (path, json) in &update.0 {
-            let is_replaced = |rest: &str| rest.is_empty() || rest.starts_with('/');
-            self.0.retain(|stored, _| !stored.strip_prefix(path.as_str()).is_some_and(is_replaced));
+            // `0` is the character after `/`, so this range holds exactly the paths below `path`.
+            let below = self.0.range(format!("{path}/")..format!("{path}0"));
+            let below: Vec<String> = below.map(|(stored, _)| stored.clone()).collect();
+            for stored in below.iter().chain([path]) {
+                self.0.remove(stored);
+            }
             if !json.is_empty() {
                 self.0.insert(path.clone(), json.clone());
             }

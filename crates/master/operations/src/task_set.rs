@@ -99,6 +99,7 @@ impl Operations {
         // Derive the ID from the token, so that a retry finds the task set that the first call created.
         let entropy = token.as_ref().map_or_else(rand::random, token::entropy);
         let id = DeploymentId::from_entropy(entropy);
+        request.verbatim.validate()?;
         let task_set = TaskSet {
             external_id: request.external_id,
             scale: request.scale,

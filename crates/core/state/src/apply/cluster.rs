@@ -42,6 +42,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCluster) -> Result
         settings.capacity = capacity.clone();
     }
     settings.verbatim.update(&command.verbatim);
+    settings.verbatim.validate()?;
     if next != *cluster {
         change.state.clusters.insert(command.name.clone(), Arc::clone(&next));
         change.emit(Event::ClusterUpdated(command.name.clone()));

@@ -52,6 +52,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
     if previous.is_some_and(|previous| previous.status != ServiceStatus::Inactive) {
         return Err(Rejection::ServiceExists(key.clone()));
     }
+    command.verbatim.validate()?;
     // Versions continue across re-creation, so that a decision about the old service cannot apply to the new
     // one.
     let version = previous.map_or(1, |previous| previous.version + 1);
@@ -154,6 +155,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     next.deployment_configuration = configuration;
     next.settings = changes.settings.applied_to(next.settings);
     next.verbatim.update(&changes.verbatim);
+    next.verbatim.validate()?;
     next.network = desired.network.cloned();
     if let Some(strategy) = &changes.capacity_provider_strategy {
         next.launch_type = fargate::launch_type(next.launch_type, strategy);

@@ -16,6 +16,10 @@ use serde_json::{Map, Value};
 /// The structure whose members an update replaces one by one. All others are replaced as a whole.
 const MERGED: &str = "/deploymentConfiguration";
 
+/// Longer than the path of any member of the service model. Only the keys of maps and documents exceed it, and
+/// each member below such a key would store another copy of it.
+const PATH_BYTES_MAX: usize = 256;
+
 /// Records the members of a request that creates a resource.
 pub(super) fn capture(request: &impl Serialize) -> Verbatim {
     let mut verbatim = capture_update(request);
@@ -49,6 +53,9 @@ fn record_replaced(verbatim: &mut Verbatim, parent: &str, members: &Map<String, 
 
 /// Records `value` if it has no effect, or else the outermost members below it that have none.
 fn record(verbatim: &mut Verbatim, path: String, value: &Value) {
+    if path.len() > PATH_BYTES_MAX {
+        return;
+    }
     if has_no_effect(&path, value) {
         verbatim.0.insert(path, value.to_string());
     } else if let Some(members) = value.as_object() {
@@ -116,5 +123,24 @@ fn add_missing(parent: &mut Value, name: &str, value: Value) {
         for (name, value) in members {
             add_missing(present, &name, value);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn ignores_members_below_long_keys() {
+        let request = json!({"details": {"k".repeat(1000): {"a": 0, "b": 1}, "short": 0}});
+        assert_eq!(capture(&request).0.into_keys().collect::<Vec<_>>(), ["/details/short"]);
+    }
+
+    #[test]
+    fn update_replaces_only_the_paths_below_its_members() {
+        let mut stored = capture(&json!({"a": {"x": 0, "y": 1}, "a0": [], "ab": []}));
+        stored.update(&capture_update(&json!({"a": {"x": 1, "y": 0}})));
+        assert_eq!(stored.0.into_keys().collect::<Vec<_>>(), ["/a/y", "/a0", "/ab"]);
     }
 }
