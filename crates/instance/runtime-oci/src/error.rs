@@ -27,6 +27,8 @@ pub(crate) enum CreateError {
     MissingVolumeOption { volume: String, option: &'static str },
     #[error("the volume {0} does not exist on this host, and autoprovision is off")]
     MissingVolume(String),
+    #[error("the shared volume {0} was created with other driver options; specify the same driverOpts")]
+    VolumeOptionsDiffer(String),
     #[error("failed to create the volume {name}: {source}")]
     CreateVolume { name: String, source: io::Error },
     #[error("volumesFrom refers to the container {0}, which does not exist")]

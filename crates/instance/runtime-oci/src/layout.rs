@@ -239,6 +239,9 @@ pub(crate) struct VolumeMount {
     /// Whether to populate an empty volume with the image's content at the destination.
     #[serde(rename = "fill")]
     pub(crate) populate: bool,
+    /// Recursive mount options that restrict the mount further, such as `rnoexec`.
+    #[serde(default)]
+    pub(crate) restrictions: Vec<String>,
     /// The file system that the shim mounts at `path`, if the volume has driver options.
     #[serde(default)]
     pub(crate) file_system: Option<crate::local_driver::FileSystem>,

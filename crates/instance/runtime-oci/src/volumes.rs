@@ -16,6 +16,10 @@ use super::local_driver::FileSystem;
 /// The only volume driver available without Docker.
 const LOCAL: &str = "local";
 
+/// The flags of a bind mount that restrict access, each with its recursive option in the OCI specification.
+const RESTRICTIONS: [(MsFlags, &str); 3] =
+    [(MsFlags::MS_NOEXEC, "rnoexec"), (MsFlags::MS_NOSUID, "rnosuid"), (MsFlags::MS_NODEV, "rnodev")];
+
 /// Serializes the creation of shared volumes, which tasks that start together all attempt.
 static CREATING_SHARED_VOLUME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
@@ -119,6 +123,13 @@ impl Host {
         }
         // As in Docker, a shared volume keeps the options with which it was created.
         let stored = Volume { options: layout::read_json(&options).unwrap_or_default(), ..volume.clone() };
+        // The agent's policy has admitted only the requested options, and may have changed since the volume was
+        // created. Stored options must therefore not reach a host path or a server that the request omits.
+        let is_tmpfs = stored.options.get("type").is_some_and(|kind| kind == "tmpfs");
+        let is_self_contained = stored.options.is_empty() || is_tmpfs && stored.bound_path().is_none();
+        if !is_self_contained && stored.options != volume.options {
+            return Err(CreateError::VolumeOptionsDiffer(name.clone()));
+        }
         with_options(&stored, directory(canonical(&data), container_path), Some(volume_dir.join("users")))
     }
 }
@@ -134,7 +145,11 @@ fn with_options(
     // Docker populates a tmpfs too, but unmounts it before the container starts.
     mount.populate = !mount.read_only && (file_system.kind != "tmpfs" || volume.bound_path().is_some());
     match volume.bound_path() {
-        Some(path) => path.clone_into(&mut mount.path),
+        Some(path) => {
+            path.clone_into(&mut mount.path);
+            let requested = RESTRICTIONS.iter().filter(|(flag, _)| file_system.flags().contains(*flag));
+            mount.restrictions = requested.map(|(_, option)| (*option).to_owned()).collect();
+        }
         None => mount.file_system = Some(FileSystem { users, ..file_system }),
     }
     Ok(mount)
@@ -162,6 +177,7 @@ fn directory(path: PathBuf, container_path: &str) -> VolumeMount {
         read_only: false,
         create_if_missing: false,
         populate: true,
+        restrictions: Vec::new(),
         file_system: None,
     }
 }

@@ -65,8 +65,10 @@ pub(super) fn all(
     let mut requested: Vec<(Value, Option<&Path>)> = Vec::new();
     for volume in &spec.record.volumes {
         let access = if volume.read_only { "rro" } else { "rw" };
+        let mut options = vec!["rbind", "rprivate", access, NO_SYMLINKS];
+        options.extend(volume.restrictions.iter().map(String::as_str));
         let mount = json!({ "destination": volume.destination, "type": "bind", "source": volume.staging,
-            "options": ["rbind", "rprivate", access, NO_SYMLINKS] });
+            "options": options });
         requested.push((mount, Some(&volume.path)));
     }
     for tmpfs in &spec.tmpfs {

@@ -101,6 +101,7 @@ mod tests {
             read_only: false,
             create_if_missing: false,
             populate: true,
+            restrictions: Vec::new(),
             file_system: None,
         };
         populate(std::slice::from_ref(&mounted), &dir.join("rootfs")).unwrap();

@@ -60,20 +60,7 @@ fn main() -> ExitCode {
             || cases::UNDER_VERSION_2.contains(name)
             || isolation::UNDER_VERSION_2.contains(name)
     };
-    let mut all = if world::is_in_guest() {
-        guest_tests(rootless)
-    } else {
-        [cases::all(), isolation::all(), measure::all()].concat()
-    };
-    if !rootless {
-        all.extend(cgroups::all());
-    }
-    if !rootless && !is_under_version_2 && !world::is_in_guest() {
-        all.extend(software::available(requires("programs")));
-    }
-    if !world::is_in_guest() {
-        all.extend(ports::available(requires("programs")));
-    }
+    let all = available_tests(rootless, is_under_version_2, requires("programs"));
     let trials = all.into_iter().filter(is_selected).map(|(name, test)| {
         let needs_root = cases::NEEDS_ROOT
             .iter()
@@ -99,6 +86,29 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     conclusion.exit_code()
+}
+
+/// Returns the tests that apply to this process's privileges and environment.
+fn available_tests(
+    rootless: bool,
+    is_under_version_2: bool,
+    requires_programs: bool,
+) -> Vec<(&'static str, world::Test)> {
+    let mut all = if world::is_in_guest() {
+        guest_tests(rootless)
+    } else {
+        [cases::all(), isolation::all(), measure::all()].concat()
+    };
+    if !rootless {
+        all.extend(cgroups::all());
+    }
+    if !rootless && !is_under_version_2 && !world::is_in_guest() {
+        all.extend(software::available(requires_programs));
+    }
+    if !world::is_in_guest() {
+        all.extend(ports::available(requires_programs));
+    }
+    all
 }
 
 /// Returns the tests for the guest of `cargo xtask cgroup-v2`, apart from [`cgroups::all`]. The guest has no

@@ -99,7 +99,7 @@ impl Server {
             let contents = compile_c(include_str!("server.c"), &["-static"]).unwrap();
             let files = vec![ImageFile { path: "server".into(), contents, mode: 0o755 }];
             let recipe = ImageRecipe { files, ..ImageRecipe::default() };
-            ImageStore::open(&images()).unwrap().build(SERVER_IMAGE, &recipe).unwrap();
+            ImageStore::open(images()).unwrap().build(SERVER_IMAGE, &recipe).unwrap();
         });
         let task = world.task(NetworkMode::Bridge).await;
         let mapping = |protocol| PortMapping { container_port: 80, host_port, port_count, protocol };
