@@ -1,6 +1,6 @@
 """Rolls back a paused blue/green deployment, then repeats the deployment and lets it continue."""
 
-from common import ecs, register, service, tasks, until, wait
+from ecs_client import ecs, register, service, tasks, until, wait
 
 
 def latest():

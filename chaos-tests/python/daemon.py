@@ -2,7 +2,7 @@
 
 import sys
 
-from common import ecs, register, tasks, until
+from ecs_client import ecs, register, tasks, until
 
 instances = int(sys.argv[1])
 if not ecs.list_services()["serviceArns"]:

@@ -1,6 +1,6 @@
 """Checks that a rolling deployment stays within its bounds and that a failed deployment rolls back."""
 
-from common import ecs, register, service, tasks, until, wait
+from ecs_client import ecs, register, service, tasks, until, wait
 
 DESIRED, MIN_RUNNING, MAX_TOTAL = 4, 2, 6
 

@@ -1,6 +1,6 @@
 """Drains an instance: service tasks move, standalone tasks stay, and no task starts there until it is ACTIVE again."""
 
-from common import ecs, register, tasks, until, wait
+from ecs_client import ecs, register, tasks, until, wait
 
 register("web", ["serve"])
 ecs.create_service(serviceName="web", taskDefinition="web", desiredCount=6)

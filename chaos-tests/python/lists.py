@@ -2,7 +2,7 @@
 
 import boto3
 import botocore.exceptions
-from common import ecs, register, wait
+from ecs_client import ecs, register, wait
 
 UNSUPPORTED = {"list_gateways", "list_gateway_routes", "list_gateway_cluster_associations"}
 

@@ -4,7 +4,7 @@ import datetime
 import uuid
 
 import botocore.exceptions
-from common import ecs, register, tasks, until, wait
+from ecs_client import ecs, register, tasks, until, wait
 
 called = set()
 ecs.meta.events.register("after-call.ecs.*", lambda model, **_: called.add(model.name))

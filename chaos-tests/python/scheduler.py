@@ -1,6 +1,6 @@
 """A custom scheduler that polls the List and Describe operations and places tasks only with StartTask."""
 
-from common import ecs, register, tasks, until
+from ecs_client import ecs, register, tasks, until
 
 DESIRED = 7
 NAME = "my-scheduler"

@@ -1,7 +1,7 @@
 """An external deployment controller that shifts between blue and green task sets and rolls back once."""
 
 import botocore.exceptions
-from common import ecs, register, service, tasks, until, wait
+from ecs_client import ecs, register, service, tasks, until, wait
 
 SCOPE = {"cluster": "default", "service": "web"}
 

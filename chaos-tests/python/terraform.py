@@ -4,7 +4,7 @@ import datetime
 import re
 
 import boto3
-from common import ecs, register, until
+from ecs_client import ecs, register, until
 
 CLUSTER = "default"
 
