@@ -102,7 +102,9 @@ impl Shapes {
                 faults.extend(nested.map(|inner| Fault { input: json!({"key": inner.input}), ..inner }));
             }
             "string" => {
-                faults.extend(shape["enum"].is_array().then(|| fault("NO-SUCH-WORD".into(), INVALID)));
+                // ECS reads every unknown port protocol as TCP.
+                let is_closed = shape["enum"].is_array() && name != "TransportProtocol";
+                faults.extend(is_closed.then(|| fault("NO-SUCH-WORD".into(), INVALID)));
                 faults.extend(shape["pattern"].is_string().then(|| fault("\u{1}".into(), INVALID)));
                 faults.extend(min.filter(|min| *min > 0).map(|_| fault("".into(), INVALID)));
                 faults.extend(max.map(|max| fault("x".repeat(to_length(max) + 1).into(), INVALID)));

@@ -38,7 +38,7 @@ fn failure() -> Failure {
     Failure {
         arn: INSTANCE.to_string(),
         reason: "RESOURCE:MEMORY".into(),
-        detail: "memory: 1 free of 2 required".into(),
+        detail: "memory: 1 free of 2 wanted".into(),
     }
 }
 

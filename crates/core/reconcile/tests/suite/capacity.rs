@@ -215,5 +215,5 @@ fn task_times_out_if_no_machine_registers() {
     let plan = plan_capacity(&UncachedPlacer, world.builder.state(), world.builder.now(), 1);
     let Some(Command::StopTasks(stop)) = plan.commands.first() else { panic!("{plan:?}") };
     assert_eq!(stop.stop_code, StopCode::TaskFailedToStart);
-    assert!(stop.reason.contains("capacity provider spot had no room"), "{}", stop.reason);
+    assert!(stop.reason.contains("capacity provider spot provided no capacity"), "{}", stop.reason);
 }
