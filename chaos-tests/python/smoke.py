@@ -9,17 +9,9 @@ import urllib.request
 
 import boto3
 import botocore.exceptions
+from ecs_client import ecs, wait
 
 image, real = sys.argv[1], sys.argv[2] == "real"
-ecs = boto3.client("ecs")
-
-
-def wait(name, **arguments):
-    """Runs a boto3 waiter with a shorter polling interval."""
-    waiter = ecs.get_waiter(name)
-    waiter.config.delay = 0.2
-    waiter.config.max_attempts = 300
-    waiter.wait(**arguments)
 
 
 def page(port, retry_s=60):
