@@ -133,36 +133,24 @@ static int input(void) {
     return 0;
 }
 
-/* Returns the number of zombie processes. */
-static int unreaped(void) {
-    int left = 0;
-    DIR *all = opendir("/proc");
-    for (struct dirent *entry; all && (entry = readdir(all));) {
-        char path[300], state = 0;
-        snprintf(path, sizeof path, "/proc/%s/stat", entry->d_name);
-        FILE *stat = fopen(path, "r");
-        if (stat && fscanf(stat, "%*d (%*[^)]) %c", &state) == 1 && state == 'Z') left++;
-        if (stat) fclose(stat);
-    }
-    if (all) closedir(all);
-    return left;
-}
-
-/* Creates an orphan, waits up to a second after it exits, and prints the number of remaining zombies. */
+/* Creates an orphan and prints 0 once another process has reaped it, or 1 if it remains a zombie. */
 static int orphan(void) {
-    int ends[2], left = 1;
+    int ends[2];
+    pid_t orphan;
     if (pipe(ends)) return report(0, "");
     pid_t child = fork();
     if (child == 0) {
-        if (fork() == 0) usleep(50000);
-        _exit(0);
+        orphan = fork();
+        _exit(orphan != 0 && write(ends[1], &orphan, sizeof orphan) != sizeof orphan);
     }
     close(ends[1]);
     waitpid(child, NULL, 0);
-    /* The orphan holds the last write end of the pipe. */
-    for (char byte; read(ends[0], &byte, 1) > 0;) {}
-    for (int tries = 0; tries < 20 && (left = unreaped()); tries++) usleep(50000);
-    printf("%d\n", left);
+    if (read(ends[0], &orphan, sizeof orphan) != sizeof orphan || orphan < 0) return report(0, "");
+    /* If this process adopted the orphan, wait for its exit without reaping it. No other process can reap it. */
+    siginfo_t info;
+    int is_adopted = waitid(P_PID, orphan, &info, WEXITED | WNOWAIT) == 0;
+    for (int tries = 0; !is_adopted && tries < 1200 && kill(orphan, 0) == 0; tries++) usleep(50000);
+    printf("%d\n", kill(orphan, 0) == 0);
     return 0;
 }
 
