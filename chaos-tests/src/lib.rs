@@ -17,6 +17,7 @@
 //!
 //! **Modules**
 //! - [`installation`] and [`options`] start and stop Barque; [`binary`] locates the executable.
+//! - [`machines`] boots Debian machines with their own network, file system and systemd.
 //! - [`ports`] and [`slots`] isolate tests from each other.
 //! - [`engine`] runs a Docker daemon that tests can kill; [`fault`] injects host faults under a master;
 //!   [`switch`] injects network faults.
@@ -38,6 +39,7 @@ pub mod frames;
 pub mod history;
 pub mod image;
 pub mod installation;
+pub mod machines;
 pub mod master;
 pub mod need;
 pub mod options;

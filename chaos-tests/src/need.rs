@@ -1,6 +1,6 @@
 //! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
-//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs` and
-//! `terraform`.
+//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs`,
+//! `machines` and `terraform`.
 
 use crate::options::{Runtime, UNPRIVILEGED_ID};
 use crate::report;
@@ -101,7 +101,7 @@ pub fn best_runtime() -> Runtime {
     }
 }
 
-fn require(name: &str, missing_reason: &str, is_available: impl FnOnce() -> bool) -> bool {
+pub(crate) fn require(name: &str, missing_reason: &str, is_available: impl FnOnce() -> bool) -> bool {
     if is_available() {
         return true;
     }
