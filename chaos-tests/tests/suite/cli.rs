@@ -169,7 +169,7 @@ fn error_messages(installation: &Installation) {
         .unwrap();
     let output = String::from_utf8_lossy(&unreachable.stderr);
     assert!(
-        !unreachable.status.success() && output.contains("barque dev") && output.contains("--endpoint"),
+        !unreachable.status.success() && output.contains("127.0.0.1:9") && output.contains("barque doctor"),
         "{output}"
     );
     // The CLI uses the first endpoint that responds.

@@ -34,6 +34,7 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
     let rejection_for = |identity: Option<&std::path::Path>, endpoint: &str| {
         let mut command = command(inst);
         command.args(["status", "--endpoint", endpoint]).env_remove("BARQUE_IDENTITY");
+        command.env("BARQUE_CONFIG", "/dev/null");
         command.envs(identity.map(|identity| ("BARQUE_IDENTITY", identity)));
         let output = command.output_with_timeout().unwrap();
         assert!(!output.status.success(), "an unauthorized caller was accepted");

@@ -5,8 +5,9 @@ mod audit;
 mod backup;
 mod capacity;
 mod cluster;
-mod completions;
+mod context;
 mod cp;
+mod env;
 mod events;
 mod exec;
 mod image;
@@ -121,8 +122,11 @@ pub enum Command {
     Master(master::Master),
     /// Upgrade to another release: agents first, then one master at a time
     Upgrade(upgrade::Upgrade),
-    /// Print shell completions
-    Completions(completions::Completions),
+    /// Manage contexts, the stored addresses and credentials of installations
+    #[command(subcommand)]
+    Context(context::ContextCommand),
+    /// Print the environment variables for AWS clients
+    Env(env::Env),
 }
 
 impl Command {
@@ -159,7 +163,8 @@ impl Command {
             Self::Backup(command) => command.run().await.map(success),
             Self::Master(command) => command.run().await.map(success),
             Self::Upgrade(command) => command.run().await.map(success),
-            Self::Completions(command) => command.run().map(success),
+            Self::Context(command) => command.run().await.map(success),
+            Self::Env(command) => command.run().await.map(success),
         }
     }
 }

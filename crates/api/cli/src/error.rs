@@ -23,6 +23,9 @@ pub(crate) enum Error {
     /// The input is invalid.
     #[error("{0}")]
     Input(String),
+    /// A context cannot be read, written or selected.
+    #[error(transparent)]
+    Context(#[from] crate::context::ContextError),
     /// Reading or writing failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),
@@ -38,12 +41,20 @@ impl Error {
     /// Returns a suggested next step, if there is one.
     pub(crate) fn hint(&self) -> Option<&'static str> {
         match self {
+            Self::Unreachable { endpoint, .. } if endpoint != crate::connection::DEFAULT_ENDPOINT => Some(
+                "Check that a master is running and reachable; `barque doctor` on its host finds common causes.",
+            ),
+            Self::Unreachable { .. } if std::path::Path::new("/etc/barque/server.toml").exists() => Some(
+                "This host is a master. Run the command as root, or select credentials with `barque context`.",
+            ),
             Self::Unreachable { .. } => Some(
-                "Start an installation with `barque dev`, or specify a master with --endpoint or \
-                 BARQUE_ENDPOINT.",
+                "Start an installation with `barque dev`, or specify a master with `barque context`, --endpoint \
+                 or BARQUE_ENDPOINT.",
             ),
             Self::Rpc { status } => hint(status),
-            Self::Input(_) | Self::Io(_) | Self::CheckFailed(_) | Self::NotReached(_) => None,
+            Self::Context(_) | Self::Input(_) | Self::Io(_) | Self::CheckFailed(_) | Self::NotReached(_) => {
+                None
+            }
         }
     }
 }

@@ -10,6 +10,7 @@
 //!
 //! **Modules**
 //! - [`Command`] lists the commands, which `command/` implements in one file per noun.
+//! - [`context`] stores the addresses and credentials of installations.
 //! - `connection` connects to a master, `container` parses container references, and `selection` selects
 //!   instances.
 //! - `output` prints tables and JSON, `wait` waits for conditions, `file` reads input files, and `terminal`
@@ -19,6 +20,7 @@ mod argument;
 mod command;
 mod connection;
 mod container;
+pub mod context;
 mod error;
 mod file;
 mod output;

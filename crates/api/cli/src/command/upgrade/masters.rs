@@ -28,7 +28,7 @@ impl Masters {
     }
 
     async fn client_for(&self, grpc: &str) -> Result<MastersClient<Channel>, Error> {
-        let target = Target { endpoint: format!("http://{grpc}"), ..self.target.clone() };
+        let target = self.target.with_endpoints(grpc.to_owned())?;
         Ok(MastersClient::new(target.connect().await?))
     }
 
@@ -39,7 +39,7 @@ impl Masters {
         // Use all members as endpoints from now on, because any one of them may restart.
         let addresses: Vec<String> =
             status.masters.iter().map(|master| format!("http://{}", master.grpc)).collect();
-        self.target.endpoint = addresses.join(",");
+        self.target = self.target.with_endpoints(addresses.join(","))?;
         let leader = status.masters.iter().find(|master| master.name == status.leader);
         let leader =
             leader.ok_or_else(|| Error::CheckFailed("the masters have no leader; try again".into()))?;
