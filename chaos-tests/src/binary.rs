@@ -73,19 +73,30 @@ fn find() -> PathBuf {
     if let Some(path_override) = std::env::var_os("BARQUE_TEST_BINARY") {
         return PathBuf::from(path_override);
     }
+    // Builds the default members, whose features match those of the tests.
+    locate("barque", &[])
+}
+
+/// Returns an example client from `proto/examples/rust`, building it if it is missing.
+#[must_use]
+pub fn example(name: &str) -> PathBuf {
+    locate(&format!("examples/{name}"), &["--package", "barque-examples", "--examples"])
+}
+
+fn locate(relative_path: &str, build_arguments: &[&str]) -> PathBuf {
     let test = std::env::current_exe().expect("the current executable should have a path");
     let dir = test.parent().expect("the executable should have a parent directory");
     // Tests are in target/PROFILE/deps, binaries one level above.
     let profile_dir = if dir.ends_with("deps") { dir.parent().unwrap_or(dir) } else { dir }.to_owned();
-    let binary = profile_dir.join("barque");
+    let binary = profile_dir.join(relative_path);
     if !binary.exists() {
-        build(&profile_dir, &binary);
+        build(&profile_dir, &binary, build_arguments);
     }
     warn_if_stale(&binary);
     binary
 }
 
-fn build(profile_dir: &Path, binary: &Path) {
+fn build(profile_dir: &Path, binary: &Path, arguments: &[&str]) {
     let lock =
         File::create(profile_dir.join("barque.chaos-tests.lock")).expect("the target directory is writable");
     let _lock = Flock::lock(lock, FlockArg::LockExclusive).expect("the build lock should be acquired");
@@ -94,8 +105,7 @@ fn build(profile_dir: &Path, binary: &Path) {
     }
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    // Builds the default members, whose features match those of the tests.
-    command.arg("build").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    command.arg("build").args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     if profile_dir.file_name().is_some_and(|name| name == "release") {
         command.arg("--release");
     }

@@ -1,5 +1,5 @@
 //! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
-//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs`,
+//! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs`, `grpcurl`,
 //! `machines` and `terraform`.
 
 use crate::options::{Runtime, UNPRIVILEGED_ID};
@@ -52,8 +52,9 @@ pub fn docker() -> bool {
 /// Checks that `BARQUE_TEST_PYTHON`, or `python3`, has boto3, the AWS CLI and gRPC.
 #[must_use]
 pub fn python() -> bool {
-    let missing_reason = "no Python with boto3, awscli and grpcio-tools (set BARQUE_TEST_PYTHON)";
-    require("python", missing_reason, || imports("boto3, awscli, grpc_tools"))
+    let missing_reason =
+        "no Python with boto3, awscli, grpcio-tools and grpcio-health-checking (set BARQUE_TEST_PYTHON)";
+    require("python", missing_reason, || imports("boto3, awscli, grpc_tools, grpc_health"))
 }
 
 /// Checks for the moto server, which emulates CloudWatch Logs.
@@ -76,6 +77,14 @@ pub fn terraform() -> Option<PathBuf> {
     let is_installed = || prefix.as_ref().is_some_and(|prefix| prefix.join("bin/terraform").exists());
     let is_available = require("terraform", "no Terraform (set BARQUE_TEST_TERRAFORM)", is_installed);
     prefix.filter(|_| is_available)
+}
+
+/// Checks for `grpcurl`, which Debian does not package.
+#[must_use]
+pub fn grpcurl() -> bool {
+    require("grpcurl", "grpcurl is not installed", || {
+        Command::new("grpcurl").arg("-version").output().is_ok()
+    })
 }
 
 /// Checks that the given programs are installed.

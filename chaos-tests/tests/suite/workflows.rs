@@ -31,15 +31,6 @@ async fn custom_scheduler_works_with_lists() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn custom_scheduler_works_with_watch() {
-    if need::python() {
-        let installation = Installation::start(Options::new(Runtime::Sim)).await;
-        let file = installation.file();
-        script(&file, "watching_scheduler.py", &[file.grpc[0].trim_start_matches("http://"), PROTO]);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn external_controller_deploys_with_task_sets() {
     run_script("task_sets.py").await;
 }

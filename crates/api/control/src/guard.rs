@@ -37,7 +37,7 @@ const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Size of the gRPC message prefix: a compression flag and a 4-byte length.
 const PREFIX_BYTES: usize = 5;
 
-static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+pub(crate) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(barque_proto::DESCRIPTORS)
         .expect("descriptors are generated at build time and verified by a test")
 });

@@ -25,7 +25,7 @@
 //! - One per service of `control.proto`: `clusters`, `instances`, `machines`, `capacity_providers`,
 //!   `task_definitions`, `tasks`, `services`, `task_sets`, `alarms`, `placements`, `networks`,
 //!   `security_groups`, `masters`, `tags`, `account_settings`, `watches` with `past_events`.
-//! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), and `backups`.
+//! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), `backups` and `drills`.
 //! - `guard` authorizes calls with the rules in `access`.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
 //! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
@@ -41,6 +41,7 @@ mod backups;
 mod call;
 mod capacity_providers;
 mod clusters;
+mod drills;
 mod error;
 mod guard;
 mod health;
@@ -79,6 +80,7 @@ use barque_proto::control::v1::audit_server::AuditServer;
 use barque_proto::control::v1::backups_server::BackupsServer;
 use barque_proto::control::v1::capacity_providers_server::CapacityProvidersServer;
 use barque_proto::control::v1::clusters_server::ClustersServer;
+use barque_proto::control::v1::drills_server::DrillsServer;
 use barque_proto::control::v1::identities_server::IdentitiesServer;
 use barque_proto::control::v1::instances_server::InstancesServer;
 use barque_proto::control::v1::machines_server::MachinesServer;
@@ -144,7 +146,9 @@ pub fn routes(operations: Operations, node: NodeIdentity) -> Routes {
         .add_service(guarded!(IdentitiesServer))
         .add_service(guarded!(AuditServer))
         .add_service(guarded!(BackupsServer))
+        .add_service(guarded!(DrillsServer))
         .add_service(TaskServiceServer::new(api))
         .add_service(health)
         .add_service(reflection::service())
+        .add_service(reflection::service_v1alpha())
 }

@@ -26,6 +26,9 @@ use crate::quota::Permit;
 /// Interval at which an idle watch reports its index, so that a client can resume from a recent one.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Time that a watch waits for a leader, so that an ordinary election does not end it.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Maximum total size of the changes in one message.
 const CHANGES_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum changes per message. An entry with more or larger changes is split across messages.
@@ -115,6 +118,7 @@ impl Watcher {
     async fn fill(&mut self) -> Result<(), Status> {
         let changes = match tokio::time::timeout(PROGRESS_INTERVAL, self.watch.next()).await {
             Err(_) => {
+                self.require_quorum().await?;
                 self.queue_progress();
                 return Ok(());
             }
@@ -151,6 +155,18 @@ impl Watcher {
             self.queue_progress();
         }
         Ok(())
+    }
+
+    /// Fails if this master has no quorum. Its watches would otherwise look idle while they miss changes.
+    async fn require_quorum(&mut self) -> Result<(), Status> {
+        let mut ready = self.operations.replica().consensus().watch_ready();
+        if tokio::time::timeout(ELECTION_TIMEOUT, ready.wait_for(|is_ready| *is_ready)).await.is_ok() {
+            return Ok(());
+        }
+        let index = self.last_index;
+        Err(Status::unavailable(format!(
+            "this master has no quorum; resume the watch on another master from index {index}"
+        )))
     }
 
     fn queue_progress(&mut self) {

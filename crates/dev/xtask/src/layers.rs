@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 47] = [
+pub const LAYERS: [(&str, u8); 48] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -58,6 +58,7 @@ pub const LAYERS: [(&str, u8); 47] = [
     ("barque-simulation", 9),
     ("chaos-tests", 9),
     ("barque-fuzz", 9),
+    ("barque-examples", 9),
     ("barque-runtime-conformance", 9),
 ];
 
