@@ -8,6 +8,8 @@
 //! cargo xtask cgroup-v2   the limit, isolation and statistics tests on cgroup v2, under QEMU
 //! cargo xtask counts      instruction counts of hot paths, compared with the recorded ones
 //! cargo xtask fuzz        fuzzes the input parsers
+//! cargo xtask machines    the installation guide and the runbooks, on separate machines
+//! cargo xtask package     builds the Debian package, the tarball and the container image
 //! cargo xtask proto-lock  freezes the protocol after an addition
 //! ```
 //!
@@ -29,6 +31,7 @@
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
 //! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] runs tests in a virtual machine.
+//! - [`package`] builds the release artifacts.
 //! - [`earlier`] builds the binary of another commit, and [`scratch`] builds copies of the sources.
 
 pub mod cgroup_v2;
@@ -38,6 +41,7 @@ pub mod fuzz;
 pub mod golden;
 pub mod layers;
 pub mod mutants;
+pub mod package;
 pub mod panics;
 pub mod proto;
 pub mod readme;

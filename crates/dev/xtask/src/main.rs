@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{cgroup_v2, counts, earlier, fuzz, golden, mutants, proto, tidy, verify, worlds};
+use xtask::{cgroup_v2, counts, earlier, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -52,6 +52,14 @@ enum Task {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
+    /// Install the Debian package on machines with their own network, file system and systemd, and follow the
+    /// installation guide and the runbooks there. Requires root and mmdebstrap.
+    Machines {
+        /// Run only the tests whose names start with this text.
+        prefix: Option<String>,
+    },
+    /// Build the Debian package, the tarball and the container image.
+    Package(package::Options),
     /// Update the protocol lock file and freeze new golden files.
     ProtoLock {
         /// Accept breaking changes. Use only for definitions that no release has ever sent or stored.
@@ -93,6 +101,8 @@ fn main() -> ExitCode {
         Task::CgroupV2 => {
             cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
         }
+        Task::Package(options) => package::run(&options).inspect_err(|error| println!("package: {error:#}")).is_ok(),
+        Task::Machines { prefix } => verify::run_machine_tests(&prefix.unwrap_or_default()),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
         Task::Conformance { arguments } => run_suite("conformance", &arguments, &[]),
