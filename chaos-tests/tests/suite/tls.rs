@@ -50,7 +50,7 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
     check_expired_certificate_renewal(inst, task).await;
     check_master_join_token(inst).await;
     if need::python() {
-        check_initial_key_is_logged_once(inst).await;
+        check_administrator_key_is_not_logged(inst).await;
     }
 }
 
@@ -107,18 +107,17 @@ async fn check_expired_certificate_renewal(installation: &Installation, task: &s
     .await;
 }
 
-/// Checks that a master that bootstraps without an access key creates an administrator, and logs the secret
-/// only on its first start.
-async fn check_initial_key_is_logged_once(installation: &Installation) {
+/// Checks that a master that bootstraps without an access key creates an administrator, and logs no secret.
+async fn check_administrator_key_is_not_logged(installation: &Installation) {
     let mut master = Master::bootstrap(installation, "founder", 0);
-    let (access_key_id, secret_access_key) =
-        wait::until("the master logs an access key", TIMEOUT, async || {
-            let output = master.full_log();
-            let value =
-                |name: &str| output.split_once(&format!("{name}=\""))?.1.split('"').next().map(str::to_owned);
-            value(" access_key_id").zip(value(" secret_access_key")).ok_or_else(|| output.clone())
-        })
-        .await;
+    wait::until("the master creates the administrator", TIMEOUT, async || {
+        let output = master.full_log();
+        if output.contains("barque key create admin") { Ok(()) } else { Err(output) }
+    })
+    .await;
+    let printed = text(installation, &["key", "create", "admin", "--endpoint", &format!("https://{}", master.grpc)]);
+    let mut values = printed.lines().filter_map(|line| Some(line.split_once('=')?.1.to_owned()));
+    let (access_key_id, secret_access_key) = (values.next().unwrap(), values.next().unwrap());
     let aws = format!("https://{}", master.aws);
     let file = DevFile { aws, access_key_id, secret_access_key, ..installation.file() };
     // The administrator has all permissions.
@@ -131,5 +130,6 @@ async fn check_initial_key_is_logged_once(installation: &Installation) {
     .await;
     let clusters = aws_ecs(&file, &["list-clusters"]).to_string();
     assert!(clusters.contains("cluster/first"), "{clusters}");
-    assert_eq!(master.full_log().matches("secret_access_key").count(), 1, "{}", master.full_log());
+    let log = master.full_log();
+    assert!(!log.contains("secret_access_key") && !log.contains(&file.secret_access_key), "{log}");
 }

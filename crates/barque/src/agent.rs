@@ -7,8 +7,11 @@ mod error;
 mod fleet;
 mod identity;
 mod images;
+mod monitoring;
 mod protected_paths;
+mod proxy;
 mod registries;
+mod removal;
 mod report;
 mod settings;
 mod simulation;
@@ -16,12 +19,15 @@ mod span;
 mod stop_on_exit;
 mod timeouts;
 
+pub(crate) use config::MONITORING_ADDR;
+pub(crate) use report::tail as log_tail;
 pub(crate) use config::{AgentFile, RuntimeChoice};
 pub(crate) use identity::file as identity_file;
+pub(crate) use removal::remove_tasks;
 
 use crate::error::Error;
 use crate::self_update::{Update, trial};
-use crate::{logging, shutdown};
+use crate::{logging, shutdown, systemd};
 use barque_agent::{Agent, AgentBinary, AgentConfig, ImageLoader};
 use barque_model::Attribute;
 use barque_model::attribute::AGENT_UPDATE;
@@ -47,7 +53,7 @@ pub(crate) struct AgentOptions {
     #[arg(long, value_name = "FILE", env = "BARQUE_AGENT_CONFIG")]
     config: Option<PathBuf>,
     /// File with ECS agent variables, read if it exists
-    #[arg(long, value_name = "FILE", env = ECS_CONFIG_VARIABLE, default_value = "/etc/ecs/ecs.config")]
+    #[arg(long, value_name = "FILE", env = ECS_CONFIG_VARIABLE, default_value = ECS_CONFIG_FILE)]
     ecs_config: PathBuf,
     #[command(flatten)]
     settings: Flags,
@@ -61,25 +67,32 @@ pub(crate) struct AgentOptions {
 }
 
 /// Environment variable that overrides the path of `ecs.config`.
-const ECS_CONFIG_VARIABLE: &str = "BARQUE_ECS_CONFIG";
+pub(crate) const ECS_CONFIG_VARIABLE: &str = "BARQUE_ECS_CONFIG";
+pub(crate) const ECS_CONFIG_FILE: &str = "/etc/ecs/ecs.config";
 
 /// Makes a spawned agent ignore the host's `ecs.config`, `ECS_CLUSTER` and `ECS_DATADIR`. Used when starting
 /// several agents, each with its own cluster and data directory.
 pub(crate) fn ignore_host_settings(command: &mut Command) {
     command.env(ECS_CONFIG_VARIABLE, "/dev/null").env_remove("ECS_CLUSTER").env_remove("ECS_DATADIR");
+    systemd::detach(command);
+}
+
+/// Returns the settings that the agent's service has with the configuration `table`, which `ecs.config`
+/// overrides.
+///
+/// # Errors
+///
+/// Returns an error if a setting is invalid, or if `zone` or `masters` is missing.
+pub(crate) fn with_host_settings(table: toml::Table) -> Result<AgentFile, Error> {
+    let ecs_config = std::env::var_os(ECS_CONFIG_VARIABLE).map_or_else(|| ECS_CONFIG_FILE.into(), PathBuf::from);
+    Ok(settings::merge(table, &ecs_config, |_| None, &Flags::default())?.file)
 }
 
 type Driver = (Arc<dyn Runtime>, Option<Arc<dyn ImageLoader>>);
 
 /// Runs the agent until shutdown. Containers keep running unless `stop_tasks_on_exit` is set.
 pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
-    let variable = |name: &str| {
-        let is_proxy = name.ends_with("_PROXY");
-        // Proxy variables are often set only in lower case.
-        std::env::var(name)
-            .ok()
-            .or_else(|| std::env::var(name.to_ascii_lowercase()).ok().filter(|_| is_proxy))
-    };
+    let variable = |name: &str| std::env::var(name).ok();
     let loaded = settings::read(options.config.as_deref(), &options.ecs_config, variable, &options.settings)?;
     let config = loaded.file;
     logging::start(config.log_level.unwrap_or_default());
@@ -90,11 +103,12 @@ pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
     rustls::crypto::ring::default_provider()
         .install_default()
         .map_err(|_| "a TLS provider is already installed")?;
+    let _spans = crate::otlp::start("barque-agent", config.name.as_deref());
     let runtime = runtime_builder(&config).enable_all().thread_name("agent").build()?;
     let (program, updates) = InstalledBinary::new(options.config.as_deref())?;
     let path = program.path().to_owned();
     let role = run_with_updates(&options, &config, Arc::new(program), updates);
-    match runtime.block_on(role)? {
+    match runtime.block_on(systemd::with_watchdog(role))? {
         None => Ok(()),
         Some(update) => {
             Err(format!("failed to update the agent: {}", TRIAL_ROLE.install_and_exec(&path, &update)).into())
@@ -126,6 +140,7 @@ async fn run_with_updates(
         shutdown::on_stdin_close(stop.clone());
     }
     if let (RuntimeChoice::Sim, Some(count)) = (config.runtime, config.instances) {
+        systemd::ready("running");
         return fleet::run(config, count, stop).await.map(|()| None);
     }
     let mut last_update = TRIAL_ROLE.last_update();
@@ -136,7 +151,11 @@ async fn run_with_updates(
             .denied_paths
             .extend(protected_paths::find(options.config.as_deref(), &options.ecs_config));
         let agent = with_outcome(agent, last_update.as_deref());
-        let Some(update) = serve(options, config, agent, &mut updates, &stop).await? else { return Ok(None) };
+        let router = monitoring::router(config, &agent);
+        let serving = Box::pin(serve(options, config, agent, &mut updates, &stop));
+        let Some(update) = monitoring::serve_during(config.monitoring()?, router, serving).await? else {
+            return Ok(None);
+        };
         match trial::run(TRIAL_ROLE, &update, &stop).await {
             Ok(()) => return Ok(Some(update)),
             Err(reason) => {
@@ -190,20 +209,23 @@ async fn serve(
         () = stop.cancelled() => return Ok(None),
     };
     let agent = AgentConfig { image_loader, security: security.clone(), ..agent };
-    let welcomed = agent.welcomed.clone();
-    let file = identity::file(config);
+    let (welcomed, liveness) = (agent.welcomed.clone(), agent.liveness.clone());
+    let discovered_masters = agent.discovered_masters.subscribe();
     let run_stop = stop.child_token();
     let mut run = std::pin::pin!(Agent::run(agent, Arc::clone(&driver), run_stop.clone()));
-    let mut rotation = std::pin::pin!(identity::run_rotation(&file, &config.masters, &security));
+    let mut rotation = std::pin::pin!(identity::run_rotation(config, &security));
     let mut trial_passed = std::pin::pin!(async {
         welcomed.cancelled().await;
         trial::report_passed();
         std::future::pending::<()>().await;
     });
+    systemd::ready("running");
     let update = tokio::select! {
         result = &mut run => { result?; None }
         Some(update) = updates.recv() => Some(update),
         () = &mut rotation => None,
+        never = record_masters(config, discovered_masters) => match never {},
+        never = systemd::monitor(async || liveness.ping().await) => match never {},
         () = &mut trial_passed, if options.on_trial => None,
     };
     if update.is_some() {
@@ -215,10 +237,19 @@ async fn serve(
     Ok(update)
 }
 
+/// Records the addresses of the masters whenever they change. Never returns.
+async fn record_masters(config: &AgentFile, mut discovered: tokio::sync::watch::Receiver<Vec<String>>) -> std::convert::Infallible {
+    while discovered.changed().await.is_ok() {
+        let masters = discovered.borrow_and_update().clone();
+        crate::known_masters::write(&config.data_dir, &masters).await;
+    }
+    std::future::pending().await
+}
+
 /// Warns about containers that outlived the data directory. They are not removed yet: only a master can
 /// disown them, and joining may require a new token.
 async fn warn_about_orphans(config: &AgentFile, runtime: &dyn Runtime) {
-    if config.join_token.is_none() || identity::file(config).exists() {
+    if !matches!(config.read_join_token(), Ok(Some(_))) || identity::file(config).exists() {
         return;
     }
     for container in runtime.list().await.unwrap_or_default() {

@@ -3,6 +3,8 @@
 //! Each check attempts the operation as the agent or master would. The checks change nothing and leave
 //! nothing behind.
 
+mod access;
+mod alarm;
 mod clock;
 mod disk;
 mod file;
@@ -12,7 +14,10 @@ mod instance;
 mod master;
 mod peer;
 mod port;
+mod preflight;
 mod runtime;
+
+pub(crate) use preflight::Preflight;
 
 use crate::agent::AgentFile;
 use crate::config;
@@ -77,7 +82,8 @@ async fn run_checks(explicit_path: Option<PathBuf>) -> Vec<Finding> {
     findings
 }
 
-fn configuration_files() -> Vec<PathBuf> {
+/// Returns the configuration files of the master and the agent on this host.
+pub(crate) fn configuration_files() -> Vec<PathBuf> {
     let file = |(variable, default_path): &(&str, &str)| {
         let explicit_path = std::env::var_os(variable).map(PathBuf::from);
         explicit_path.or_else(|| Some(PathBuf::from(default_path)).filter(|file| file.exists()))
@@ -98,7 +104,9 @@ impl Configuration {
         if table.contains_key("raft_addr") {
             config::read(file).map(Self::Master)
         } else {
-            config::read(file).map(Self::Agent)
+            let mut config: Box<AgentFile> = config::read(file)?;
+            config.adopt_host_proxy();
+            Ok(Self::Agent(config))
         }
     }
 }

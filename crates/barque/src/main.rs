@@ -21,15 +21,22 @@ mod descriptors;
 mod dev;
 mod doctor;
 mod error;
+mod install;
+mod known_masters;
 mod logging;
+mod metrics;
 mod options;
+mod otlp;
 mod owner;
 mod recover;
+mod registration;
 mod restore;
 mod secret;
 mod self_update;
 mod server;
 mod shutdown;
+mod support_bundle;
+mod systemd;
 mod unlock;
 
 use authority::Authority;
@@ -48,6 +55,7 @@ fn main() -> ExitCode {
     }
     let options = Options::from_command_line();
     let result = match options.command {
+        Command::Install(command) => install::run(command),
         Command::Server(options) => server::run(options),
         Command::Agent(options) => agent::run(options),
         Command::Dev(options) => dev::run(options),
@@ -57,7 +65,10 @@ fn main() -> ExitCode {
         Command::Authority(Authority::Own(command)) => authority::run(command),
         Command::Recover(options) => recover::run(&options),
         Command::Restore(options) => restore::run(&options),
+        Command::SupportBundle(options) => support_bundle::run(options),
         Command::Unlock(options) => unlock::run(&options),
+        Command::Completions(options) => options.run(),
+        Command::ManualPages(options) => options.run(),
         Command::DemoWeb(options) => demo_web::run(options),
         Command::Doctor(options) => return doctor::run(options),
         Command::Client(command) => {

@@ -1,5 +1,6 @@
 //! Command line definition.
 
+mod generate;
 mod help;
 #[cfg(test)]
 mod reference;
@@ -12,6 +13,7 @@ use crate::doctor::DoctorOptions;
 use crate::recover::RecoverOptions;
 use crate::restore::RestoreOptions;
 use crate::server::ServerOptions;
+use crate::support_bundle::SupportBundleOptions;
 use crate::unlock::UnlockOptions;
 use clap::{FromArgMatches, Parser, Subcommand};
 
@@ -34,6 +36,9 @@ impl Options {
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Installation commands.
+    #[command(flatten)]
+    Install(crate::install::Install),
     /// Run a master, one of the 3, 5 or 7 processes that replicate the state.
     Server(ServerOptions),
     /// Run an agent, which runs the containers on a host.
@@ -42,6 +47,8 @@ pub(crate) enum Command {
     Dev(DevOptions),
     /// Check whether this host can run an agent or a master, and suggest remedies.
     Doctor(DoctorOptions),
+    /// Collect status, configuration, metrics and logs into an archive, with secrets redacted.
+    SupportBundle(SupportBundleOptions),
     /// Manage the certificate authority, join tokens and operator credentials.
     #[command(subcommand)]
     Authority(Authority),
@@ -51,6 +58,11 @@ pub(crate) enum Command {
     Restore(RestoreOptions),
     /// Send the data directory passphrase to a master that is waiting for it
     Unlock(UnlockOptions),
+    /// Print shell completions
+    Completions(generate::Completions),
+    /// Write the manual pages (for packaging)
+    #[command(hide = true)]
+    ManualPages(generate::ManualPages),
     /// Serve the demo page (runs in the demo's containers)
     #[command(hide = true)]
     DemoWeb(DemoWebOptions),

@@ -7,25 +7,29 @@ mod binary;
 mod config;
 mod config_file;
 pub(crate) mod encryption;
+mod health_events;
 mod join;
 mod leader_tasks;
 mod machines;
+pub(crate) mod metrics;
+mod monitoring;
 mod ports;
+mod registration;
 mod revocations;
 mod security;
 
 pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
 pub(crate) use config_file::OfMaster;
 pub(crate) use machines::MachinesConfig;
-pub(crate) use security::{aws_certificate, load as security_of};
+pub(crate) use security::{AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, aws_certificate, load as security_of};
 
 use crate::error::Error;
 use crate::self_update::{Update, trial};
-use crate::{config as file, descriptors, logging, shutdown};
+use crate::{config as file, descriptors, logging, shutdown, systemd};
 use barque_consensus::{ConsensusConfig, current_cluster_id};
 use barque_control::NodeIdentity;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
-use barque_gateway::{Gateway, Limits, UserKeys};
+use barque_gateway::{Gateway, Limits, UserKeys, serve_with_monitoring};
 use barque_identity::authorization::AWS_PATH;
 use barque_identity::{CertificateAuthority, CertificateIssuer, Clients, Security};
 use barque_model::Scope;
@@ -69,13 +73,14 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     descriptors::raise_limit();
     let config: ServerConfig = file::read(&options.config)?;
+    let _spans = crate::otlp::start("barque-master", Some(&config.name));
     let (binary, mut updates) = InstalledBinary::new(&config)?;
     let path = binary.path().to_owned();
     let pending_trial = binary::pending_trial();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.global_queue_interval(GLOBAL_QUEUE_INTERVAL);
     let runtime = runtime.enable_all().thread_name("master").worker_threads(client_threads()).build()?;
-    let exit = runtime.block_on(async {
+    let exit = runtime.block_on(systemd::with_watchdog(async {
         let stop = shutdown::on_signals()?;
         if options.stop_with_stdin || options.on_trial {
             shutdown::on_stdin_close(stop.clone());
@@ -97,7 +102,7 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
         let is_interactive = !options.stop_with_stdin && !options.on_trial;
         let context = ProcessContext { binary, last_update, stop, is_interactive, is_on_trial: options.on_trial };
         serve(config, context, &mut updates).await
-    })?;
+    }))?;
     match exit {
         Exit::Stopped => Ok(()),
         Exit::StartTrial(update) => {
@@ -193,18 +198,24 @@ async fn serve(
 
     let listeners_stop = stop.child_token();
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
-    let aws = tokio::spawn(barque_gateway::serve(gateway, ports.aws, acceptor, listeners_stop.clone()));
+    let metrics = metrics::start(&config, &operations, &dispatcher, &security, aws_certificate.clone());
+    let monitoring = monitoring::router(&operations, metrics);
+    let aws = tokio::spawn(serve_with_monitoring(gateway, monitoring, ports.aws, acceptor, listeners_stop.clone()));
     let incoming = security.incoming(ports.grpc, Clients::Any)?;
     let authorization = background::authorization(operations.clone());
     let grpc = tokio::spawn(ports::serve_grpc(authorization, grpc, incoming, listeners_stop.clone()));
+    systemd::ready("running");
     let exit = tokio::select! {
         () = stop.cancelled() => Ok(Exit::Stopped),
         reason = replica.halted() => Err(reason),
         Some(update) = updates.recv() => Ok(Exit::StartTrial(update)),
         never = background::run(&operations, &security, has_key) => match never {},
-        never = security::reload_files(&config, &security, aws_certificate.as_deref()) => match never {},
+        never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
+        never = background::record_masters(&config.data_dir, &replica) => match never {},
         never = join::request_membership(&config, &security, &replica) => match never {},
+        never = systemd::monitor(async || replica.consensus().ping().await) => match never {},
+        never = health_events::run(&replica, &config.name) => match never {},
         never = backup::run_scheduler(backup_scheduler) => match never {},
     };
     background::flush_audit_trail(&operations).await;
@@ -258,6 +269,7 @@ fn routes(
     let mut routes = barque_control::routes(operations.clone(), node)
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
+        .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
         .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {
         routes = routes

@@ -46,12 +46,19 @@ impl Target {
     /// Connects to a master that can serve requests. If none can after the time of an election, connects to
     /// any reachable master, which can still serve stale reads.
     pub(crate) async fn connect(&self) -> Result<Channel, Error> {
-        connect(&self.resolve()?, ELECTION_WAIT).await
+        self.connect_within(ELECTION_WAIT).await
     }
 
     /// Like [`Self::connect`], but does not wait for an election.
     pub(crate) async fn connect_any(&self) -> Result<Channel, Error> {
-        connect(&self.resolve()?, Duration::ZERO).await
+        self.connect_within(Duration::ZERO).await
+    }
+
+    async fn connect_within(&self, election_wait: Duration) -> Result<Channel, Error> {
+        let context = self.resolve()?;
+        let channel = connect(&context, election_wait).await?;
+        crate::discovery::refresh(&context, channel.clone()).await;
+        Ok(channel)
     }
 
     /// Returns a target with the same credentials for other masters of the installation. `endpoints` are

@@ -127,6 +127,7 @@ impl Contexts {
         }
         let own = user_file().map_or_else(|_| Ok(Self::default()), |path| Self::load_if_permitted(&path))?;
         let mut all = Self::load_if_permitted(Path::new(SYSTEM_FILE))?;
+        crate::discovery::add_local_masters(&mut all);
         all.contexts.extend(own.contexts);
         all.current = own.current.or(all.current);
         Ok(all)

@@ -2,8 +2,9 @@
 
 use super::AgentFile;
 use crate::error::Error;
+use crate::systemd;
 use barque_identity::{Credentials, IdentityError, JoinToken, Security, enrol, is_loopback, renew};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
@@ -25,25 +26,26 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
         Ok(text) => {
             let credentials =
                 Credentials::from_pem(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-            return Ok(Security::from_credentials(&credentials)?);
+            return Ok(Security::from_credentials(&credentials)?.with_proxy(config.proxy()));
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(format!("{}: {error}", file.display()).into()),
     }
-    let Some(token) = &config.join_token else {
+    let Some(token) = config.read_join_token()? else {
         return match config.masters.iter().find(|master| !is_loopback(master)) {
             None => Ok(Security::plain()),
             Some(master) => Err(format!(
-                "master {master} is not on loopback, so the agent needs a certificate: set \
+                "master {master} is not on loopback, so the agent needs a certificate: run `barque join`, or set \
                  `join_token` to the output of `barque authority token`"
             )
             .into()),
         };
     };
-    let token = JoinToken::parse(token)?;
+    let token = JoinToken::parse(&token)?;
     fs::create_dir_all(&config.data_dir)?;
+    systemd::ready("waiting for a master to issue a certificate");
     let credentials = loop {
-        match enrol(&config.masters, &token).await {
+        match enrol(&config.masters, &token, &config.proxy()).await {
             Ok(credentials) => break credentials,
             Err(error) => tracing::warn!(%error, "failed to enroll; retrying"),
         }
@@ -51,14 +53,14 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
     };
     credentials.write(&file)?;
     tracing::info!(identity = %credentials.identity(), "joined");
-    Ok(Security::from_credentials(&credentials)?)
+    Ok(Security::from_credentials(&credentials)?.with_proxy(config.proxy()))
 }
 
 /// Renews the certificate whenever it is due, immediately if it expired while the host was down. Never
 /// returns.
-pub(super) async fn run_rotation(file: &Path, masters: &[String], security: &Security) {
+pub(super) async fn run_rotation(config: &AgentFile, security: &Security) {
     while security.is_tls() {
-        let delay = match renew_if_due(file, masters, security).await {
+        let delay = match renew_if_due(config, security).await {
             Ok(()) => RENEWAL_CHECK_INTERVAL,
             Err(error) => {
                 tracing::warn!(%error, "failed to renew the certificate; retrying");
@@ -70,13 +72,15 @@ pub(super) async fn run_rotation(file: &Path, masters: &[String], security: &Sec
     std::future::pending().await
 }
 
-async fn renew_if_due(file: &Path, masters: &[String], security: &Security) -> Result<(), IdentityError> {
+async fn renew_if_due(config: &AgentFile, security: &Security) -> Result<(), IdentityError> {
+    let file = &file(config);
     let file_error = |error| IdentityError::File { path: file.display().to_string(), error };
     let credentials = Credentials::from_pem(&fs::read_to_string(file).map_err(file_error)?)?;
     if credentials.fresh_period().contains(&SystemTime::now()) {
         return Ok(());
     }
-    let renewed = renew(masters, &credentials).await?;
+    let masters = crate::known_masters::read(&config.data_dir, &config.masters);
+    let renewed = renew(&masters, &credentials, &config.proxy()).await?;
     renewed.write(file)?;
     security.replace(&renewed)
 }

@@ -46,18 +46,25 @@ pub(super) fn read(
             .map_err(|error| ConfigError::InFile { path: path.to_owned(), source: Box::new(error) })?;
         table = config::read(path)?;
     }
+    merge(table, ecs_config, environment, flags)
+}
+
+/// Like [`read`], for the contents of a file.
+pub(super) fn merge(
+    mut table: Table,
+    ecs_config: &Path,
+    environment: impl Fn(&str) -> Option<String>,
+    flags: &Flags,
+) -> Result<LoadedSettings, ConfigError> {
     let mut ignored = Vec::new();
     let lines = std::fs::read_to_string(ecs_config).unwrap_or_default();
-    let in_file = |name: &str| {
-        let value = environment_variables(&lines).filter(|(existing, _)| existing == name).last();
-        value.map(|(_, value)| value.trim().to_owned())
-    };
+    let in_file = |name: &str| variable_in(&lines, name);
     let ecs_config = ecs_config.display().to_string();
     let sources: [(&str, Variables<'_>); 2] = [(&ecs_config, &in_file), ("the environment", &environment)];
     for (source, variable) in sources {
         ignored.extend(unsupported_warnings(source, variable));
         for setting in SETTINGS.iter().filter(|setting| !setting.variable.is_empty()) {
-            let Some(text) = variable(setting.variable).filter(|text| !text.is_empty()) else { continue };
+            let Some(text) = lookup(setting.variable, variable) else { continue };
             let updated =
                 setting.parse_variable(&text).and_then(|value| with_setting(&table, setting, value));
             match updated.and_then(|changed| parse_and_validate(&changed).map(|_| changed)) {
@@ -75,6 +82,18 @@ pub(super) fn read(
         }
     }
     Ok(LoadedSettings { file: parse_and_validate(&table)?, ignored })
+}
+
+/// Returns the last value that the text of an `ecs.config` file assigns to a variable.
+pub(super) fn variable_in(ecs_config: &str, name: &str) -> Option<String> {
+    let value = environment_variables(ecs_config).filter(|(existing, _)| existing == name).last();
+    value.map(|(_, value)| value.trim().to_owned())
+}
+
+/// Returns the value of a variable, unless it is empty. Proxy variables are often set only in lower case.
+pub(super) fn lookup(name: &str, variable: Variables<'_>) -> Option<String> {
+    let value = |name: &str| variable(name).filter(|text| !text.is_empty());
+    value(name).or_else(|| value(&name.to_ascii_lowercase()).filter(|_| name.ends_with("_PROXY")))
 }
 
 /// Returns a warning for each variable that is set but applies only to the ECS agent.

@@ -26,27 +26,62 @@ pub(super) async fn check(host: &Host, configured: Option<(&Path, &AgentFile)>) 
     findings.extend(check_host(host, config).await);
     let introspection = Some(&config.introspection_addr).filter(|address| !address.is_empty());
     findings.extend(introspection.map(|address| port::tcp(host, "introspection_addr", address, "agent")));
+    let monitoring = config.monitoring().ok().flatten().map(|address| address.to_string());
+    findings.extend(
+        monitoring.map(|address| port::tcp(host, "monitoring_addr", &address, "agent").at_most_warning()),
+    );
     findings.push(host.time_sync());
-    if config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent)) {
-        let found = format!("{} is a copy of another agent's directory", config.data_dir.display());
-        let advice = "see deploy/docs/runbooks/agent-data-directory.md".to_owned();
-        findings.push(Finding::failure("data_dir", found, advice));
-    }
+    findings.extend(check_origin(config));
     if configured.is_some() {
         let (found, security) = identity(config);
         findings.push(found);
-        if let Some(security) = security {
-            let masters: Vec<&str> = config.masters.iter().map(String::as_str).collect();
-            findings.extend(peer::check(&masters, &security, "masters", 1).await.0);
+        if let Some(security) = security.map(|security| security.with_proxy(config.proxy())) {
+            let known = crate::known_masters::read(&config.data_dir, &config.masters);
+            let masters: Vec<&str> = known.iter().map(String::as_str).collect();
+            let (found, probes) = peer::check(&masters, &security, "masters", 1).await;
+            findings.extend(found);
+            if probes.iter().any(|probe| probe.has_leader) {
+                findings.push(check_cluster(config, &known, &security).await);
+            }
         }
     }
     findings
 }
 
+/// Returns a failure if the data directory is a copy.
+pub(super) fn check_origin(config: &AgentFile) -> Option<Finding> {
+    config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent)).then(|| {
+        let found = format!("{} is a copy of another agent's directory", config.data_dir.display());
+        Finding::failure("data_dir", found, "see deploy/docs/runbooks/agent-data-directory.md".to_owned())
+    })
+}
+
+/// Checks that the agent can register into its cluster, which `ecs.config` may override.
+async fn check_cluster(config: &AgentFile, masters: &[String], security: &Security) -> Finding {
+    let check_name = "cluster";
+    let merged = toml::Table::try_from(config).ok().and_then(|table| crate::agent::with_host_settings(table).ok());
+    let config = merged.as_ref().unwrap_or(config);
+    let token = config.read_join_token().ok().flatten().and_then(|text| JoinToken::parse(&text).ok());
+    let cluster = &config.cluster;
+    match crate::registration::get(masters, security, token.as_ref(), config).await {
+        Ok(response) if response.is_cluster_available => {
+            Finding::ok(check_name, format!("the agent can register into {cluster}"))
+        }
+        Ok(_) => {
+            let advice = format!("run `barque cluster create {cluster}`, or correct `cluster` or ECS_CLUSTER");
+            Finding::failure(check_name, format!("cluster {cluster} does not exist"), advice)
+        }
+        Err(error) => {
+            let advice = "check that the masters have a quorum and are not older than this agent".into();
+            Finding::warning(check_name, format!("failed to check cluster {cluster}: {error}"), advice)
+        }
+    }
+}
+
 fn configuration(configured: Option<(&Path, &AgentFile)>) -> Finding {
     let check_name = "configuration";
     let Some((path, config)) = configured else {
-        let advice = "create /etc/barque/agent.toml from deploy/agent.toml and run the check again".into();
+        let advice = "run `barque join`, or create /etc/barque/agent.toml from deploy/agent.toml".into();
         return Finding::warning(check_name, "not found: masters and certificates are not checked", advice);
     };
     let name = path.display();
@@ -63,14 +98,14 @@ fn configuration(configured: Option<(&Path, &AgentFile)>) -> Finding {
 }
 
 /// Checks the host features that containers require.
-async fn check_host(host: &Host, config: &AgentFile) -> Vec<Finding> {
+pub(super) async fn check_host(host: &Host, config: &AgentFile) -> Vec<Finding> {
     let chosen = runtime::choose(config).await;
     let mut findings = Vec::new();
     if !matches!(chosen, Selection::Sim) {
         findings.extend([host.kernel(), host.cgroups()]);
         // The agent sets up task network interfaces even with Docker Engine.
         if nix::unistd::geteuid().is_root() {
-            findings.extend([runtime::nftables(), runtime::security_groups(), port::task_network()]);
+            findings.extend([runtime::nftables(), runtime::security_groups(), port::task_network().await]);
         }
     }
     let is_explained = findings.iter().any(|finding| finding.severity != Severity::Ok);
@@ -133,7 +168,11 @@ fn identity(config: &AgentFile) -> (Finding, Option<Security>) {
             }
         };
     }
-    match config.join_token.as_deref().map(JoinToken::parse) {
+    let token = match config.read_join_token() {
+        Ok(token) => token,
+        Err(error) => return (Finding::failure(check_name, error.to_string(), join_advice.into()), None),
+    };
+    match token.as_deref().map(JoinToken::parse) {
         Some(Ok(token)) => {
             let finding = file::check_expiry(
                 check_name,

@@ -2,33 +2,21 @@
 
 use super::finding::Finding;
 use super::host::Host;
-use super::{disk, file, peer, port};
+use super::{alarm, disk, file, peer, port};
 use crate::authority;
-use crate::server::{MachinesConfig, ServerConfig, TimingName, aws_certificate, security_of};
+use crate::server::{AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, MachinesConfig, ServerConfig, TimingName, aws_certificate, security_of};
 use barque_consensus::Timing;
 use barque_gateway::StaticKey;
 use barque_replica::free_bytes_min;
 use std::path::Path;
 use std::time::Duration;
 
-/// Warning threshold for CA expiry. A rotation is started manually and takes several days.
-const CA_EXPIRY_WARNING: Duration = Duration::from_secs(90 * 24 * 60 * 60);
-/// Warning threshold for the AWS endpoint's certificate. Automated renewal normally happens earlier.
-const AWS_CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
-
 /// Checks this host as a master.
 pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Vec<Finding> {
     let mut findings = vec![configuration(path, config)];
     findings.extend(file::check_permissions("configuration", path));
-    let settings = ["raft_addr", "control_addr", "aws_addr"];
-    let ports = settings.into_iter().zip(config.bound_addresses());
-    findings.extend(ports.map(|(key, address)| port::tcp(host, key, &address, "server")));
-    let timing = Timing::from(config.timing);
-    let percent = u64::from(config.disk_free_percent_min);
-    findings
-        .push(disk::check_free_space(&config.data_dir, |total_bytes| free_bytes_min(total_bytes, percent)));
-    findings.push(disk::check_sync_latency(&config.data_dir, timing.heartbeat()));
-    findings.push(host.time_sync());
+    findings.extend(super::access::check(path, config));
+    findings.extend(check_host(host, config));
     findings.extend(config.aws_certificate.iter().flat_map(|file| check_aws_certificate(file, config)));
     match security_of(config) {
         Err(_)
@@ -45,14 +33,34 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
         Ok((security, _)) => {
             findings.extend(config.authority.iter().flat_map(|file| check_ca(file)));
             let others = config.masters.iter().filter(|master| master.name != config.name);
-            let others: Vec<&str> = others.map(|master| master.control_addr.as_str()).collect();
+            let mut others: Vec<&str> = others.map(|master| master.control_addr.as_str()).collect();
+            let recorded = crate::known_masters::read(&config.data_dir, &[]);
+            if config.masters.is_empty() {
+                others.extend(recorded.iter().map(String::as_str).filter(|other| *other != config.control_addr));
+            }
             // This master counts toward the quorum.
             let (found, probes) = peer::check(&others, &security, "masters", config.masters.len() / 2).await;
             findings.extend(found);
+            let addresses: Vec<&str> = std::iter::once(config.control_addr.as_str()).chain(others).collect();
+            findings.extend(alarm::check(&addresses, &security).await);
             findings
                 .extend(check_round_trip(config.timing, probes.iter().map(|probe| probe.round_trip).max()));
         }
     }
+    findings
+}
+
+/// Checks the ports, the disk and the clock.
+pub(super) fn check_host(host: &Host, config: &ServerConfig) -> Vec<Finding> {
+    let settings = ["raft_addr", "control_addr", "aws_addr"];
+    let ports = settings.into_iter().zip(config.bound_addresses());
+    let mut findings: Vec<Finding> = ports.map(|(key, address)| port::tcp(host, key, &address, "server")).collect();
+    let timing = Timing::from(config.timing);
+    let percent = u64::from(config.disk_free_percent_min);
+    findings
+        .push(disk::check_free_space(&config.data_dir, |total_bytes| free_bytes_min(total_bytes, percent)));
+    findings.push(disk::check_sync_latency(&config.data_dir, timing.heartbeat()));
+    findings.push(host.time_sync());
     findings
 }
 
@@ -78,7 +86,7 @@ fn configuration(path: &Path, config: &ServerConfig) -> Finding {
         return invalid(reason.to_string(), "correct [machines]");
     }
     if config.masters.is_empty() {
-        return Finding::ok(check_name, format!("{name}: master {}, which joins later", config.name));
+        return Finding::ok(check_name, format!("{name}: master {}", config.name));
     }
     if !config.masters.contains(&config.master()) {
         let reason = format!("no [[masters]] entry matches the name and addresses of {}", config.name);

@@ -90,10 +90,16 @@ fn to_finding(address: &str, result: &Result<Probe, ProbeError>, key: &str, has_
 fn advice(address: &str, reason: &str, key: &str) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
     let reason = reason.to_ascii_lowercase();
-    if reason.contains("refused") {
+    if reason.contains("proxy authorization") {
+        "put the proxy's credentials in its URL: http://USER:PASSWORD@HOST:PORT".into()
+    } else if reason.starts_with("proxy ") || reason.contains("proxy url") {
+        format!("correct HTTPS_PROXY and allow CONNECT to port {port} there, or list the master in NO_PROXY")
+    } else if reason.contains("refused") {
         format!("start the master there (systemctl start barque-server), or correct {key}")
     } else if reason.contains("resolve") || reason.contains("lookup") {
         format!("correct {key} or this host's DNS configuration")
+    } else if reason.contains("not valid yet") || reason.contains("certificate expired") {
+        format!("this host's clock is probably wrong; {}", clock::ADVICE)
     } else if reason.contains("certificate") || reason.contains("tls") {
         "this host and the master use different certificate authorities: see `barque authority`".into()
     } else {
@@ -141,6 +147,7 @@ mod tests {
             ("Connection refused (os error 111)", "start the master there"),
             ("failed to lookup address information: Name or service not known", "correct masters"),
             ("invalid peer certificate: UnknownIssuer", "different certificate authorities"),
+            ("proxy 10.0.0.1:3128: Connection refused (os error 111)", "allow CONNECT to port 7010"),
             ("the health check timed out", "allow TCP port 7010 through"),
         ] {
             let advice = advice("10.0.1.10:7010", reason, "masters");

@@ -5,19 +5,24 @@ use clap::{Command, CommandFactory};
 
 /// Headings of `barque --help`, each with its commands in display order.
 pub(super) const GROUPS: &[(&str, &[&str])] = &[
-    ("Set up hosts", &["dev", "doctor", "server", "agent", "completions"]),
+    ("Set up hosts", &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"]),
     ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
     (
         "Inspect and debug",
-        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain"],
+        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "support-bundle"],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
-    ("Control access", &["user", "key", "policy", "authority", "audit"]),
-    ("Maintain the installation", &["master", "upgrade", "backup", "restore", "recover", "unlock"]),
+    ("Control access", &["context", "env", "user", "key", "policy", "authority", "audit"]),
+    ("Maintain the installation", &["master", "upgrade", "drill", "backup", "restore", "recover", "unlock"]),
 ];
 
 /// Example command lines. Each appears in the help of the command that it invokes.
 pub(super) const EXAMPLES: &[&str] = &[
+    "barque init --agent --zone us-east-1a",
+    "barque join --token-file token.txt",
+    "barque join --master --agent --zone us-east-1b -",
+    "barque join-token --master",
+    "barque uninstall --purge",
     "barque dev --demo",
     "barque dev --masters 1 --agents 2 --runtime sim",
     "barque doctor --config /etc/barque/agent.toml",
@@ -39,6 +44,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque image pull docker.io/library/nginx:1.27",
     "barque status --endpoint https://10.0.1.10:7010 --identity ann.pem",
     "barque events --since 2h",
+    "barque support-bundle --all-instances",
     "barque top web --once",
     "barque logs 3f2a9c1e --tail 100",
     "barque logs --service web --follow",
@@ -51,16 +57,22 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque instance run agent-7 -- uptime",
     "barque capacity create workers --group workers --target 100 --default-weight 1",
     "barque security-group allow db tcp:5432 --from web",
+    "barque context import production production.toml",
+    "barque context use production",
+    "barque env --context production",
     "barque user create ann",
     "barque key create ann",
     "barque policy put deploy deploy.json",
     "barque policy attach ann deploy",
     "barque authority create authority.pem",
     "barque authority token --authority authority.pem --hours 24",
+    "barque drill leader-loss",
+    "barque drill zone-loss us-east-1a --duration 30 --yes -o json",
     "barque upgrade --dry-run",
     "barque upgrade --wave 3",
+    "barque restore --key-file backup.key /mnt/shared/barque",
     "barque restore --dry-run",
-    "barque recover /var/lib/barque/server --dry-run",
+    "barque recover --dry-run",
 ];
 
 /// Returns the command tree with grouped top-level help and examples.

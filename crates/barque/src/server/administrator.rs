@@ -1,4 +1,4 @@
-//! The initial access key for AWS clients: either configured, or generated for the first administrator.
+//! The initial principal for AWS clients: a configured root key, or the first administrator.
 
 use super::ServerConfig;
 use crate::error::Error;
@@ -34,8 +34,8 @@ pub(super) fn keys(
     Ok((key, sealer))
 }
 
-/// Creates the first administrator of a new installation. The first leader does this and writes the access
-/// key to its log.
+/// Creates the first administrator of a new installation. The first leader does this. It creates no access
+/// key, because it could deliver the secret only through its log.
 pub(super) async fn bootstrap(operations: &Operations) {
     let mut leadership = operations.replica().consensus().watch_leader();
     let Ok(true) = leadership.wait_for(|state| state.leader.is_some()).await.map(|state| state.is_local)
@@ -44,16 +44,14 @@ pub(super) async fn bootstrap(operations: &Operations) {
     };
     let caller = Caller { principal: Principal::Root.arn(operations.scope()) };
     match operations.create_administrator(&caller).await {
-        Ok(None) => {}
-        Ok(Some(key)) => tracing::warn!(
-            access_key_id = key.id,
-            secret_access_key = key.secret,
-            "created the administrator of this new installation; this access key is shown only once"
+        Ok(false) => {}
+        Ok(true) => tracing::info!(
+            "created the user {ADMINISTRATOR}; `barque key create {ADMINISTRATOR}` prints an access key for \
+             AWS clients"
         ),
         Err(error) => tracing::error!(
             %error,
-            "failed to create the administrator's key: run `barque user create`, then `barque key \
-             create {ADMINISTRATOR}`"
+            "failed to create the user {ADMINISTRATOR}: create it with `barque user create` and `barque policy`"
         ),
     }
 }

@@ -16,6 +16,9 @@ const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Retry backoff while the other masters are unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
+/// Interval between checks for membership changes.
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Watches for certificate revocations and writes the audit trail. Also creates the first administrator,
 /// unless an administrator key is configured (`has_key`). Never returns.
 pub(super) async fn run(operations: &Operations, security: &Security, has_key: bool) -> Infallible {
@@ -28,6 +31,21 @@ pub(super) async fn run(operations: &Operations, security: &Security, has_key: b
     tokio::join!(revocations::follow(replica, security), operations.run_audit_writer(), bootstrap);
     // These futures end only when the replica stops, and the replica reports the cause.
     std::future::pending().await
+}
+
+/// Records the addresses of the masters whenever they change, for the commands that run on this host. Never
+/// returns.
+pub(super) async fn record_masters(data_dir: &std::path::Path, replica: &barque_replica::Replica) -> Infallible {
+    let mut recorded = Vec::new();
+    loop {
+        let members = replica.consensus().status().members;
+        let masters: Vec<String> = members.into_values().map(|node| node.control_addr).collect();
+        if masters != recorded {
+            crate::known_masters::write(data_dir, &masters).await;
+            recorded = masters;
+        }
+        tokio::time::sleep(MEMBERSHIP_POLL_INTERVAL).await;
+    }
 }
 
 /// Runs one-time startup work: reports that a self-update has passed its trial run once a quorum is

@@ -7,9 +7,9 @@
 //! A secret stored next to the data protects only copies of the log, snapshots and archive. A secret stored
 //! elsewhere also protects the disk.
 
-use crate::error::Error;
-use crate::secret;
+use crate::error::{Error, at};
 use crate::unlock::{self, UnlockError, UnlockRequest};
+use crate::{secret, systemd};
 use barque_files::durable::write;
 use barque_seal::{DataKey, Sealer, WrappedKey};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(crate) struct EncryptionConfig {
     key_file: Option<PathBuf>,
     /// Whether the secret is a passphrase that an operator enters at each start.
     #[serde(default)]
-    passphrase: bool,
+    pub(crate) passphrase: bool,
 }
 
 /// Unwraps the data directory's key, or creates it. If a passphrase is required, waits until one is supplied.
@@ -46,12 +46,14 @@ pub(crate) async fn open(
     data_dir: &Path,
     is_interactive: bool,
 ) -> Result<Sealer, Error> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(data_dir)?;
+    // Only the directory itself is private: the master's user must be able to traverse parents that root creates.
+    data_dir.parent().map_or(Ok(()), fs::create_dir_all).map_err(at(data_dir))?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(data_dir).map_err(at(data_dir))?;
     let env_secret = std::env::var(UNLOCK_VARIABLE).ok();
     if !config.passphrase {
         // Without the lock, two concurrent starts would each create a key, and one would lose its data.
-        let dir_lock = File::open(data_dir)?;
-        dir_lock.lock()?;
+        let dir_lock = File::open(data_dir).map_err(at(data_dir))?;
+        dir_lock.lock().map_err(at(data_dir))?;
         let key =
             Keys::load(data_dir)?.open_with_file(&config.secret_file(data_dir), env_secret.as_deref())?;
         return Ok(Sealer::new(key));
@@ -69,6 +71,7 @@ pub(crate) async fn open(
         keys.unlock(before, UnlockRequest { passphrase, next: None }).await?
     } else {
         tracing::warn!(data_dir = %data_dir.display(), "this master is locked: run `barque unlock`");
+        systemd::ready("locked: run `barque unlock`");
         let unlock = async |unlocking| keys.unlock(before.clone(), unlocking).await;
         unlock::listen(data_dir, unlock).await?
     };
@@ -108,7 +111,8 @@ impl EncryptionConfig {
         self.passphrase && std::env::var_os(UNLOCK_VARIABLE).is_none()
     }
 
-    fn secret_file(&self, data_dir: &Path) -> PathBuf {
+    /// Returns the file with the secret, which exists only if no passphrase is used.
+    pub(crate) fn secret_file(&self, data_dir: &Path) -> PathBuf {
         self.key_file.clone().unwrap_or_else(|| data_dir.join(SECRET_FILE))
     }
 }
@@ -154,7 +158,7 @@ impl Keys {
                     && (self.wrapped.is_none() || env_secret.is_some()) =>
             {
                 let secret = hex::encode(rand::random::<[u8; 32]>());
-                write(file, secret.as_bytes())?;
+                write(file, secret.as_bytes()).map_err(at(file))?;
                 secret.into_bytes()
             }
             Err(error) => return Err(self.locked_error(file, &error)),
@@ -210,7 +214,7 @@ impl Keys {
     }
 
     fn wrap(&self, key: DataKey, secret: &[u8]) -> io::Result<DataKey> {
-        write(&self.file, &serde_json::to_vec(&WrappedKey::new(&key, secret))?)?;
+        write(&self.file, &serde_json::to_vec(&WrappedKey::new(&key, secret))?).map_err(at(&self.file))?;
         Ok(key)
     }
 }
@@ -243,6 +247,20 @@ mod tests {
         fs::write(&elsewhere, "another").unwrap();
         let error = open(&file_config(Some(&elsewhere)), &data, false).await.unwrap_err().to_string();
         assert!(error.contains("the passphrase or key is incorrect"), "{error}");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn errors_name_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let (blocked, secret) = (dir.path().join("file/data"), dir.path().join("missing/key"));
+        fs::write(dir.path().join("file"), "").unwrap();
+        for (config, data_dir, named) in [
+            (file_config(None), blocked.as_path(), &blocked),
+            (file_config(Some(&secret)), dir.path(), &secret),
+        ] {
+            let error = open(&config, data_dir, false).await.unwrap_err().to_string();
+            assert!(error.starts_with(named.to_str().unwrap()), "{error}");
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

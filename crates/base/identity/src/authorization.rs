@@ -20,15 +20,20 @@ pub enum Access {
 /// Path prefix under which agents forward requests from their containers' AWS clients.
 pub const AWS_PATH: &str = "/aws";
 
+/// The response body for requests that are not gRPC calls.
+const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, or /readyz on the AWS port\n";
+
 /// The authorization table: gRPC path prefixes and their permitted callers. Paths that are not listed are
 /// denied.
-pub const PERMISSIONS: [(&str, Access); 11] = [
+pub const PERMISSIONS: [(&str, Access); 12] = [
     ("/barque.control.v1.", Access::Only(Role::Operator)),
     ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.NameService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.TaskService/", Access::Only(Role::Agent)),
     // The service itself requires a join token or the certificate to be renewed.
     ("/barque.agent.v1.CertificateService/", Access::Any),
+    // The service itself requires a join token or an agent certificate.
+    ("/barque.agent.v1.RegistrationService/", Access::Any),
     ("/barque.peer.v1.PeerService/", Access::Only(Role::Master)),
     ("/barque.raft.v1.RaftService/", Access::Only(Role::Master)),
     // The gateway authenticates the signer of the forwarded request.
@@ -123,10 +128,17 @@ where
         let anonymous = Peer { address: None, caller: Caller::Anonymous };
         let peer = request.extensions().get::<Peer>().unwrap_or(&anonymous);
         let path = request.uri().path();
+        if !is_grpc(&request) && !path.strip_prefix(AWS_PATH).is_some_and(|rest| rest.starts_with('/')) {
+            // gRPC errors have HTTP status 200, which an HTTP health check would count as success.
+            let mut response = http::Response::new(Body::new(NOT_GRPC.to_owned()));
+            *response.status_mut() = http::StatusCode::UNSUPPORTED_MEDIA_TYPE;
+            return futures::future::Either::Left(std::future::ready(Ok(response)));
+        }
         match authorize(&peer.caller, path) {
             Ok(()) => futures::future::Either::Right(self.inner.call(request)),
             Err(status) => {
-                tracing::warn!(caller = ?peer.caller, path, "denied a call");
+                let address = peer.address.map(tracing::field::display);
+                tracing::warn!(address, path, reason = status.message(), "denied a call");
                 if let Some(hook) = &self.on_denied {
                     hook(peer, path, &status);
                 }
@@ -134,6 +146,11 @@ where
             }
         }
     }
+}
+
+fn is_grpc(request: &http::Request<Body>) -> bool {
+    let content_type = request.headers().get(http::header::CONTENT_TYPE);
+    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
 #[cfg(test)]

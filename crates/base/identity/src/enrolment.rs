@@ -5,6 +5,7 @@ use crate::connection::{Caller, Peer};
 use crate::credentials::Credentials;
 use crate::error::{IdentityError, root_cause};
 use crate::name::{Identity, Role};
+use crate::proxy::Proxy;
 use crate::security::Security;
 use crate::token::JoinToken;
 use barque_proto::agent::v1::certificate_service_client::CertificateServiceClient;
@@ -117,9 +118,13 @@ impl CertificateService for CertificateIssuer {
 /// # Errors
 ///
 /// Returns [`IdentityError::Rejected`] with each master's reason if none issues a certificate.
-pub async fn enrol(masters: &[String], token: &JoinToken) -> Result<Credentials, IdentityError> {
-    request_certificate(masters, &Security::from_join_token(token)?, &token.to_string(), token.ca_roots())
-        .await
+pub async fn enrol(
+    masters: &[String],
+    token: &JoinToken,
+    proxy: &Proxy,
+) -> Result<Credentials, IdentityError> {
+    let security = Security::from_join_token(token)?.with_proxy(proxy.clone());
+    request_certificate(masters, &security, &token.to_proof(), token.ca_roots()).await
 }
 
 /// Requests new credentials for the identity in `credentials`.
@@ -127,8 +132,13 @@ pub async fn enrol(masters: &[String], token: &JoinToken) -> Result<Credentials,
 /// # Errors
 ///
 /// Same as [`enrol`].
-pub async fn renew(masters: &[String], credentials: &Credentials) -> Result<Credentials, IdentityError> {
-    request_certificate(masters, &Security::from_credentials(credentials)?, "", credentials.ca_roots()).await
+pub async fn renew(
+    masters: &[String],
+    credentials: &Credentials,
+    proxy: &Proxy,
+) -> Result<Credentials, IdentityError> {
+    let security = Security::from_credentials(credentials)?.with_proxy(proxy.clone());
+    request_certificate(masters, &security, "", credentials.ca_roots()).await
 }
 
 /// Fetches the installation's CA for a new master, using a master join token.
@@ -137,7 +147,7 @@ pub async fn renew(masters: &[String], credentials: &Credentials) -> Result<Cred
 ///
 /// Same as [`enrol`].
 pub async fn fetch_ca(masters: &[String], token: &JoinToken) -> Result<CertificateAuthority, IdentityError> {
-    let request = GetAuthorityRequest { join_token: token.to_string() };
+    let request = GetAuthorityRequest { join_token: token.to_proof() };
     let security = Security::from_join_token(token)?;
     let response = call_first_available(masters, &security, async |mut client| {
         client.get_authority(request.clone()).await

@@ -1,6 +1,7 @@
 //! Join tokens, which give a new host the CA to trust and prove to the masters that it may join.
 
 use crate::authority::CertificateAuthority;
+use crate::credentials::Credentials;
 use crate::error::IdentityError;
 use crate::name::Role;
 use base64::Engine;
@@ -14,6 +15,8 @@ const KINDS: [(Role, &str, &[u8]); 2] = [
     (Role::Agent, "barque-join-", b"barque join token 1"),
     (Role::Master, "barque-master-", b"barque master token 1"),
 ];
+/// Ends the optional list of master addresses. The list comes first, so that no truncated token is valid.
+const MASTERS_END: char = '.';
 const EXPIRY_BYTES: usize = 8;
 const PROOF_BYTES: usize = 32;
 /// The end of the year 9999, the latest representable date.
@@ -27,6 +30,8 @@ pub struct JoinToken {
     expires_at_s: u64,
     proof: [u8; PROOF_BYTES],
     ca_roots: Vec<CertificateDer<'static>>,
+    /// The proof does not cover these addresses, because a host verifies each master against `ca_roots`.
+    masters: Vec<String>,
 }
 
 impl std::fmt::Debug for JoinToken {
@@ -58,7 +63,43 @@ impl JoinToken {
         let mut proof = [0; PROOF_BYTES];
         let key = ca.derive_from_newest(|secret| key(role, secret));
         proof.copy_from_slice(hmac::sign(&key, &expires_at_s.to_be_bytes()).as_ref());
-        Self { role, expires_at_s, proof, ca_roots: ca.certificates() }
+        Self { role, expires_at_s, proof, ca_roots: ca.certificates(), masters: Vec::new() }
+    }
+
+    /// Sets the gRPC addresses (`host:port`) of the masters that a new host contacts.
+    #[must_use]
+    pub fn with_masters(self, masters: Vec<String>) -> Self {
+        Self { masters, ..self }
+    }
+
+    /// Returns the addresses set by [`Self::with_masters`].
+    #[must_use]
+    pub fn masters(&self) -> &[String] {
+        &self.masters
+    }
+
+    /// Returns the role in which the token admits a host.
+    #[must_use]
+    pub const fn role(&self) -> Role {
+        self.role
+    }
+
+    /// Returns the text to present to a master. It omits the addresses, which earlier releases cannot parse.
+    #[must_use]
+    pub fn to_proof(&self) -> String {
+        self.clone().with_masters(Vec::new()).to_string()
+    }
+
+    /// Returns whether the token names a root certificate of `ca`.
+    #[must_use]
+    pub fn matches_ca(&self, ca: &CertificateAuthority) -> bool {
+        ca.certificates().iter().any(|root| self.ca_roots.contains(root))
+    }
+
+    /// Returns whether the token names a root certificate that `credentials` trust.
+    #[must_use]
+    pub fn matches_credentials(&self, credentials: &Credentials) -> bool {
+        credentials.ca_roots().iter().any(|root| self.ca_roots.contains(root))
     }
 
     /// Parses the [`Display`](std::fmt::Display) format.
@@ -72,6 +113,8 @@ impl JoinToken {
         };
         let strip_kind = |(role, prefix, _): (Role, &str, _)| Some((role, text.trim().strip_prefix(prefix)?));
         let (role, encoded) = KINDS.into_iter().find_map(strip_kind).ok_or_else(malformed)?;
+        let (masters, encoded) = encoded.split_once(MASTERS_END).unwrap_or(("", encoded));
+        let masters = decode_masters(masters).ok_or_else(malformed)?;
         let bytes = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| malformed())?;
         let (expiry, rest) = bytes.split_first_chunk::<EXPIRY_BYTES>().ok_or_else(malformed)?;
         let (proof, mut rest) = rest.split_first_chunk::<PROOF_BYTES>().ok_or_else(malformed)?;
@@ -82,7 +125,7 @@ impl JoinToken {
             ca_roots.push(CertificateDer::from(root.to_vec()));
             rest = after;
         }
-        Ok(Self { role, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, ca_roots })
+        Ok(Self { role, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, ca_roots, masters })
     }
 
     /// Verifies that the CA issued this token for `role` and that it has not expired.
@@ -90,7 +133,7 @@ impl JoinToken {
     /// # Errors
     ///
     /// Returns an error if the token is for another role or installation, or has expired.
-    pub(crate) fn verify(&self, ca: &CertificateAuthority, role: Role) -> Result<(), IdentityError> {
+    pub fn verify(&self, ca: &CertificateAuthority, role: Role) -> Result<(), IdentityError> {
         if self.role != role {
             let (actual, expected) = (self.role.with_article(), role.with_article());
             return Err(IdentityError::Malformed(format!(
@@ -127,8 +170,21 @@ impl std::fmt::Display for JoinToken {
         let ca_roots: Vec<u8> = self.ca_roots.iter().flat_map(|root| root.to_vec()).collect();
         let bytes = [self.expires_at_s.to_be_bytes().as_slice(), &self.proof, &ca_roots].concat();
         f.write_str(kind(self.role).0)?;
+        if !self.masters.is_empty() {
+            write!(f, "{}{MASTERS_END}", URL_SAFE_NO_PAD.encode(self.masters.join(",")))?;
+        }
         f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
     }
+}
+
+/// Decodes a comma-separated list of `host:port` addresses.
+fn decode_masters(encoded: &str) -> Option<Vec<String>> {
+    let text = String::from_utf8(URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?;
+    let validate = |address: &str| {
+        address.parse::<http::uri::Authority>().ok()?.port_u16()?;
+        Some(address.to_owned())
+    };
+    text.split_terminator(',').map(validate).collect()
 }
 
 fn key(role: Role, secret: &[u8]) -> hmac::Key {
@@ -144,4 +200,38 @@ fn kind(role: Role) -> (&'static str, &'static [u8]) {
 
 fn seconds(at: SystemTime) -> u64 {
     at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(ca: &CertificateAuthority) -> JoinToken {
+        let masters = ["10.0.1.10:7010", "[fd00::2]:7010", "master-3.example:7010"];
+        JoinToken::new(ca, Duration::from_secs(3600)).with_masters(masters.map(str::to_owned).into())
+    }
+
+    #[test]
+    fn carries_master_addresses_except_in_its_proof() {
+        let ca = CertificateAuthority::generate().unwrap();
+        let token = token(&ca);
+        assert_eq!(JoinToken::parse(&token.to_string()).unwrap(), token);
+        let proof = JoinToken::parse(&token.to_proof()).unwrap();
+        assert!(proof.masters().is_empty() && proof.verify(&ca, Role::Agent).is_ok());
+        assert!(token.matches_ca(&ca) && !token.matches_ca(&CertificateAuthority::generate().unwrap()));
+    }
+
+    #[test]
+    fn rejects_truncated_tokens_and_invalid_addresses() {
+        let token = token(&CertificateAuthority::generate().unwrap());
+        let text = token.to_string();
+        for end in 0..text.len() {
+            assert!(JoinToken::parse(&text[..end]).is_err(), "{end}");
+            assert!(JoinToken::parse(&format!("{}é{}", &text[..end], &text[end..])).is_err(), "{end}");
+        }
+        for address in ["no-port", "a b:1", "\u{1b}[2J:1", "host:99999"] {
+            let text = token.clone().with_masters(vec![address.to_owned()]).to_string();
+            assert!(JoinToken::parse(&text).is_err(), "{address}");
+        }
+    }
 }

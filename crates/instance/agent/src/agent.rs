@@ -102,6 +102,7 @@ impl Agent {
         let (commands, commands_rx) = mpsc::channel(COMMAND_CHANNEL_CAPACITY);
         let supervisor =
             Supervisor::start(Arc::clone(&shared), tasks, config.stopped_tasks_max, evicted).await?;
+        config.liveness.attach(&commands);
         fence.observe_container_generation(supervisor.newest_generation);
         let (connections, connected) = watch::channel(None);
         let cleaner =
@@ -109,7 +110,8 @@ impl Agent {
         let streams = Streams::new(&shared, &config, &cleaner, &view);
         let session = Session {
             hello,
-            masters: MasterList::new(config.masters.clone(), identity.masters.clone()),
+            masters: MasterList::new(config.masters.clone(), identity.masters.clone())
+                .with_observer(config.discovered_masters.clone()),
             shared: Arc::clone(&shared),
             checkpoint,
             identity,
@@ -126,6 +128,7 @@ impl Agent {
             lease: Lease::default(),
             was_accepted: false,
             accepted: config.welcomed.clone(),
+            readiness: config.readiness.clone(),
         };
 
         let mut components = Components::default();

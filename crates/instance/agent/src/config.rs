@@ -6,8 +6,10 @@ use crate::cleanup::Cleanup;
 use crate::error::ProviderError;
 use crate::gpu::Gpu;
 use crate::host::Host;
+use crate::liveness::LivenessProbe;
 use crate::operator::OperatorPolicy;
 use crate::policy::TaskPolicy;
+use crate::readiness::Readiness;
 use crate::registry::RegistryAuth;
 use crate::role::RoleCredentials;
 use crate::secret::Secrets;
@@ -77,6 +79,12 @@ pub struct AgentConfig {
     pub program: Option<Arc<dyn AgentBinary>>,
     /// Cancelled when a master first accepts the agent.
     pub welcomed: CancellationToken,
+    /// Updated by the agent as sessions begin and end.
+    pub readiness: Readiness,
+    /// Receives the addresses of all masters whenever a master reports them.
+    pub discovered_masters: tokio::sync::watch::Sender<Vec<String>>,
+    /// Checks that the running agent is not stuck.
+    pub liveness: LivenessProbe,
     /// Registry credentials for task definitions that specify none (`ECS_ENGINE_AUTH_DATA`).
     pub registry_auth: RegistryAuth,
     /// Loads images that arrive over a stream. Without it, `barque image load` is rejected for this instance.
@@ -197,6 +205,9 @@ impl AgentConfig {
             operators: OperatorPolicy::default(),
             program: None,
             welcomed: CancellationToken::new(),
+            readiness: Readiness::default(),
+            discovered_masters: tokio::sync::watch::Sender::default(),
+            liveness: LivenessProbe::default(),
             registry_auth: RegistryAuth::default(),
             image_loader: None,
             pull_behavior: PullBehavior::Default,

@@ -49,6 +49,12 @@ pub enum NetworkError {
     /// The process that owns the network namespace has exited or is inaccessible.
     #[error("failed to open the network namespace of process {pid}: {source}")]
     OpenNamespace { pid: u32, source: io::Error },
+    /// The host's interfaces or firewall rules cannot be listed or removed.
+    #[error("failed to remove the container network: {0}")]
+    RemoveNetwork(#[source] io::Error),
+    /// The probe of the overlay could not be sent.
+    #[error("failed to probe the other hosts: {0}")]
+    Probe(#[source] io::Error),
     /// `setns` failed.
     #[error("failed to enter a network namespace: {0}")]
     EnterNamespace(#[source] nix::Error),

@@ -26,6 +26,7 @@ mod overlay;
 pub(crate) mod redirect;
 mod switch;
 mod tasks;
+mod teardown;
 #[cfg(test)]
 mod testing;
 
@@ -39,4 +40,6 @@ pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};
 pub use lease::Leases;
 pub use nat::{PortForward, PortNat, Publication};
 pub use outbound::probe_masquerade;
+pub use overlay::probe::{OverlayStatus, PeerReachability, check_overlay};
 pub use tasks::{Attachment, TaskNetworks};
+pub use teardown::remove_all;

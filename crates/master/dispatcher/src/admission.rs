@@ -6,16 +6,18 @@
 
 use crate::inner::Inner;
 use barque_model::attribute::INCARNATION;
-use barque_model::{ContainerInstance, InstanceId};
+use barque_model::{ClusterName, ContainerInstance, InstanceId};
 use barque_replica::{Consistency, ProposeError};
-use barque_state::command::RegisterInstance;
-use barque_state::{Command, RequestId, State};
+use barque_state::command::{CreateCluster, RegisterInstance};
+use barque_state::{Command, Rejection, RequestId, State};
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// Timeout for committing a registration.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The cluster that is created when an instance registers into it, as in ECS.
+const DEFAULT_CLUSTER: &str = "default";
 /// Maximum number of contending incarnations that one session tracks.
 const CONTENDERS_MAX: usize = 256;
 
@@ -60,6 +62,7 @@ pub(crate) async fn admit(
         return Ok(Admission::Admitted);
     }
     replica.ready(Consistency::Linearizable).await.map_err(|error| Status::unavailable(error.to_string()))?;
+    prepare_cluster(inner, principal, &registration).await?;
     let (id, own) = (registration.id, incarnation(&registration).map(str::to_owned));
     let is_taken = |state: &State| is_owned_by_other(state, id, own.as_deref());
     let request = match replica.with_state(|state| (state.instance(id).cloned(), is_taken(state))) {
@@ -81,6 +84,46 @@ pub(crate) async fn admit(
         return Err(Status::unavailable(format!("another agent has just registered as instance {id}")));
     }
     Ok(Admission::Admitted)
+}
+
+/// Returns whether an instance can register into `cluster`: it is active, or is created on first use.
+#[must_use]
+pub fn is_cluster_available(state: &State, cluster: &ClusterName) -> bool {
+    is_active(state, cluster) || cluster.as_str() == DEFAULT_CLUSTER
+}
+
+fn is_active(state: &State, cluster: &ClusterName) -> bool {
+    state.cluster(cluster).is_some_and(|cluster| cluster.active)
+}
+
+/// Creates the default cluster if the registration needs it. A registration that cannot succeed is rejected
+/// here, because the agent retries indefinitely and each rejected proposal would add a log entry.
+async fn prepare_cluster(
+    inner: &Inner,
+    principal: &str,
+    registration: &RegisterInstance,
+) -> Result<(), Status> {
+    let (id, name) = (registration.id, &registration.cluster);
+    let exists = inner.replica.with_state(|state| {
+        if let Some(known) = state.instance(id).filter(|known| known.cluster != *name) {
+            let rejection = Rejection::InstanceInOtherCluster(id, known.cluster.clone());
+            return Err(Status::failed_precondition(rejection.to_string()));
+        }
+        if !is_cluster_available(state, name) {
+            return Err(Status::failed_precondition(format!(
+                "cluster '{name}' does not exist: run `barque cluster create {name}`, or correct the \
+                 agent's `cluster` setting"
+            )));
+        }
+        Ok(is_active(state, name))
+    })?;
+    if exists {
+        return Ok(());
+    }
+    let command = Command::CreateCluster(CreateCluster { name: name.clone(), tags: Vec::new() });
+    let applied =
+        inner.replica.propose(principal, command).await.map_err(|error| registration_error(&error))?;
+    applied.outcome.map(drop).map_err(|rejection| Status::failed_precondition(rejection.to_string()))
 }
 
 /// Returns the request ID shared by all attempts to claim this version of a lost instance. The state applies

@@ -41,6 +41,7 @@ mod assignment;
 mod config;
 mod digest_check;
 mod dispatcher;
+mod drill;
 mod duplicates;
 mod failure_detector;
 mod inner;
@@ -63,5 +64,6 @@ mod streams;
 mod subscriber;
 mod task_network;
 
+pub use admission::is_cluster_available;
 pub use config::DispatcherConfig;
 pub use dispatcher::Dispatcher;

@@ -22,8 +22,9 @@ pub(crate) const SECRET_LENGTH: usize = 40;
 /// The name of the first user in an installation without a configured access key.
 pub const ADMINISTRATOR: &str = "admin";
 /// The administrator's policy, named after the AWS managed policy.
-const ADMINISTRATOR_ACCESS: &str = "AdministratorAccess";
-const ALLOW_ALL_DOCUMENT: &str =
+pub const ADMINISTRATOR_ACCESS: &str = "AdministratorAccess";
+/// The document of [`ADMINISTRATOR_ACCESS`].
+pub const ALLOW_ALL_DOCUMENT: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
 
 /// A newly created access key. The secret cannot be retrieved again.
@@ -63,28 +64,31 @@ impl Operations {
         self.local_user(&name)
     }
 
-    /// Creates an administrator with an access key if the installation has no users, policies or clusters.
-    /// Otherwise returns `None`.
+    /// Creates the user [`ADMINISTRATOR`], without an access key, if the installation has no users, policies
+    /// or clusters other than `default`. Returns whether the installation was new.
     ///
     /// # Errors
     ///
-    /// Returns an error if the masters are unavailable or another master creates the user concurrently.
-    pub async fn create_administrator(
-        &self,
-        caller: &Caller,
-    ) -> Result<Option<NewAccessKey>, OperationError> {
+    /// Returns an error if the masters are unavailable.
+    pub async fn create_administrator(&self, caller: &Caller) -> Result<bool, OperationError> {
         let is_new = self.read(Consistency::Linearizable, |state| {
-            let is_used = state.users().next().is_some() || state.clusters().next().is_some();
-            Ok(!is_used && state.policies().next().is_none())
+            // An agent may already have created the default cluster.
+            let has_cluster = state.clusters().any(|cluster| cluster.name.as_str() != "default");
+            Ok(!has_cluster && state.users().next().is_none() && state.policies().next().is_none())
         });
         if !is_new.await? {
-            return Ok(None);
+            return Ok(false);
         }
-        self.create_user(caller, ADMINISTRATOR, Vec::new()).await?;
+        // `barque init` creates the same user concurrently.
+        if let Err(error) = self.create_user(caller, ADMINISTRATOR, Vec::new()).await
+            && error.kind != ErrorKind::Conflict
+        {
+            return Err(error);
+        }
         self.put_policy(caller, ADMINISTRATOR_ACCESS, ALLOW_ALL_DOCUMENT).await?;
         let policies = [ADMINISTRATOR_ACCESS.to_owned()];
         self.change_user_policies(caller, ADMINISTRATOR, &policies, &[]).await?;
-        self.create_access_key(caller, ADMINISTRATOR).await.map(Some)
+        Ok(true)
     }
 
     /// Deletes a user and its access keys.

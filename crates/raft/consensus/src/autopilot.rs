@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! a zone without a voter has a caught-up learner          -> promote it, if that makes the voter count odd (or starts a pair)
+//! there are fewer than three voters                       -> promote caught-up learners of any zone in the same way
 //! a voter is silent for too long, its zone has a learner  -> promote the learner and remove the voter
 //! ```
 //! Makes one change at a time, and never one that would leave the responsive voters without a quorum.
@@ -14,6 +15,8 @@ use std::time::Duration;
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// A learner within this many entries of the end of the log counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 128;
+/// The fewest voters that tolerate a failure.
+const FAULT_TOLERANT_VOTERS: usize = 3;
 /// Maximum number of voters. More would slow every write without a useful gain in safety.
 const VOTERS_MAX: usize = 7;
 
@@ -53,7 +56,12 @@ pub fn next_change(status: &Status, led_for: Duration, replace_after: Option<Dur
     if status.members.iter().any(|(id, node)| node.is_rejoining && !is_dead(id)) {
         return None;
     }
-    let newcomers: Vec<u64> = roster.candidates().filter(|id| roster.needs_promotion(*id)).collect();
+    let (mut newcomers, spares): (Vec<u64>, Vec<u64>) =
+        roster.candidates().partition(|id| roster.needs_promotion(*id));
+    // A spare is useless while no failure is tolerated, because no quorum would remain to promote it.
+    if status.voters.len() < FAULT_TOLERANT_VOTERS {
+        newcomers.extend(spares);
+    }
     let makes_odd = status.voters.len().is_multiple_of(2);
     let first = newcomers.first().copied().filter(|_| makes_odd || newcomers.len() > 1)?;
     let is_within_limit = status.voters.len() + 1 + usize::from(!makes_odd) <= VOTERS_MAX;

@@ -2,7 +2,7 @@
 
 mod bundle;
 
-use crate::connection::{Target, host};
+use crate::connection::Target;
 use crate::context::{Context, ContextError, Contexts, SYSTEM_FILE, parse, user_file};
 use crate::error::Error;
 use crate::output::{Output, print, table};
@@ -166,12 +166,7 @@ fn delete(contexts: &mut Contexts, path: &Path, name: &str) -> Result<String, Er
 async fn add_masters(target: &Target, context: &mut Context) -> Result<(), Error> {
     let mut client = MastersClient::new(target.connect_any().await?);
     let status = client.get_status(GetStatusRequest { stale: true }).await?.into_inner();
-    let scheme = if context.identity.is_some() { "https" } else { "http" };
-    for master in status.masters {
-        if !context.endpoints.iter().any(|address| host(address) == master.grpc) {
-            context.endpoints.push(format!("{scheme}://{}", master.grpc));
-        }
-    }
+    crate::discovery::add_endpoints(context, status.masters.iter().map(|master| master.grpc.as_str()));
     Ok(())
 }
 

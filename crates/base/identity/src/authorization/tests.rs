@@ -100,6 +100,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
     expect![[r#"
         barque.agent.v1.AgentService: agent
         barque.agent.v1.CertificateService: without certificate, agent, expired, operator, agent, master
+        barque.agent.v1.RegistrationService: without certificate, agent, expired, operator, agent, master
         barque.agent.v1.NameService: agent
         barque.agent.v1.TaskService: agent
         barque.control.v1.Users: operator
@@ -122,6 +123,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.control.v1.Tags: operator
         barque.control.v1.AccountSettings: operator
         barque.control.v1.Watches: operator
+        barque.control.v1.Drills: operator
         barque.control.v1.Machines: operator
         barque.raft.v1.RaftService: master
         barque.peer.v1.PeerService: master

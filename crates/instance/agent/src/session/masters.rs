@@ -2,6 +2,7 @@
 
 use rand::Rng;
 use rand::seq::SliceRandom;
+use tokio::sync::watch;
 
 /// The masters known to the agent.
 #[derive(Debug, Clone)]
@@ -10,18 +11,26 @@ pub(crate) struct MasterList {
     discovered: Vec<String>,
     /// The master that failed most recently, which is tried last.
     mark_failed: Option<String>,
+    observer: watch::Sender<Vec<String>>,
 }
 
 impl MasterList {
     /// Creates a list from the configured and the previously discovered addresses.
     pub(crate) fn new(configured: Vec<String>, discovered: Vec<String>) -> Self {
-        Self { configured, discovered, mark_failed: None }
+        Self { configured, discovered, mark_failed: None, observer: watch::Sender::default() }
+    }
+
+    /// Sends the discovered addresses to `observer`, now and after each update.
+    pub(crate) fn with_observer(self, observer: watch::Sender<Vec<String>>) -> Self {
+        observer.send_replace(self.discovered.clone());
+        Self { observer, ..self }
     }
 
     /// Replaces the discovered addresses with a list from a master, unless that list is empty.
     pub(crate) fn set_discovered(&mut self, masters: &[String]) {
         if !masters.is_empty() {
             self.discovered = masters.to_vec();
+            self.observer.send_replace(masters.to_vec());
         }
     }
 

@@ -10,7 +10,7 @@ use std::process::{Command, Output, Stdio};
 
 use ipnet::Ipv4Net;
 
-use super::filter::{Position, Transaction, has_chain, mentions};
+use super::filter::{Position, Transaction, has_chain, mentions, remove_rules};
 use crate::NetworkError;
 use crate::netns::run_in_new_netns;
 
@@ -72,6 +72,18 @@ pub(super) fn accept_published(subnet: Ipv4Net) -> io::Result<()> {
     let mut rules = Transaction::new(FILTER);
     rules.accept_translated(FORWARD, subnet, &published_comment(subnet));
     rules.commit()
+}
+
+/// Removes the rules for `bridges` and for the published ports of `subnet` from the `filter` table.
+pub(super) fn remove_accept_rules(bridges: &[String], subnet: Ipv4Net) -> io::Result<()> {
+    let tables = fs::read_to_string("/proc/thread-self/net/ip_tables_names").unwrap_or_default();
+    if tables.lines().any(|table| table == FILTER) {
+        for (bridge, direction) in bridges.iter().flat_map(|bridge| [(bridge, "-i"), (bridge, "-o")]) {
+            // The binary, the chain or the rule may not exist.
+            let _ = iptables(&["-D", DOCKER_USER, direction, bridge, "-j", "ACCEPT"]);
+        }
+    }
+    remove_rules(FILTER, &[bridges, &[published_comment(subnet)]].concat())
 }
 
 /// Returns the comment that identifies the rule. A rule that named the bridge would satisfy [`is_accepted`].

@@ -4,6 +4,8 @@
 //! location from the reply. Hosts therefore need to know only each other, whereas routing would have to track
 //! every task.
 
+pub(super) mod probe;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};

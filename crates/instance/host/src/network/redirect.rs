@@ -10,7 +10,7 @@ pub(crate) const PORT: u16 = 80;
 /// The port that port 80 is redirected to. It is fixed so that the rules remain valid across agent restarts.
 pub(crate) const REDIRECT_PORT: u16 = METADATA_ADDR.port() + 1;
 /// Name of the nftables table that holds the rules.
-const TABLE: &str = "barque-door"; // vocabulary: the table name on existing hosts
+pub(super) const TABLE: &str = "barque-door"; // vocabulary: the table name on existing hosts
 
 /// Returns whether an agent listens for redirected connections in the network namespace of this thread.
 pub(super) fn is_served() -> bool {

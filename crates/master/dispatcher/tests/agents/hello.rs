@@ -39,6 +39,28 @@ async fn untagged_instance_gets_agent_tags() {
 }
 
 #[tokio::test]
+async fn default_cluster_is_created_by_its_first_instance() {
+    let world = World::one().await;
+    let name = barque_model::ClusterName::new("default").unwrap();
+    let delete = barque_state::command::DeleteCluster { name };
+    accept(world.replica(), barque_state::Command::DeleteCluster(delete)).await;
+    assert_eq!(world.connect(1, hello(1)).await.unwrap().welcome().await.cluster, "default");
+}
+
+#[tokio::test]
+async fn hello_for_missing_cluster_does_not_grow_the_log() {
+    let world = World::one().await;
+    let last_index = || world.replica().with_state(barque_state::State::last_applied);
+    let before = last_index();
+    for number in 1..=20 {
+        let rejected = world.connect(1, Hello { cluster: "web".into(), ..hello(number) }).await;
+        assert!(rejected.is_err_and(|status| status.code() == tonic::Code::FailedPrecondition));
+    }
+    // The master may write a few entries of its own.
+    assert!(last_index() < before + 20);
+}
+
+#[tokio::test]
 async fn rejects_invalid_hello() {
     let world = World::one().await;
     let check = async |hello: Hello, expected: Expect| {
@@ -53,7 +75,7 @@ async fn rejects_invalid_hello() {
     check(Hello { cluster: "no way".into(), ..hello(1) }, expect!["InvalidArgument: hello: Cluster name should be 1 to 255 letters, digits, hyphens and underscores."]).await;
     check(
         Hello { cluster: "elsewhere".into(), ..hello(1) },
-        expect!["FailedPrecondition: Cluster not found."],
+        expect!["FailedPrecondition: cluster 'elsewhere' does not exist: run `barque cluster create elsewhere`, or correct the agent's `cluster` setting"],
     )
     .await;
     check(Hello { resources: None, ..hello(1) }, expect!["InvalidArgument: hello: resources are missing"])

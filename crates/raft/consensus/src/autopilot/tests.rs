@@ -68,9 +68,17 @@ fn promotes_in_pairs_to_keep_voter_count_odd() {
 #[test]
 fn second_master_in_zone_stays_learner() {
     check("a b c a+ b+ c+", "-");
-    check("a b a+", "-");
     // Zones are unset or all the same.
     check("a a+ a+", "promote 2");
+}
+
+#[test]
+fn three_masters_become_voters_whatever_their_zones() {
+    check("a a+ b+", "promote 3");
+    check("a b a+", "promote 3");
+    check("a b+ b+", "promote 2");
+    check("a b a+ c+", "promote 4");
+    check("a b a!", "-");
 }
 
 #[test]

@@ -15,10 +15,12 @@ mod nat;
 mod outbound;
 mod peers;
 mod port;
+mod removal;
 
 pub(crate) use conntrack::{UdpFlow, delete_udp_flows};
 pub(crate) use inspect::{has_chain, mentions};
 pub(crate) use outbound::Position;
+pub(crate) use removal::{remove_rules, remove_tables};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CStr, CString};

@@ -14,8 +14,8 @@ use tokio::sync::watch;
 
 use crate::netns::{link_index, netlink, run_in_netns_of, set_link};
 use crate::network::filter::{Filter, TaskEndpoint as FilteredEndpoint};
-use crate::network::testing::{LINK, Netns, StateDir, create_link, has_root, setup_failed};
-use crate::network::{Bridge, BridgeConfig};
+use crate::network::testing::{LINK, Netns, StateDir, create_link, has_nft_and_ip, has_root, setup_failed};
+use crate::network::{Bridge, BridgeConfig, OverlayStatus, PeerReachability, check_overlay};
 
 const HOSTS: [Ipv4Addr; 2] = [Ipv4Addr::new(192, 0, 2, 1), Ipv4Addr::new(192, 0, 2, 2)];
 const TASKS: [Ipv4Addr; 2] = [Ipv4Addr::new(10, 190, 0, 4), Ipv4Addr::new(10, 190, 1, 4)];
@@ -88,4 +88,40 @@ async fn tasks_on_two_hosts_communicate_as_groups_allow() {
     assert_eq!((&buffer[..length], from.ip()), (&b"hello"[..], IpAddr::V4(TASKS[0])));
     closed.set_nonblocking(true).unwrap();
     closed.recv_from(&mut buffer).unwrap_err();
+}
+
+#[tokio::test]
+async fn probe_distinguishes_open_closed_and_blocked_ports() {
+    if !has_root() || !has_nft_and_ip() {
+        return;
+    }
+    let (hosts, tasks) = ([Netns::new(), Netns::new()], [Netns::new(), Netns::new()]);
+    let states = [StateDir::new(), StateDir::new()];
+    create_link(hosts[0].pid(), hosts[1].pid()).await;
+    let shell = async |number: usize, script: &'static str| {
+        let run = move || async move { Command::new("sh").args(["-ec", script]).status().map_err(setup_failed) };
+        assert!(run_in_netns_of(hosts[number].pid(), run).await.unwrap().success(), "{script}");
+    };
+    let check = async |number: usize| {
+        let config = BridgeConfig { state: states[number].path().to_owned(), ..BridgeConfig::default() };
+        std::fs::write(config.state.join("bqn0abe000016.peers"), "192.0.2.1\n192.0.2.2\n").unwrap();
+        run_in_netns_of(hosts[number].pid(), move || async move { check_overlay(&config).await }).await.unwrap()
+    };
+    let expected = |peer: usize, result| OverlayStatus::Available(BTreeMap::from([(HOSTS[peer], result)]));
+
+    set_up(hosts[0].pid(), tasks[0].pid(), 0, states[0].path().to_owned()).await;
+    shell(1, "ip address add 192.0.2.2/24 dev wire; ip link set wire up").await;
+    assert_eq!(check(0).await, expected(1, PeerReachability::PortClosed));
+    assert_eq!(check(1).await, expected(0, PeerReachability::Replied), "before the first local task");
+    let other_overlay = socket(hosts[1].pid(), Ipv4Addr::UNSPECIFIED, 4789).await;
+    assert_eq!(check(1).await, OverlayStatus::PortTaken);
+    drop(other_overlay);
+
+    shell(1, "ip address flush dev wire").await;
+    set_up(hosts[1].pid(), tasks[1].pid(), 1, states[1].path().to_owned()).await;
+    assert_eq!(check(0).await, expected(1, PeerReachability::Replied));
+    let block = "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; \
+                 add rule ip t c udp dport 4789 drop'";
+    shell(0, block).await;
+    assert_eq!(check(0).await, expected(1, PeerReachability::Unreachable), "only the replies are dropped");
 }

@@ -17,7 +17,7 @@ use super::{
 const HEADER_BYTES: usize = 4;
 const NFTA_TABLE_FLAGS: u16 = 2;
 const NFT_TABLE_F_DORMANT: u32 = 1;
-const NFTA_RULE_CHAIN: u16 = 2;
+pub(super) const NFTA_RULE_CHAIN: u16 = 2;
 const NFTA_SET_ELEM_LIST_ELEMENTS: u16 = 3;
 const NFTA_SET_ELEM_KEY: u16 = 1;
 const NFTA_SET_ELEM_DATA: u16 = 2;
@@ -98,7 +98,7 @@ fn elements(message: &[u8]) -> Vec<Vec<u8>> {
 
 /// Sends one request and returns the attributes of each reply. An object that does not exist yields no
 /// replies.
-fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>> {
+pub(super) fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>> {
     let mut request = Chained::new(0);
     encode(request.request());
     let socket = send_messages(request.finalize().buf())?;

@@ -1,0 +1,91 @@
+//! Installs the result of `barque recover` or `barque restore` as this host's master service.
+
+use super::{Existing, MasterPlan, configure, parse};
+use crate::authority;
+use crate::doctor::Preflight;
+use crate::error::Error;
+use crate::install::host::HostOptions;
+use crate::install::layout::{self, CONFIG_DIR, failed_to};
+use crate::install::service::{self, Service};
+use crate::install::{report, token};
+use crate::server::ServerConfig;
+use std::fs::File;
+use std::os::unix::fs::chown;
+use std::path::Path;
+use toml::Table;
+
+/// The master service of this host, which need not be installed yet.
+pub(crate) struct MasterService {
+    table: Table,
+    pub(crate) config: ServerConfig,
+    _lock: File,
+}
+
+impl MasterService {
+    /// Returns the service if `config_file` is its configuration and this process can manage it. Settings that
+    /// the configuration lacks get the same defaults as in `barque init`. Changes nothing.
+    pub(crate) fn find(config_file: &Path, options: &HostOptions) -> Result<Option<Self>, Error> {
+        let is_system_file = std::path::absolute(config_file)? == Service::Master.config_file();
+        if !is_system_file || !service::can_manage() {
+            return Ok(None);
+        }
+        let lock = service::lock_host()?;
+        let stored = Existing::read()?;
+        // A master without TLS cannot have a context or join tokens.
+        if stored.as_ref().is_some_and(|stored| stored.config.authority.is_none()) {
+            return Ok(None);
+        }
+        let table = configure(stored.map(|stored| stored.table).unwrap_or_default(), options, &[])?;
+        Ok(Some(Self { config: parse(&table)?, table, _lock: lock }))
+    }
+
+    /// Checks the host, stops the service, and creates its user and an empty data directory. Existing data
+    /// moves to a subdirectory if `sets_aside`.
+    pub(crate) fn prepare(&self, sets_aside: bool) -> Result<(), Error> {
+        let mut checks = Preflight::default();
+        checks.master_host(&self.config);
+        checks.finish()?;
+        Service::Master.stop()?;
+        let (user, group) = service::create_user()?;
+        service::create_directories()?;
+        let data_dir = &self.config.data_dir;
+        layout::create_dir(data_dir.parent().unwrap_or(data_dir), 0o755)?;
+        layout::create_dir(data_dir, 0o700)?;
+        if sets_aside {
+            layout::set_aside(data_dir)?;
+        }
+        // Root has probably just copied these keys to the host.
+        let keys =
+            self.config.authority.iter().chain(self.config.backup.as_ref().map(|backup| &backup.key_file));
+        for path in keys.filter(|key| key.starts_with(CONFIG_DIR) && key.exists()).chain([data_dir]) {
+            chown(path, Some(user), Some(group)).map_err(failed_to("change the owner of", path))?;
+        }
+        Ok(())
+    }
+
+    /// Configures the service as the only master of `cluster_id`, starts it, and prints the join commands.
+    pub(crate) async fn start(self, cluster_id: &str) -> Result<(), Error> {
+        // Fails only if a provider is already installed.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let mut table = self.table;
+        // These settings would lead the master to the abandoned cluster if it later lost its disk.
+        table.retain(|key, _| !["masters", "join", "join_token", "non_voter"].contains(&key));
+        table.insert("cluster_id".into(), cluster_id.into());
+        let config = parse(&table)?;
+        let ca = authority::read(config.authority.as_deref().unwrap_or(Path::new(layout::CA_FILE)))?;
+        let plan =
+            MasterPlan { masters: vec![config.control_addr.clone()], table, config, ca, obsolete_dir: None };
+        if plan.config.encryption.passphrase {
+            plan.install()?;
+            report(
+                "Run `barque unlock`, and then `barque init` to create root's context and print the join commands.",
+            );
+            return Ok(());
+        }
+        let masters = plan.apply().await?;
+        if plan.config.backup.is_none() {
+            report("Backups are not configured on this master.");
+        }
+        token::print_join_commands(&plan.ca, &masters)
+    }
+}

@@ -1,0 +1,98 @@
+//! Serves `RegistrationService`, through which a host checks and ends its own registration.
+
+use barque_dispatcher::is_cluster_available;
+use barque_identity::{Caller as PeerCaller, CertificateAuthority, JoinToken, Peer, Role};
+use barque_model::{ClusterName, InstanceId};
+use barque_operations::{Caller, Consistency, Operations};
+use barque_proto::agent::v1::registration_service_server::{RegistrationService, RegistrationServiceServer};
+use barque_proto::agent::v1::{
+    DeregisterRequest, DeregisterResponse, GetRegistrationRequest, GetRegistrationResponse,
+};
+use std::net::IpAddr;
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+/// The service's state.
+pub(super) struct Registrations {
+    operations: Operations,
+    /// `None` without TLS, where callers are not authenticated.
+    ca: Option<Arc<CertificateAuthority>>,
+}
+
+impl Registrations {
+    pub(super) fn service(
+        operations: Operations,
+        ca: Option<Arc<CertificateAuthority>>,
+    ) -> RegistrationServiceServer<Self> {
+        RegistrationServiceServer::new(Self { operations, ca })
+    }
+
+    async fn wait_for_current_state(&self) -> Result<(), Status> {
+        let ready = self.operations.ready(Consistency::Linearizable).await;
+        ready.map(drop).map_err(|error| Status::unavailable(error.to_string()))
+    }
+}
+
+/// Returns the instance in the caller's agent certificate, and whether that certificate has expired.
+fn certified_instance<T>(request: &Request<T>) -> Option<(InstanceId, bool)> {
+    let (identity, is_expired) = match &request.extensions().get::<Peer>()?.caller {
+        PeerCaller::Authenticated(identity) => (identity, false),
+        PeerCaller::Expired(identity) => (identity, true),
+        PeerCaller::Anonymous | PeerCaller::Unchecked | PeerCaller::Revoked(_) => return None,
+    };
+    let instance = identity.name().parse().ok().filter(|_| identity.role() == Role::Agent)?;
+    Some((instance, is_expired))
+}
+
+fn source<T>(request: &Request<T>) -> Option<IpAddr> {
+    Some(request.extensions().get::<Peer>()?.address?.ip())
+}
+
+#[tonic::async_trait]
+impl RegistrationService for Registrations {
+    async fn get_registration(
+        &self,
+        request: Request<GetRegistrationRequest>,
+    ) -> Result<Response<GetRegistrationResponse>, Status> {
+        let (own, source) = (certified_instance(&request).map(|(id, _)| id), source(&request));
+        let GetRegistrationRequest { join_token, cluster, name } = request.into_inner();
+        if let (None, Some(ca)) = (own, &self.ca)
+            && let Err(error) = JoinToken::parse(&join_token).and_then(|token| token.verify(ca, token.role()))
+        {
+            self.operations.audit_non_principal_call("", source, "barque:GetRegistration", "Unauthenticated");
+            return Err(Status::unauthenticated(error.to_string()));
+        }
+        let cluster = ClusterName::new(&cluster).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        self.wait_for_current_state().await?;
+        let replica = self.operations.replica();
+        let masters = replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
+        Ok(Response::new(replica.with_state(|state| {
+            let conflicting = state.instances().find(|other| {
+                other.connected && other.cluster == cluster && other.name == name && Some(other.id) != own
+            });
+            GetRegistrationResponse {
+                masters,
+                is_cluster_available: is_cluster_available(state, &cluster),
+                conflicting_instance: conflicting.map(|other| other.id.to_string()).unwrap_or_default(),
+                is_connected: own.and_then(|id| state.instance(id)).is_some_and(|own| own.connected),
+            }
+        })))
+    }
+
+    async fn deregister(&self, request: Request<DeregisterRequest>) -> Result<Response<DeregisterResponse>, Status> {
+        let Some((id, false)) = certified_instance(&request) else {
+            return Err(Status::unauthenticated("deregistration requires the instance's valid certificate"));
+        };
+        let source = source(&request);
+        self.wait_for_current_state().await?;
+        let cluster = self.operations.replica().with_state(|state| Some(state.instance(id)?.cluster.clone()));
+        if let Some(cluster) = cluster {
+            let (caller, instance) = (Caller { principal: format!("barque:agent/{id}") }, id.to_string());
+            let result = self.operations.deregister_instance(&caller, Some(cluster.as_str()), &instance, true);
+            result.await.map_err(|error| Status::unavailable(error.to_string()))?;
+            let action = "ecs:DeregisterContainerInstance";
+            self.operations.audit_non_principal_call(&format!("agent/{id}"), source, action, "OK");
+        }
+        Ok(Response::new(DeregisterResponse {}))
+    }
+}

@@ -1,0 +1,56 @@
+//! Removes the interfaces, addresses and firewall rules that agents have added to the host.
+
+use std::net::IpAddr;
+
+use barque_runtime::METADATA_ADDR;
+use futures::TryStreamExt;
+use nix::net::if_::if_nameindex;
+
+use super::{BridgeConfig, filter, interface, outbound, redirect};
+use crate::NetworkError;
+use crate::netns::{LOOPBACK, existing_index, netlink};
+
+/// Removes the host's container networking. Call it only when no agent or container runs in this network
+/// namespace. The namespaces of task networks end when the caller unmounts their files in `config.state`.
+/// `net.ipv4.ip_forward` stays enabled, because other software may rely on it.
+///
+/// # Errors
+///
+/// Returns an error if the kernel rejects a request, for example without `CAP_NET_ADMIN`.
+pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
+    let is_bridge = |name: &str| name == config.name || interface::network_of_bridge(name).is_some();
+    let failed = |source| NetworkError::RemoveNetwork(source);
+    let interfaces = if_nameindex().map_err(|errno| failed(errno.into()))?;
+    let bridges: Vec<(u32, String)> = interfaces
+        .iter()
+        .map(|interface| (interface.index(), interface.name().to_string_lossy().into_owned()))
+        .filter(|(_, name)| is_bridge(name))
+        .collect();
+    drop(interfaces);
+
+    // The rules go first, because a repeated call finds them by the names of the interfaces.
+    let names: Vec<String> = bridges.iter().map(|(_, name)| name.clone()).collect();
+    outbound::remove_accept_rules(&names, config.subnet).map_err(failed)?;
+    // A bridge's tables are named `BRIDGE` or `BRIDGE-PURPOSE`.
+    let is_ours = |table: &str| {
+        table == redirect::TABLE
+            || is_bridge(table)
+            || table.rsplit_once('-').is_some_and(|(bridge, _)| is_bridge(bridge))
+    };
+    filter::remove_tables(is_ours).map_err(failed)?;
+
+    let handle = netlink()?;
+    for (index, name) in bridges {
+        let removed = handle.link().del(index).execute().await;
+        removed.map_err(NetworkError::netlink(format!("remove interface {name}")))?;
+    }
+    let (loopback, metadata) = (existing_index(&handle, LOOPBACK).await?, IpAddr::V4(*METADATA_ADDR.ip()));
+    let query = handle.address().get().set_link_index_filter(loopback).set_address_filter(metadata);
+    let addresses: Vec<_> =
+        query.execute().try_collect().await.map_err(NetworkError::netlink("list the loopback addresses"))?;
+    for address in addresses {
+        let removed = handle.address().del(address).execute().await;
+        removed.map_err(NetworkError::netlink(format!("remove address {metadata}")))?;
+    }
+    Ok(())
+}
