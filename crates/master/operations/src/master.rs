@@ -5,14 +5,10 @@ use crate::{Consistency, Operations};
 use barque_codec::feature_level::NON_VOTERS;
 use barque_consensus::{MembershipError, Status};
 use barque_model::{ServiceStatus, limits};
+use barque_replica::{AlarmKind, Health, HealthAlarm};
 use barque_state::State;
 use barque_storage::Node;
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// A member that has not responded for this long is reported as unreachable. Spans many heartbeats in every
-/// timing profile.
-const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The Raft role of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +30,11 @@ pub struct Master {
     pub node: Node,
     /// The member's role, as known to the responding master.
     pub role: Role,
-    /// The highest log index known to be replicated to the member. Only the leader reports this.
+    /// The highest log index known to be replicated to the member.
     pub matched_index: Option<u64>,
-    /// Whether the member responded to the leader within the last second. Always false unless the responding
-    /// master is the leader.
+    /// Number of committed entries that the member lacks.
+    pub lag_entries: u64,
+    /// Whether the member responds to the leader or, while there is no leader, to the responding master.
     pub reachable: bool,
 }
 
@@ -60,6 +57,10 @@ pub struct Overview {
     pub masters: Vec<Master>,
     /// Resource counts.
     pub counts: Counts,
+    /// Whether the responding master is in contact with a leader that has a quorum.
+    pub has_quorum: bool,
+    /// Number of further voters that can fail before the quorum is lost.
+    pub failure_tolerance: u32,
     /// Human-readable conditions that need an operator's attention.
     pub alarms: Vec<String>,
 }
@@ -106,8 +107,16 @@ impl Operations {
         });
         let (counts, feature_level) = counts.await?;
         let status = self.replica().consensus().status();
-        let alarms = [self.replica().disk_alarms(), self.streams().alarms()].concat();
-        Ok(Overview { alarms, ..overview(&status, counts, feature_level) })
+        Ok(overview(&status, self.health(), counts, feature_level))
+    }
+
+    /// Returns the health of the installation with every active alarm, without waiting.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        let mut health = self.replica().health();
+        let alarm = |message| HealthAlarm { kind: AlarmKind::DuplicateAgent, master: String::new(), message };
+        health.alarms.extend(self.streams().alarms().into_iter().map(alarm));
+        health
     }
 
     /// Returns the address of this master's AWS endpoint, or `None` if none is configured.
@@ -125,7 +134,7 @@ impl Operations {
     /// Returns `InvalidParameterException` if the name, ID or address is in use. See also
     /// [`Operations::remove_master`].
     pub async fn add_learner(&self, id: u64, node: &Node) -> Result<(), OperationError> {
-        self.validate_new_member(id, node)?;
+        self.validate_new_member(id, node, None)?;
         self.replica().consensus().add_learner(id, node).await?;
         self.emit_membership_event(&node.name, "is a member, without a vote").await;
         Ok(())
@@ -156,14 +165,14 @@ impl Operations {
         Ok(())
     }
 
-    /// Replaces the master `old` with a new one.
+    /// Replaces the master `old` with a new one, which may have the same addresses.
     ///
     /// # Errors
     ///
     /// Same as [`Operations::add_learner`] and [`Operations::remove_master`].
     pub async fn replace_master(&self, old: &str, id: u64, node: &Node) -> Result<(), OperationError> {
         let old_id = self.master_id(old)?;
-        self.validate_new_member(id, node)?;
+        self.validate_new_member(id, node, Some(old_id))?;
         self.replica().consensus().replace(old_id, id, node).await?;
         self.emit_membership_event(&node.name, &format!("has replaced master {old}, which was removed"))
             .await;
@@ -199,7 +208,7 @@ impl Operations {
         })
     }
 
-    fn validate_new_member(&self, id: u64, node: &Node) -> Result<(), OperationError> {
+    fn validate_new_member(&self, id: u64, node: &Node, replaces: Option<u64>) -> Result<(), OperationError> {
         if node.name.is_empty() || node.name.len() > limits::NAME_LENGTH_MAX {
             return Err(OperationError::invalid("A master's name must be 1 to 255 characters long."));
         }
@@ -216,8 +225,9 @@ impl Operations {
         }
         let members: BTreeMap<u64, Node> = self.replica().consensus().status().members;
         let conflict = members.iter().find(|(other, member)| {
+            let has_address = member.raft_addr == node.raft_addr && Some(**other) != replaces;
             **other == id && !member.has_same_settings(node)
-                || **other != id && (member.name == node.name || member.raft_addr == node.raft_addr)
+                || **other != id && (member.name == node.name || has_address)
         });
         match conflict {
             None => Ok(()),
@@ -229,7 +239,7 @@ impl Operations {
     }
 }
 
-fn overview(status: &Status, counts: Counts, feature_level: u32) -> Overview {
+fn overview(status: &Status, health: Health, counts: Counts, feature_level: u32) -> Overview {
     let name = |id: u64| status.members.get(&id).map(|node| node.name.clone()).unwrap_or_default();
     let role = |id: &u64| {
         if status.leader == Some(*id) {
@@ -240,18 +250,14 @@ fn overview(status: &Status, counts: Counts, feature_level: u32) -> Overview {
             Role::Learner
         }
     };
-    let is_leader = status.leader == Some(status.node_id);
-    let is_reachable = |id: u64| {
-        let silent_for = status.silent_for.get(&id).copied().flatten();
-        is_leader
-            && (id == status.node_id || silent_for.is_some_and(|silence| silence <= REACHABILITY_TIMEOUT))
-    };
+    let member = |id: &u64| health.members.get(id).copied().unwrap_or_default();
     let masters = status.members.iter().map(|(id, node)| Master {
         id: *id,
         node: node.clone(),
         role: role(id),
-        matched_index: status.replicated_index.get(id).copied().flatten(),
-        reachable: is_reachable(*id),
+        matched_index: Some(member(id).matched_index).filter(|index| *index > 0),
+        lag_entries: member(id).lag_entries,
+        reachable: member(id).is_reachable,
     });
     Overview {
         answered_by: name(status.node_id),
@@ -262,7 +268,9 @@ fn overview(status: &Status, counts: Counts, feature_level: u32) -> Overview {
         feature_level,
         masters: masters.collect(),
         counts,
-        alarms: Vec::new(),
+        has_quorum: health.has_quorum,
+        failure_tolerance: health.failure_tolerance,
+        alarms: health.alarms.into_iter().map(|alarm| alarm.message).collect(),
     }
 }
 

@@ -4,8 +4,8 @@ use crate::connection::Target;
 use crate::error::Error;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{
-    AddLearnerRequest, Master as Member, PromoteLearnerRequest, RemoveMasterRequest, ReplaceMasterRequest,
-    TransferLeadershipRequest,
+    AddLearnerRequest, GetStatusRequest, Master as Member, PromoteLearnerRequest, RemoveMasterRequest,
+    ReplaceMasterRequest, TransferLeadershipRequest,
 };
 use clap::{Args, Subcommand};
 
@@ -33,13 +33,13 @@ pub enum Master {
         #[command(flatten)]
         target: Target,
     },
-    /// Replace a master with a new one
+    /// Replace a master with a new one, on another host or on the same one
     Replace {
         /// Name of the master to replace
         #[arg(long)]
         old: String,
         #[command(flatten)]
-        new: NewMaster,
+        new: Successor,
         #[command(flatten)]
         target: Target,
     },
@@ -88,6 +88,46 @@ impl NewMaster {
     }
 }
 
+/// The master that replaces another. Its settings default to those with which it has joined, or else to those
+/// of the old master.
+#[derive(Debug, Args)]
+pub struct Successor {
+    /// Name of the new master, which must be running. Unless it has joined, its settings default to those of
+    /// the old master
+    name: String,
+    /// Availability zone
+    #[arg(long)]
+    zone: Option<String>,
+    /// Address for Raft traffic from other masters
+    #[arg(long)]
+    raft_addr: Option<String>,
+    /// Address for gRPC clients and agents
+    #[arg(long)]
+    control_addr: Option<String>,
+    /// Address for AWS clients
+    #[arg(long)]
+    aws_addr: Option<String>,
+}
+
+impl Successor {
+    fn member(self, old: &str, members: &[Member]) -> Result<Member, Error> {
+        let named = |name: &str| members.iter().find(|member| member.name == name);
+        let unknown =
+            || Error::CheckFailed(format!("there is no master '{old}'; `barque status` lists them"));
+        let old = named(old).ok_or_else(unknown)?;
+        let defaults = named(&self.name).unwrap_or(old).clone();
+        Ok(Member {
+            name: self.name,
+            zone: self.zone.unwrap_or(defaults.zone),
+            raft: self.raft_addr.unwrap_or(defaults.raft),
+            grpc: self.control_addr.unwrap_or(defaults.grpc),
+            aws: self.aws_addr.unwrap_or(defaults.aws),
+            non_voter: defaults.non_voter,
+            ..Member::default()
+        })
+    }
+}
+
 impl Master {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
@@ -106,8 +146,10 @@ impl Master {
                     .await?;
             }
             Self::Replace { old, new, target } => {
-                let request = ReplaceMasterRequest { old, new: Some(new.member()) };
-                MastersClient::new(target.connect().await?).replace_master(request).await?;
+                let mut client = MastersClient::new(target.connect().await?);
+                let status = client.get_status(GetStatusRequest::default()).await?.into_inner();
+                let new = Some(new.member(&old, &status.masters)?);
+                client.replace_master(ReplaceMasterRequest { old, new }).await?;
             }
             Self::Lead { name, target } => {
                 let request = TransferLeadershipRequest { to: name.unwrap_or_default() };

@@ -59,7 +59,8 @@ impl<S: StateMachine> Consensus<S> {
         self.change(Change::Remove(proto::Remove { node_id: id })).await
     }
 
-    /// Replaces a voter: the new node catches up as a learner, then both change in one step.
+    /// Replaces a voter: the new node catches up as a learner, then both change in one step. The new node
+    /// may have the old one's Raft address, because every Raft call names the node that it is for.
     ///
     /// # Errors
     ///
@@ -139,7 +140,7 @@ impl Core {
         }
         match change {
             Change::AddLearner(proto::AddLearner { node_id, node }) => {
-                self.add_learner(node_id, wire::read_node(node.unwrap_or_default())).await
+                self.add_learner(node_id, wire::read_node(node.unwrap_or_default()), None).await
             }
             Change::Promote(proto::Promote { node_id }) => self.promote(node_id).await,
             Change::Remove(proto::Remove { node_id }) => self.remove(node_id).await,
@@ -152,7 +153,8 @@ impl Core {
         }
     }
 
-    async fn add_learner(&self, id: u64, node: Node) -> Result<(), ChangeFailure> {
+    /// Adds a learner. Only the member that it `replaces` may have the same Raft address.
+    async fn add_learner(&self, id: u64, node: Node, replaces: Option<u64>) -> Result<(), ChangeFailure> {
         // The leader records the directory that it finds at the node, not one that a caller names.
         let node = Node { directory_id: 0, is_rejoining: false, ..node };
         let added = self.reconfigure(|members| {
@@ -166,10 +168,16 @@ impl Core {
                      {name}` first"
                 )));
             }
-            if node.raft_addr.is_empty()
-                || members.nodes().any(|(_, other)| other.raft_addr == node.raft_addr)
-            {
-                return Err(rejected(format!("node {id} needs a unique Raft address")));
+            if node.raft_addr.is_empty() {
+                return Err(rejected(format!("node {id} has no Raft address")));
+            }
+            let mut others = members.nodes().filter(|(other, _)| Some(**other) != replaces);
+            if let Some((_, other)) = others.find(|(_, other)| other.raft_addr == node.raft_addr) {
+                let (old, new, address) = (&other.name, &node.name, &node.raft_addr);
+                return Err(rejected(format!(
+                    "{old} already has the Raft address {address}; if {new} is its successor, run \
+                     `barque master replace --old {old} {new}`"
+                )));
             }
             Ok(Some(Edit::new(members).set(id, node)))
         });
@@ -227,7 +235,10 @@ impl Core {
 
     async fn replace(&self, old: u64, new: u64, new_node: Node) -> Result<(), ChangeFailure> {
         if old == new {
-            return Err(rejected("a node cannot replace itself; give the new node another ID".to_owned()));
+            return Err(rejected(
+                "a master cannot replace itself; to keep its name, restart it with an empty data directory"
+                    .to_owned(),
+            ));
         }
         let check = |members: &Membership| {
             let is_rejoining = members.get_node(&old).is_some_and(|node| node.is_rejoining);
@@ -238,7 +249,7 @@ impl Core {
         if new_node.non_voter {
             return Err(rejected(format!("node {new} is a permanent non-voter and cannot replace a voter")));
         }
-        self.add_learner(new, new_node).await?;
+        self.add_learner(new, new_node, Some(old)).await?;
         let replaced = self.reconfigure(|members| {
             check(members)?;
             let node = members.get_node(&new).ok_or_else(|| rejected(format!("node {new} was removed")))?;

@@ -88,6 +88,26 @@ async fn replaces_lost_voter_in_one_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn replacement_can_have_address_of_replaced_voter() {
+    let mut cluster = Cluster::bootstrap(3).await;
+    let (leader, lost) = (cluster.leader().await, cluster.follower().await);
+    write(&cluster, leader, 3).await;
+    cluster.crash(lost).await;
+    cluster.nodes.insert(7, cluster.nodes[&lost].clone());
+    let node = cluster.start(7).await.node.clone();
+    let requester = cluster.members[&leader].consensus.clone();
+    let rejected = requester.add_learner(7, &node).await.expect_err("the address is in use").to_string();
+    assert!(rejected.contains(&format!("barque master replace --old master-{lost} master-7")), "{rejected}");
+    let other = 6 - leader - lost;
+    requester.replace(other, 7, &node).await.expect_err("the address belongs to a third member");
+
+    requester.replace(lost, 7, &node).await.expect("the new node takes over the address");
+    cluster.stop(other).await;
+    cluster.members[&7].propose("with the new vote").await.expect("the new node is part of the quorum");
+    assert!(!requester.status().members.contains_key(&lost));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn seven_voters_tolerate_three_failures() {
     let mut cluster = Cluster::bootstrap(7).await;
     write(&cluster, 1, 3).await;
