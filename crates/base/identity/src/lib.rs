@@ -23,6 +23,7 @@
 //!   it was revoked.
 //! - A revoked certificate cannot open connections, and its existing connections are closed
 //!   ([`Security::revoke`]).
+//! - A drill blocks the connections of a process for at most [`FAULT_DURATION_MAX`] ([`Isolation`]).
 //! - A certificate from an external CA ([`ServerCertificate`]) is presented only to web clients, which
 //!   present none themselves.
 //!
@@ -42,8 +43,11 @@ mod current_certificate;
 mod descriptors;
 mod enrolment;
 mod error;
+mod isolation;
+pub mod lineage;
 mod name;
 mod preamble;
+mod proxy;
 mod resolver;
 mod revocation;
 mod sealer;
@@ -61,7 +65,9 @@ pub use credentials::Credentials;
 pub use descriptors::ConnectionBudget;
 pub use enrolment::{AuditHook, CertificateIssuer, enrol, fetch_ca, renew};
 pub use error::{IdentityError, root_cause};
+pub use isolation::{FAULT_DURATION_MAX, Fault, Isolation, Traffic};
 pub use name::{Identity, Role};
+pub use proxy::Proxy;
 pub use sealer::Sealer;
 pub use security::{Dial, Security, is_loopback};
 pub use server_certificate::{ServerCertificate, ServerCertificateError};

@@ -7,6 +7,7 @@ use crate::machine::{Machine, Shared};
 use crate::replica::{Consistency, Replica};
 use barque_codec::{SnapshotError, decode_snapshot, encode_snapshot};
 use barque_consensus::{Node, OfflineNode, StartError};
+use barque_identity::lineage;
 use barque_model::{InstanceStatus, ServiceStatus, Timestamp};
 use barque_seal::Sealer;
 use barque_state::{State, StateParts};
@@ -105,7 +106,7 @@ impl StateCopy {
         (node_id, node): (u64, Node),
         former_cluster_ids: Vec<String>,
     ) -> Result<String, StartError> {
-        let cluster_id = new_cluster_id();
+        let cluster_id = new_cluster_id(&former_cluster_ids);
         let state = self.with_advanced_index();
         let seed = ClusterSeed {
             node_id,
@@ -175,7 +176,7 @@ impl Survivor {
             let reason = "a majority of the old masters is available: start this master normally";
             return Err(StartError::Recovery(reason.to_owned()));
         }
-        let cluster_id = new_cluster_id();
+        let cluster_id = new_cluster_id(self.offline_node.lineage());
         let state = self.state.with_advanced_index();
         let index = state.0.last_applied;
         let encode = Box::new(move |writer: &mut dyn Write| encode(&state.0, writer));
@@ -190,7 +191,6 @@ pub(crate) fn encode(state: &StateParts, writer: &mut dyn Write) -> io::Result<(
         .map_err(|error| if let SnapshotError::Io(error) = error { error } else { io::Error::other(error) })
 }
 
-/// Returns 16 random hexadecimal digits, the same format as IDs derived from a list of founders.
-fn new_cluster_id() -> String {
-    format!("{:016x}", rand::random::<u64>())
+fn new_cluster_id(former_ids: &[String]) -> String {
+    lineage::successor_id(former_ids, wall_clock().0, rand::random())
 }

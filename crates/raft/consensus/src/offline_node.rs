@@ -28,6 +28,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 pub struct OfflineNode {
     data_dir: PathBuf,
     owner: Owner,
+    lineage: Vec<String>,
     last: LogId,
     /// A term above every term that this node has seen.
     next_term: u64,
@@ -92,9 +93,16 @@ impl OfflineNode {
         let last = position.last.ok_or_else(no_state)?;
         state_machine.batch_applied(last.index);
         let voted = reader.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
+        // A node that joined a recovered cluster has its ancestors only in the snapshot.
+        let mut lineage = storage.snapshots.former_cluster_ids();
+        if lineage.is_empty() {
+            lineage.clone_from(&owner.former_cluster_ids);
+        }
+        lineage.push(owner.cluster_id.clone());
         Ok(Self {
             data_dir: data_dir.to_owned(),
             owner,
+            lineage,
             last,
             next_term: voted.max(last.leader_id.term) + 1,
             members: position.members,
@@ -106,6 +114,11 @@ impl OfflineNode {
     /// Returns the node and cluster that own the data.
     pub const fn owner(&self) -> &Owner {
         &self.owner
+    }
+
+    /// Returns the IDs of the node's cluster and of those that it replaced, oldest first.
+    pub fn lineage(&self) -> &[String] {
+        &self.lineage
     }
 
     /// Returns the index and term of the last entry. Among several survivors, the one with the highest term,
@@ -163,13 +176,11 @@ impl OfflineNode {
         index: u64,
         encode: Encode,
     ) -> Result<(), StartError> {
-        let mut former_cluster_ids = self.owner.former_cluster_ids.clone();
-        former_cluster_ids.push(self.owner.cluster_id.clone());
         let seed = ClusterSeed {
             node_id: self.owner.node_id,
             node,
             cluster_id,
-            former_cluster_ids,
+            former_cluster_ids: self.lineage.clone(),
             index,
             term: self.next_term,
         };

@@ -8,11 +8,13 @@ use crate::engine::Command;
 use crate::error::AgentError;
 use crate::session_view::{Connections, MasterConnector};
 use crate::{security_groups, task_network};
+use barque_identity::lineage;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::{
     AgentMessage, AssignmentSet, Goodbye, Heartbeat, Hello, MasterMessage, Resync, SecurityGroups,
     StatusBatch, UsageReport, Welcome, agent_message, master_message,
 };
+use barque_telemetry::metrics::{self, Counted};
 use std::collections::VecDeque;
 use std::future::pending;
 use std::pin::pin;
@@ -33,7 +35,7 @@ enum OpenError {
     Address(tonic::transport::Error),
     #[error("{}", barque_identity::root_cause(.0))]
     Connect(tonic::transport::Error),
-    #[error("{}: {}", .0.code(), .0.message())]
+    #[error("{}", rpc_cause(.0))]
     Rpc(tonic::Status),
     #[error("timed out waiting for the master to accept the session")]
     Timeout,
@@ -90,6 +92,15 @@ impl From<AgentError> for Exit {
     }
 }
 
+/// Returns the master's error message, or the innermost cause if the transport failed.
+fn rpc_cause(status: &tonic::Status) -> String {
+    match std::error::Error::source(status) {
+        Some(source) => barque_identity::root_cause(source),
+        None if status.message().is_empty() => status.code().to_string(),
+        None => status.message().to_owned(),
+    }
+}
+
 fn lost(reason: impl Into<String>) -> Exit {
     Exit::Ended(SessionEnd::Lost(reason.into()))
 }
@@ -110,7 +121,12 @@ pub(super) async fn run_session(session: &mut Session, master: &str) -> Result<S
     }
     let connections = Connections { session: channel, calls: connect_for_calls(&connector) };
     session.connections.send_replace(Some(connections));
+    session.readiness.set(true);
     tracing::info!(%master, instance = %welcome.instance, session = session.identity.session_number, "session established");
+    let metrics = metrics::agent().inspect(|metrics| {
+        metrics.sessions_opened.inc();
+    });
+    let _connected = Counted::new(metrics.map(|metrics| metrics.connected.clone()));
     let heartbeat_interval = Duration::from_millis(u64::from(welcome.heartbeat_interval_ms.max(10)));
     let lease_duration = Duration::from_millis(u64::from(welcome.lost_after_ms));
     let active = ActiveSession {
@@ -200,7 +216,7 @@ async fn handle_welcome(
     welcome: &Welcome,
 ) -> Result<Option<SessionEnd>, AgentError> {
     let local_cluster_id = session.identity.cluster_id.clone();
-    if welcome.former_cluster_ids.contains(&local_cluster_id) {
+    if lineage::supersedes(&welcome.cluster_id, &welcome.former_cluster_ids, &local_cluster_id) {
         tracing::warn!(%master, %local_cluster_id, theirs = %welcome.cluster_id, "the masters were recovered from an earlier state; adopting their cluster ID");
         session.identity.recovered_at = session.fence.record_recovery();
     } else if !local_cluster_id.is_empty() && local_cluster_id != welcome.cluster_id {
@@ -279,7 +295,7 @@ impl ActiveSession<'_> {
                     // An unknown message from a newer release, which older agents may ignore.
                     Ok(Some(MasterMessage { message: None })) => Ok(()),
                     Ok(None) => Err(lost("the master closed the session")),
-                    Err(status) => Err(lost(status.message())),
+                    Err(status) => Err(lost(rpc_cause(&status))),
                 },
                 _ = heartbeats.tick() => self.send_heartbeat().and_then(|()| self.flush()),
                 Ok(()) = usage.changed() => {

@@ -3,6 +3,7 @@
 
 use crate::fixture::{Fixture, assignment, stop};
 use barque_agent::AgentError;
+use barque_identity::lineage::successor_id;
 use barque_model::TaskId;
 
 const KEPT: TaskId = TaskId(1);
@@ -62,4 +63,28 @@ async fn restore_keeps_running_tasks_and_does_not_restart_stopped_ones() {
         matches!(&error, AgentError::ForeignCluster { agent_cluster_id: ours, .. } if ours == "cluster-2"),
         "{error}"
     );
+}
+
+/// A backup that predates a recovery does not list the recovered cluster among its ancestors.
+#[tokio::test]
+async fn follows_restore_of_backup_that_predates_a_recovery() {
+    let fixture = Fixture::new(1);
+    let first = vec!["cluster-1".to_owned()];
+    let switch_to = |created_at_ms| {
+        fixture.control.change(|state| {
+            state.cluster_id = successor_id(&first, created_at_ms, 0);
+            state.former_cluster_ids.clone_from(&first);
+        });
+    };
+    for created_at_ms in [1000, 2000] {
+        switch_to(created_at_ms);
+        let agent = fixture.start();
+        let task = TaskId(created_at_ms.into());
+        fixture.control.assign(assignment(task, "serve"));
+        fixture.running(task).await;
+        agent.stop().await.expect("agent stops cleanly");
+    }
+    switch_to(1000);
+    let error = fixture.start().wait_for_exit().await.expect_err("agent rejects the abandoned branch");
+    assert!(matches!(error, AgentError::ForeignCluster { .. }), "{error}");
 }

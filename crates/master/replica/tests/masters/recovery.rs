@@ -73,6 +73,9 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
     wait_until("the new master has the state", || has_cluster(&joined, "green").then_some(())).await;
     assert_eq!(joined.consensus().former_cluster_ids(), [CLUSTER_ID]);
     joined.shutdown().await;
+    drop(joined);
+    let survivor = Survivor::read(dir.path(), Sealer::default()).await.unwrap();
+    assert_eq!(survivor.offline_node().lineage(), [CLUSTER_ID, &cluster_id], "a second recovery keeps both IDs");
 }
 
 #[tokio::test]
